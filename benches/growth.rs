@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use systole_core::cib::upgrade;
 use systole_core::language::{Document, Mode, parse_all};
 use systole_core::policy::{Input, schedule};
-use systole_core::simulate::{Draft, Known, execute};
+use systole_core::simulate::{KnownResources, WorkingCib, execute};
 use systole_core::xml::{Element, Limits, parse};
 
 fn main() {
@@ -118,7 +118,12 @@ fn simulate(bencher: divan::Bencher<'_, '_>, resources: usize) {
     let input = Input::at(1_700_001_000);
     bencher.bench(|| {
         let outcome = schedule(&cib, &input);
-        let mut draft = Draft::new(&cib, 1_700_001_000);
-        execute(&outcome.graph, &mut draft, &Known::of(&outcome.facts), &[])
+        let mut draft = WorkingCib::new(&cib, 1_700_001_000);
+        execute(
+            &outcome.graph,
+            &mut draft,
+            &KnownResources::of(&outcome.facts),
+            &[],
+        )
     });
 }

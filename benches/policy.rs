@@ -10,7 +10,7 @@
 
 mod clusters;
 
-use systole::policy::{Input, Kept, facts, schedule, schedule_again};
+use systole::policy::{Input, SchedulerCache, facts, schedule, schedule_again};
 use systole::xml::{Element, Limits, parse};
 
 use clusters::{cluster, sizes, text};
@@ -58,7 +58,7 @@ fn decide_after_a_change(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &
         scores: false,
         ..Input::at(1_700_001_000)
     };
-    let kept = std::cell::RefCell::new(Kept::default());
+    let kept = std::cell::RefCell::new(SchedulerCache::default());
     let turn = std::cell::Cell::new(0);
     for cib in &cibs {
         drop(schedule_again(cib, &input, &mut kept.borrow_mut()));

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use systole::cib::Command;
 use systole::clock::{Mono, boot_us};
-use systole::rpc::{AdminAnswer, AdminRequest, Client};
+use systole::rpc::{AdminRequest, AdminResponse, Client};
 use systole::xml::Element;
 
 fn main() {
@@ -133,7 +133,7 @@ async fn load(sockets: Vec<PathBuf>, span: Duration) -> Vec<f64> {
                         command: Box::new(one(n, seq)),
                     };
                     match client.call(&request).await {
-                        Ok(AdminAnswer::Written(_)) => all.push(since(began)),
+                        Ok(AdminResponse::Written(_)) => all.push(since(began)),
                         other => panic!("{other:?}"),
                     }
                 }
@@ -204,7 +204,7 @@ async fn write(client: &mut Client, seq: u64, command: Command) {
         command: Box::new(command),
     };
     match client.call(&request).await {
-        Ok(AdminAnswer::Written(answer)) => assert_eq!(answer.outcome.message(), None),
+        Ok(AdminResponse::Written(answer)) => assert_eq!(answer.outcome.message(), None),
         other => panic!("{other:?}"),
     }
 }
@@ -316,7 +316,7 @@ impl Cluster {
             .await
             .expect("the daemon answers");
         match client.call(&AdminRequest::Status).await {
-            Ok(AdminAnswer::Status(status)) => status.leader.map_or(0, |id| id.0 as usize - 1),
+            Ok(AdminResponse::Status(status)) => status.leader.map_or(0, |id| id.0 as usize - 1),
             other => panic!("{other:?}"),
         }
     }

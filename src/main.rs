@@ -10,7 +10,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use systole::{agents, balance, cli, daemon, demo, sbd, vip, vrrp, web};
 
 #[global_allocator]
-static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// High-availability cluster manager: keeps services and their virtual IP addresses running when
 /// machines fail.
@@ -39,12 +39,12 @@ enum Command {
         after_help = "Examples:\n  systole daemon\n  systole daemon --profile fast\n\nSIGTERM starts a \
              graceful shutdown: this node's resources are moved away first."
     )]
-    Daemon(Daemon),
+    Daemon(DaemonArgs),
     /// Create a cluster with this machine as its first node
     #[command(
         after_help = "Example:\n  systole init --name host1 --address 192.0.2.11:5405 --cluster web"
     )]
-    Init(daemon::Init),
+    Init(daemon::InitArgs),
     /// Print a one-time join token for a new node (run it on a cluster node)
     #[command(
         after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  systole \
@@ -52,12 +52,12 @@ enum Command {
              token --web --name grafana --scope read   create an API token\n  systole token --web \
              --revoke grafana"
     )]
-    Token(daemon::Token),
+    Token(daemon::TokenArgs),
     /// Join this machine to a cluster, using a token from one of its nodes
     #[command(after_help = "Examples:\n  \
         systole join --name host2 --address 192.0.2.12:5405 -          asks for the token\n  \
         ssh host1 systole token | systole join --name host2 --address 192.0.2.12:5405 -")]
-    Join(daemon::Join),
+    Join(daemon::JoinArgs),
     /// Run resources for a cluster on a machine that is not a member (a remote node)
     #[command(
         args_conflicts_with_subcommands = true,
@@ -71,22 +71,22 @@ enum Command {
              Can also be invoked as pacemaker-remoted; bundle containers do so, and get their \
              certificate\nfrom the cluster."
     )]
-    Remote(Remote),
+    Remote(RemoteArgs),
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
-    Stop(daemon::Stop),
+    Stop(daemon::StopArgs),
     /// The crm shell
     #[command(disable_help_flag = true)]
-    Crm(Rest),
+    Crm(PassthroughArgs),
     /// Simulate what the cluster would do; takes crm_simulate's options
     #[command(disable_help_flag = true)]
-    Simulate(Rest),
+    Simulate(PassthroughArgs),
     /// Run three hosts on this machine, inject a fault, and measure the outage that a client sees
     #[command(disable_help_flag = true)]
-    Demo(Rest),
+    Demo(PassthroughArgs),
     /// Run a built-in resource agent
     #[command(after_help = "Example:\n  systole agent IPaddr2 meta-data")]
-    Agent(Rest),
+    Agent(PassthroughArgs),
     /// Initialize a shared disk for SBD fencing, and send messages through it
     #[command(
         after_help = "Examples:\n  systole sbd -d /dev/disk/by-id/DISK create        OVERWRITES the first \
@@ -97,7 +97,7 @@ enum Command {
              [\"/dev/disk/by-id/DISK\"]. fence_sbd runs\n/usr/sbin/sbd: if that is not installed, \
              a symlink of that name to this binary works instead."
     )]
-    Sbd(sbd::Tool),
+    Sbd(sbd::SbdArgs),
     /// Serve the web UI and Prometheus metrics
     #[command(
         args_conflicts_with_subcommands = true,
@@ -110,7 +110,7 @@ enum Command {
              under [web] reach both at https://THIS-MACHINE:7630, with a link or token from \
              `systole token --web`."
     )]
-    Web(web::Web),
+    Web(web::WebArgs),
     /// Print a systemd unit for the daemon
     #[command(
         after_help = "Examples:\n  systole unit > /etc/systemd/system/systole.service\n  \
@@ -170,65 +170,65 @@ enum Command {
         subcommand,
         after_help = "Examples:\n  systole lab chaos --minutes 10 --seed 1\n  systole lab chaos --help\n  systole lab calm --minutes 60 --profile fast"
     )]
-    Lab(Lab),
+    Lab(LabCommand),
     /// Stop the resources of a dead daemon (started by the daemon)
     #[command(hide = true)]
-    Guard(Dir),
+    Guard(DirArgs),
 }
 
 #[derive(Debug, Subcommand)]
-enum Lab {
+enum LabCommand {
     /// Inject sequential and overlapping faults, and audit the cluster in between
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab chaos --minutes 10 --seed 1"
     )]
-    Chaos(Rest),
+    Chaos(PassthroughArgs),
     /// Soak test: load the machine without injecting faults, and count false alarms
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab calm --minutes 60 --profile fast"
     )]
-    Calm(Rest),
+    Calm(PassthroughArgs),
     /// Fail machines one after another, and measure the outage that a client sees
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab outages --rounds 100 --disks /var/tmp --stall 5000 --busy-disk"
     )]
-    Outages(Rest),
+    Outages(PassthroughArgs),
     /// Run a deterministic simulation of whole nodes with fault injection
     #[cfg(any(debug_assertions, feature = "simulation"))]
     #[command(after_help = "Examples:\n  systole lab sim --seeds 1000\n  \
         systole lab sim --from 17 --seeds 1 --scenario three --trace")]
-    Sim(daemon::simulation::Sim),
+    Sim(daemon::simulation::SimArgs),
 }
 
 #[derive(Debug, Args)]
-struct Remote {
+struct RemoteArgs {
     #[command(subcommand)]
     command: Option<RemoteCommand>,
     #[command(flatten)]
-    options: daemon::remote::Options,
+    options: daemon::remote::RemoteArgs,
 }
 
 #[derive(Debug, Subcommand)]
 enum RemoteCommand {
     /// Enroll this machine as a remote node, using a token created for it
     #[command(after_help = "Example:\n  systole remote join TOKEN")]
-    Join(daemon::remote::Join),
+    Join(daemon::remote::RemoteJoinArgs),
 }
 
 #[derive(Debug, Args)]
-struct Dir {
+struct DirArgs {
     /// Node directory. Default: /var/lib/systole and /run/systole
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-struct Daemon {
+struct DaemonArgs {
     #[command(flatten)]
-    dir: Dir,
+    dir: DirArgs,
     /// Timing profile: fast, normal or wan. Default: the configured profile
     #[arg(long)]
     profile: Option<String>,
@@ -238,7 +238,7 @@ struct Daemon {
 }
 
 #[derive(Debug, Args)]
-struct Rest {
+struct PassthroughArgs {
     /// Arguments, passed on unchanged
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<OsString>,
@@ -246,9 +246,9 @@ struct Rest {
 
 /// Runs the VirtualServer agent. Its actions report to their caller; only the long-running process
 /// logs.
-fn virtual_server(args: &[String]) -> Option<u8> {
+fn run_virtual_server_agent(args: &[String]) -> Option<u8> {
     let call = balance::called_as(args)?;
-    if matches!(call, balance::Call::Serve(_)) {
+    if matches!(call, balance::InvocationMode::Serve(_)) {
         daemon::start_log();
     }
     Some(balance::main(&call))
@@ -263,7 +263,7 @@ fn main() -> ExitCode {
         .collect();
     let doors = [
         vip::called_as,
-        virtual_server,
+        run_virtual_server_agent,
         vrrp::called_as,
         cli::cmd::simulate::called_as,
         demo::called_as,
@@ -298,7 +298,7 @@ fn main() -> ExitCode {
         Command::Sbd(tool) => ExitCode::from(sbd::run(&tool)),
         Command::Guard(dir) => daemon::guard_process(dir.dir.as_deref()),
         #[cfg(any(debug_assertions, feature = "simulation"))]
-        Command::Lab(Lab::Sim(sim)) => daemon::simulation::lab(&sim),
+        Command::Lab(LabCommand::Sim(sim)) => daemon::simulation::lab(&sim),
         Command::Web(web) => {
             daemon::start_log();
             web::run(&web)
@@ -323,7 +323,7 @@ fn main() -> ExitCode {
         Command::Crm(_)
         | Command::Simulate(_)
         | Command::Demo(_)
-        | Command::Lab(Lab::Chaos(_) | Lab::Calm(_) | Lab::Outages(_)) => {
+        | Command::Lab(LabCommand::Chaos(_) | LabCommand::Calm(_) | LabCommand::Outages(_)) => {
             unreachable!("dispatched before argument parsing")
         }
     }

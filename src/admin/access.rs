@@ -17,7 +17,10 @@ use crate::{
     cib::{self, Cib, Command},
     clock,
     raft::Outcome,
-    rpc::{self, AdminAnswer, AdminRequest, Behalf, ClusterStatus, Pass, Paths, Question},
+    rpc::{
+        self, AdminRequest, AdminResponse, ClusterStatus, ImpersonatedRequest, Paths, Question,
+        UserCredential,
+    },
     terms::{CrmExit, FEATURE_SET, text},
     xml::{Element, Limits, write},
 };
@@ -33,7 +36,7 @@ pub trait Access {
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
         let cib = self.cib()?;
         let status = match self.live().then(|| self.ask(AdminRequest::Status)) {
-            Some(Ok(AdminAnswer::Status(status))) => Some(*status),
+            Some(Ok(AdminResponse::Status(status))) => Some(*status),
             _ => None,
         };
         Ok((cib, status))
@@ -43,7 +46,7 @@ pub trait Access {
     /// CIB gives different decisions.
     fn deciding(&mut self) -> Result<Cib, Failure> {
         let cib = self.cib()?;
-        let hidden = hidden(&cib);
+        let hidden = missing_sections(&cib);
         if hidden.is_empty() || !self.live() {
             return Ok(cib);
         }
@@ -62,7 +65,7 @@ pub trait Access {
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure>;
 
     /// Sends a request that only a daemon can answer.
-    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure>;
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure>;
 
     /// Whether this is a live cluster.
     fn live(&self) -> bool;
@@ -120,7 +123,7 @@ pub fn edit(
 /// Returns the sections that scheduling depends on and that are missing. A complete CIB has all of
 /// them.
 #[doc(hidden)]
-pub fn hidden(cib: &Cib) -> Vec<&'static str> {
+pub fn missing_sections(cib: &Cib) -> Vec<&'static str> {
     let all = ["crm_config", "nodes", "resources", "constraints"];
     let there = |name: &&str| cib.section(name).is_some();
     all.into_iter().filter(|name| !there(name)).collect()
@@ -128,16 +131,16 @@ pub fn hidden(cib: &Cib) -> Vec<&'static str> {
 
 /// A CIB in a file.
 #[derive(Debug)]
-pub struct File {
+pub struct FileAccess {
     path: PathBuf,
     user: String,
     read: Option<Cib>,
 }
 
-impl File {
+impl FileAccess {
     /// The file need not exist until it is read.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        File {
+        FileAccess {
             path: path.into(),
             user: String::new(),
             read: None,
@@ -189,7 +192,7 @@ impl File {
     }
 }
 
-impl Access for File {
+impl Access for FileAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         let cib = self.document()?;
         if self.user.is_empty() {
@@ -235,7 +238,7 @@ impl Access for File {
         Ok(answer)
     }
 
-    fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
             "this operation requires a running cluster, not a CIB file",
@@ -264,10 +267,10 @@ impl Access for File {
 /// copy always exists.
 fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
-        return store(path, text);
+        return store_atomically(path, text);
     };
-    let beside = beside(path);
-    store(&beside, text)?;
+    let beside = unique_sibling_path(path);
+    store_atomically(&beside, text)?;
     let written = file
         .write_all(text.as_bytes())
         .and_then(|()| file.set_len(text.len() as u64))
@@ -286,13 +289,13 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn folder(path: &Path) -> &Path {
+fn parent_dir(path: &Path) -> &Path {
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     folder.unwrap_or(Path::new("."))
 }
 
 /// Returns a unique path in the same directory.
-fn beside(path: &Path) -> PathBuf {
+fn unique_sibling_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.{}", Uuid::new_v4()))
 }
@@ -300,7 +303,7 @@ fn beside(path: &Path) -> PathBuf {
 /// Replaces a file atomically and durably: readers see the complete old or new content, and the new
 /// content survives a power loss.
 #[doc(hidden)]
-pub fn store(path: &Path, text: &str) -> Result<(), Failure> {
+pub fn store_atomically(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |error: std::io::Error| {
         let failure = Failure::from(error);
         Failure::new(
@@ -309,7 +312,7 @@ pub fn store(path: &Path, text: &str) -> Result<(), Failure> {
         )
     };
     let mode = fs::metadata(path).map_or(0o600, |data| data.permissions().mode() & 0o777);
-    let beside = beside(path);
+    let beside = unique_sibling_path(path);
     let mut file = fs::OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -320,7 +323,7 @@ pub fn store(path: &Path, text: &str) -> Result<(), Failure> {
         .write_all(text.as_bytes())
         .and_then(|()| file.sync_all())
         .and_then(|()| fs::rename(&beside, path))
-        .and_then(|()| match fs::File::open(folder(path)) {
+        .and_then(|()| match fs::File::open(parent_dir(path)) {
             Ok(folder) => folder.sync_all(),
             // The directory may be writable but not readable, in which case it cannot be synced.
             Err(_) => Ok(()),
@@ -334,39 +337,39 @@ pub fn store(path: &Path, text: &str) -> Result<(), Failure> {
 
 /// Connects to the local daemon.
 pub fn daemon() -> Box<dyn Access> {
-    Box::new(Daemon::new(Paths::from_env().socket))
+    Box::new(DaemonAccess::new(Paths::from_env().socket))
 }
 
 /// Connects to the daemon at `socket`.
 #[doc(hidden)]
-pub fn at(socket: PathBuf) -> Box<dyn Access> {
-    Box::new(Daemon::new(socket))
+pub fn connect_to_socket(socket: PathBuf) -> Box<dyn Access> {
+    Box::new(DaemonAccess::new(socket))
 }
 
 /// Connects to the daemon at `socket`, impersonating a client of a multi-user process.
 #[doc(hidden)]
-pub fn on_behalf(socket: PathBuf, pass: Pass) -> Box<dyn Access> {
-    Box::new(Daemon {
+pub fn connect_impersonating(socket: PathBuf, pass: UserCredential) -> Box<dyn Access> {
+    Box::new(DaemonAccess {
         pass: Some(pass),
-        ..Daemon::new(socket)
+        ..DaemonAccess::new(socket)
     })
 }
 
 /// Response timeout; long enough for manual fencing.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A daemon reached through its socket.
 #[derive(Debug)]
-struct Daemon {
+struct DaemonAccess {
     socket: PathBuf,
     client: Uuid,
     writes: u64,
     comment: String,
     /// The impersonated user; `None` if the socket's peer credentials identify the caller.
-    pass: Option<Pass>,
+    pass: Option<UserCredential>,
 }
 
-impl Daemon {
+impl DaemonAccess {
     fn new(socket: PathBuf) -> Self {
         Self {
             socket,
@@ -377,28 +380,32 @@ impl Daemon {
         }
     }
 
-    fn sent(&self, request: AdminRequest) -> AdminRequest {
+    fn with_impersonation(&self, request: AdminRequest) -> AdminRequest {
         match self.pass.clone() {
-            Some(pass) => Behalf { pass, request }.into(),
+            Some(pass) => ImpersonatedRequest { pass, request }.into(),
             None => request,
         }
     }
 
-    fn call(&self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
-        let answer = rpc::call_blocking(&self.socket, &self.sent(request), PATIENCE)
-            .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
+    fn call(&self, request: AdminRequest) -> Result<AdminResponse, Failure> {
+        let answer = rpc::call_blocking(
+            &self.socket,
+            &self.with_impersonation(request),
+            RESPONSE_TIMEOUT,
+        )
+        .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
         match answer {
-            AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
+            AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
             answer => Ok(answer),
         }
     }
 
     /// Sends a write. Writes are deduplicated by sequence number, so retrying after a lost response
     /// is safe.
-    fn send(
+    fn send_write(
         &mut self,
         request: impl Fn(Uuid, u64) -> AdminRequest,
-    ) -> Result<AdminAnswer, Failure> {
+    ) -> Result<AdminResponse, Failure> {
         self.writes += 1;
         let request = request(self.client, self.writes);
         let mut left = 3;
@@ -410,7 +417,7 @@ impl Daemon {
         }
     }
 
-    fn commented(&self, command: Command) -> Command {
+    fn with_origin(&self, command: Command) -> Command {
         let mut command = command.at(clock::wall_s());
         if self.pass.is_some() {
             command.origin.client = "web".to_owned();
@@ -422,7 +429,7 @@ impl Daemon {
     }
 }
 
-fn query() -> AdminRequest {
+fn query_request() -> AdminRequest {
     let command = Command::new(cib::Op::Query, cib::Target::Whole, None);
     AdminRequest::Query {
         local: false,
@@ -431,75 +438,76 @@ fn query() -> AdminRequest {
 }
 
 /// Parses the CIB in a daemon response.
-fn read(answer: AdminAnswer) -> Result<Cib, Failure> {
+fn parse_cib_response(answer: AdminResponse) -> Result<Cib, Failure> {
     match answer {
-        AdminAnswer::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
+        AdminResponse::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
             Failure::new(
                 CrmExit::PROTOCOL,
                 format!("failed to parse the CIB sent by the daemon: {error}"),
             )
         }),
-        AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
-        other => Err(unexpected(&other)),
+        AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
+        other => Err(unexpected_response(&other)),
     }
 }
 
-impl Access for Daemon {
+impl Access for DaemonAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
-        read(self.call(query())?)
+        parse_cib_response(self.call(query_request())?)
     }
 
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
-        let requests = [query(), AdminRequest::Status].map(|request| self.sent(request));
-        let answers = rpc::call_all_blocking(&self.socket, &requests, PATIENCE)
+        let requests =
+            [query_request(), AdminRequest::Status].map(|request| self.with_impersonation(request));
+        let answers = rpc::call_all_blocking(&self.socket, &requests, RESPONSE_TIMEOUT)
             .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
-        let [cib, status] = <[AdminAnswer; 2]>::try_from(answers)
+        let [cib, status] = <[AdminResponse; 2]>::try_from(answers)
             .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
         let status = match status {
-            AdminAnswer::Status(status) => Some(*status),
+            AdminResponse::Status(status) => Some(*status),
             // The CIB is still useful without a DC, or for a read-only user.
             _ => None,
         };
-        Ok((read(cib)?, status))
+        Ok((parse_cib_response(cib)?, status))
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
-        let command = Box::new(self.commented(command));
-        let answer = self.send(|client, seq| AdminRequest::Write {
+        let command = Box::new(self.with_origin(command));
+        let answer = self.send_write(|client, seq| AdminRequest::Write {
             client,
             seq,
             command: command.clone(),
         })?;
         match answer {
-            AdminAnswer::Written(answer) => match answer.outcome {
+            AdminResponse::Written(answer) => match answer.outcome {
                 Outcome::Failed(error) => Err(error.into()),
                 Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
                 Outcome::Done(element) => Ok(element),
                 _ => Ok(None),
             },
-            AdminAnswer::Xml(text) => crate::xml::parse(&text, &Limits::STORED)
+            AdminResponse::Xml(text) => crate::xml::parse(&text, &Limits::STORED)
                 .map(Some)
                 .map_err(|error| Failure::new(CrmExit::PROTOCOL, error.to_string())),
-            AdminAnswer::Done => Ok(None),
-            other => Err(unexpected(&other)),
+            AdminResponse::Done => Ok(None),
+            other => Err(unexpected_response(&other)),
         }
     }
 
     fn try_out(&mut self, command: Command, within_s: u64) -> Result<(), Failure> {
-        let command = Box::new(self.commented(command));
-        let answer = self.send(|client, seq| AdminRequest::Try {
+        let command = Box::new(self.with_origin(command));
+        let answer = self.send_write(|client, seq| AdminRequest::Try {
             client,
             seq,
             command: command.clone(),
             within_s,
         })?;
         match answer {
-            AdminAnswer::Written(answer) => match answer.outcome {
+            AdminResponse::Written(answer) => match answer.outcome {
                 Outcome::Failed(error) => Err(error.into()),
                 Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
                 _ => Ok(()),
             },
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -507,7 +515,7 @@ impl Access for Daemon {
         text.clone_into(&mut self.comment);
     }
 
-    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {
         self.call(request)
     }
 
@@ -518,22 +526,22 @@ impl Access for Daemon {
 
 /// Sends a typed request to the daemon and decodes the matching response.
 #[doc(hidden)]
-pub fn question<Q: Question<AdminRequest>>(
+pub fn send_request<Q: Question<AdminRequest>>(
     access: &mut dyn Access,
     question: Q,
 ) -> Result<Q::Answer, Failure> {
     match access.ask(question.request())? {
-        AdminAnswer::Json(value) => serde_json::from_value(value)
+        AdminResponse::Json(value) => serde_json::from_value(value)
             .map_err(|error| Failure::new(CrmExit::PROTOCOL, error.to_string())),
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_response(&other)),
     }
 }
 
 /// Returns the error for a response that does not match the request.
 #[doc(hidden)]
-pub fn unexpected(answer: &AdminAnswer) -> Failure {
+pub fn unexpected_response(answer: &AdminResponse) -> Failure {
     match answer {
-        AdminAnswer::Failed { exit, message } => Failure::new(*exit, message.clone()),
+        AdminResponse::Failed { exit, message } => Failure::new(*exit, message.clone()),
         _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").cure(
             "the daemon and the tool have different versions; install the same version for both",
         ),
@@ -542,14 +550,14 @@ pub fn unexpected(answer: &AdminAnswer) -> Failure {
 
 /// Opens the local cluster, or the CIB file named by the environment.
 #[doc(hidden)]
-pub fn reach(file: Option<&str>) -> Box<dyn Access> {
+pub fn open_cluster(file: Option<&str>) -> Box<dyn Access> {
     let named = file
         .map(OsString::from)
         .or_else(|| std::env::var_os("CIB_file"));
     match named.filter(|file| !file.is_empty()) {
-        Some(file) => in_file(file.into()),
+        Some(file) => open_cib_file(file.into()),
         None => match active_shadow() {
-            Some(name) => in_file(shadow_file(&name)),
+            Some(name) => open_cib_file(shadow_file(&name)),
             None => daemon(),
         },
     }
@@ -558,25 +566,25 @@ pub fn reach(file: Option<&str>) -> Box<dyn Access> {
 /// Resolves a CIB argument to the shadow CIB of that name (`crm cib new`). `None` means it is a
 /// file name.
 #[doc(hidden)]
-pub fn copy_named(word: &str) -> Option<PathBuf> {
+pub fn resolve_shadow_cib(word: &str) -> Option<PathBuf> {
     let file = shadow_file(OsStr::new(word));
     (!word.contains('/') && !word.is_empty() && file.exists()).then_some(file)
 }
 
 /// Bypasses the active shadow CIB: opens the CIB file named by the environment, or the daemon.
 #[doc(hidden)]
-pub fn behind_shadow() -> Box<dyn Access> {
+pub fn open_without_shadow() -> Box<dyn Access> {
     match std::env::var_os("CIB_file").filter(|file| !file.is_empty()) {
-        Some(file) => in_file(file.into()),
+        Some(file) => open_cib_file(file.into()),
         None => daemon(),
     }
 }
 
 /// Opens a CIB file. No daemon identifies the caller, so the user is taken from the environment, if
 /// set.
-fn in_file(file: PathBuf) -> Box<dyn Access> {
+fn open_cib_file(file: PathBuf) -> Box<dyn Access> {
     let user = std::env::var("CIB_user").unwrap_or_default();
-    Box::new(File::new(file).on_behalf_of(user))
+    Box::new(FileAccess::new(file).on_behalf_of(user))
 }
 
 /// Returns the name of the active shadow CIB.
@@ -595,6 +603,10 @@ pub fn shadow_file(name: &OsStr) -> PathBuf {
     Path::new(&folder).join(file)
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::FileAccess as File;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -611,7 +623,7 @@ mod tests {
             unreachable!("nothing is written")
         }
 
-        fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+        fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
             unreachable!("nothing is asked")
         }
 

@@ -13,14 +13,14 @@ use std::path::{Path, PathBuf};
 use crate::xml::Element;
 
 /// An API version: major and minor.
-type Form = (u32, u32);
+type ApiVersion = (u32, u32);
 
-/// The API version of Pacemaker 2.1.5. `LATER` lists the attributes that it does not know, found by
+/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that it does not know, found by
 /// validating our output against its schema.
 /// Gap: versions between this one and ours get our current format.
-const OLD: Form = (2, 25);
+const LEGACY_API_VERSION: ApiVersion = (2, 25);
 
-const LATER: &[(&str, &str)] = &[
+const NEWER_ATTRIBUTES: &[(&str, &str)] = &[
     ("bundle", "maintenance"),
     ("clone", "maintenance"),
     ("cluster_options", "fencing-enabled"),
@@ -35,63 +35,64 @@ const LATER: &[(&str, &str)] = &[
 
 /// Adapts a tool's XML result to the API version that local clients understand.
 #[must_use]
-pub fn spoken_here(document: Element) -> Element {
+pub fn adapt_to_local_clients(document: Element) -> Element {
     let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
     let called = std::env::args_os().next().unwrap_or_default();
-    let Some(folder) = folder(said.map(PathBuf::from), Path::new(&called)) else {
+    let Some(folder) = schema_dir(said.map(PathBuf::from), Path::new(&called)) else {
         return document;
     };
-    spoken(newest(&folder.join("api")), document)
+    adapt_to_version(newest_schema_version(&folder.join("api")), document)
 }
 
 /// Whether the caller expects the current tools. A caller that uses a Pacemaker tool name is
 /// assumed to be a 2.1 client unless a newer schema is installed; one that sets a schema directory
 /// without any 2.1 schema is not.
-pub fn is_todays() -> bool {
+pub fn expects_current_tools() -> bool {
     let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
     let is_said = said.is_some();
     let called = std::env::args_os().next().unwrap_or_default();
-    folder(said.map(PathBuf::from), Path::new(&called))
-        .is_none_or(|folder| newest(&folder.join("api")).map_or(is_said, |form| form > OLD))
+    schema_dir(said.map(PathBuf::from), Path::new(&called)).is_none_or(|folder| {
+        newest_schema_version(&folder.join("api")).map_or(is_said, |form| form > LEGACY_API_VERSION)
+    })
 }
 
 /// Returns the schema directory: from the environment, or the default one if the tool was called by
 /// its Pacemaker name.
-fn folder(said: Option<PathBuf>, called: &Path) -> Option<PathBuf> {
+fn schema_dir(said: Option<PathBuf>, called: &Path) -> Option<PathBuf> {
     let by_own_name = called.file_name().is_some_and(|name| name == "systole");
     let usual = || PathBuf::from(super::schemas::USUAL);
     said.or_else(|| (!by_own_name).then(usual))
 }
 
 /// Returns the newest API version that has a schema; `None` if there is no schema.
-fn newest(folder: &Path) -> Option<Form> {
+fn newest_schema_version(folder: &Path) -> Option<ApiVersion> {
     let entries = std::fs::read_dir(folder).ok()?;
     let names = entries.flatten().map(|entry| entry.file_name());
-    names.filter_map(|name| form_of(name.to_str()?)).max()
+    names.filter_map(|name| parse_version(name.to_str()?)).max()
 }
 
-fn form_of(name: &str) -> Option<Form> {
+fn parse_version(name: &str) -> Option<ApiVersion> {
     let version = name.strip_prefix("api-result-")?.strip_suffix(".rng")?;
     let (major, minor) = version.split_once('.')?;
     Some((major.parse().ok()?, minor.parse().ok()?))
 }
 
-fn spoken(newest: Option<Form>, mut document: Element) -> Element {
-    let Some(form) = newest.filter(|form| *form <= OLD) else {
+fn adapt_to_version(newest: Option<ApiVersion>, mut document: Element) -> Element {
+    let Some(form) = newest.filter(|form| *form <= LEGACY_API_VERSION) else {
         return document;
     };
     document.set("api-version", &format!("{}.{}", form.0, form.1));
-    without_later(&mut document);
+    strip_newer_attributes(&mut document);
     document
 }
 
-fn without_later(element: &mut Element) {
-    for (tag, name) in LATER {
+fn strip_newer_attributes(element: &mut Element) {
+    for (tag, name) in NEWER_ATTRIBUTES {
         if element.is(tag) {
             element.unset(name);
         }
     }
-    element.children_mut().for_each(without_later);
+    element.children_mut().for_each(strip_newer_attributes);
 }
 
 #[cfg(test)]
@@ -109,19 +110,20 @@ mod tests {
 
     #[test]
     fn old_schema_omits_later_attributes() {
-        let old = spoken(Some((2, 25)), answer());
+        let old = adapt_to_version(Some((2, 25)), answer());
         assert_eq!(old.get("api-version"), Some("2.25"));
         let rsc = old.find_id("r").expect("it is there");
         assert!(!rsc.has("removed"));
         for new in [Some((2, 26)), None] {
-            assert_eq!(spoken(new, answer()), answer());
+            assert_eq!(adapt_to_version(new, answer()), answer());
         }
     }
 
     #[test]
     fn systole_name_selects_current_format() {
-        let of =
-            |said: Option<&str>, called: &str| folder(said.map(PathBuf::from), Path::new(called));
+        let of = |said: Option<&str>, called: &str| {
+            schema_dir(said.map(PathBuf::from), Path::new(called))
+        };
         let usual = Some(PathBuf::from(crate::schemas::USUAL));
         assert_eq!(of(None, "/usr/sbin/crm_mon"), usual);
         assert_eq!(of(None, "crm"), usual);
@@ -133,7 +135,7 @@ mod tests {
     #[test]
     fn picks_newest_schema() {
         let folder = tempfile::tempdir().expect("a folder");
-        assert_eq!(newest(&folder.path().join("none")), None);
+        assert_eq!(newest_schema_version(&folder.path().join("none")), None);
         for name in [
             "api-result-2.9.rng",
             "api-result-2.25.rng",
@@ -142,6 +144,6 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(name), "").expect("a file");
         }
-        assert_eq!(newest(folder.path()), Some((2, 25)));
+        assert_eq!(newest_schema_version(folder.path()), Some((2, 25)));
     }
 }

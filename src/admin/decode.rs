@@ -4,15 +4,15 @@ use crate::{
     failure::Failure,
     terms::{
         CrmExit,
-        encoding::{self, Illegible, Written},
+        encoding::{self, DecodeError, DecodedFile},
     },
 };
 
 /// Decodes a file, detecting its encoding.
-pub fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Written<'a>, Failure> {
+pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, Failure> {
     encoding::read(bytes).map_err(|why| {
         let at = match &why {
-            Illegible::Binary(line) => format!("{name}:{line}: this is not text"),
+            DecodeError::Binary(line) => format!("{name}:{line}: this is not text"),
             why => format!("{name}: {why}"),
         };
         Failure::new(CrmExit::DATA, at).cure("nothing was changed; save it as UTF-8")
@@ -20,8 +20,8 @@ pub fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Written<'a>, Failure> {
 }
 
 /// Like `read`, and also returns a warning if the encoding was guessed.
-pub fn text(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
-    let written = read(name, bytes)?;
+pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
+    let written = decode_file(name, bytes)?;
     let guessed = written.guessed_from_line.map(|line| {
         format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to be sure")
     });

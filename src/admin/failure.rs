@@ -5,13 +5,13 @@ use std::{fmt, io::stderr, ops::Range};
 use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, SourceCode};
 
 use super::{
-    out::{Out, visible, visible_in_place},
+    out::{OutputWriter, escape_controls, mask_controls},
     terminal,
 };
 use crate::{cib, language::SyntaxError, terms::CrmExit};
 
 /// Width of the source excerpt when the output is not a terminal.
-const WIDTH: usize = 100;
+const DEFAULT_EXCERPT_WIDTH: usize = 100;
 
 /// The error of a rejected or failed command.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,11 +60,11 @@ impl Failure {
     }
 
     /// Prints the error. Failures to write to standard error are ignored.
-    pub fn tell(&self, errors: &mut Out, colour: bool) {
+    pub fn tell(&self, errors: &mut OutputWriter, colour: bool) {
         if self.message.is_empty() {
             return;
         }
-        let shown = errors.is_terminal().then(|| self.visible());
+        let shown = errors.is_terminal().then(|| self.escaped());
         let theme = if colour {
             GraphicalTheme::unicode()
         } else {
@@ -74,24 +74,27 @@ impl Failure {
         // Wrap only on a terminal: scripts expect a message on one line.
         let columns = shown.as_ref().map(|_| terminal::size(stderr()).0);
         let handler = GraphicalReportHandler::new_themed(theme)
-            .with_width(columns.unwrap_or(WIDTH))
+            .with_width(columns.unwrap_or(DEFAULT_EXCERPT_WIDTH))
             .with_wrap_lines(columns.is_some());
         let shown = shown.as_ref().unwrap_or(self);
         if handler.render_report(&mut text, shown).is_err() {
             text = format!("{shown}\n");
         }
-        let _ = errors.paint(text.trim_start_matches('\n'));
+        let _ = errors.write_styled(text.trim_start_matches('\n'));
     }
 
     /// Returns a copy with control characters escaped for a terminal, since it may contain user
     /// input.
-    fn visible(&self) -> Self {
+    fn escaped(&self) -> Self {
         let source = self.source.as_ref();
         Self {
             exit: self.exit,
-            message: visible(&self.message).into_owned(),
-            help: self.help.as_ref().map(|help| visible(help).into_owned()),
-            source: source.map(|(text, span)| (visible_in_place(text), span.clone())),
+            message: escape_controls(&self.message).into_owned(),
+            help: self
+                .help
+                .as_ref()
+                .map(|help| escape_controls(help).into_owned()),
+            source: source.map(|(text, span)| (mask_controls(text), span.clone())),
         }
     }
 }
@@ -147,7 +150,7 @@ impl From<std::io::Error> for Failure {
 
 /// Returns the system's message for an errno value.
 #[doc(hidden)]
-pub fn system_text(code: i32) -> String {
+pub fn errno_message(code: i32) -> String {
     let text = std::io::Error::from_raw_os_error(code).to_string();
     match text.strip_suffix(&format!(" (os error {code})")) {
         Some(text) => text.to_owned(),

@@ -3,7 +3,7 @@
 //! User-supplied text (names, values, comments, agent output) must not move the cursor, hide text
 //! or reverse its direction, so on a terminal every control character is printed as its code point.
 //! Pipes and files get the bytes unchanged: nothing interprets them there, and scripts must read
-//! back what was written. Our own colours and cursor movements go through [`Out::paint`].
+//! back what was written. Our own colours and cursor movements go through [`OutputWriter::write_styled`].
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::sync::Mutex;
 
 /// An output stream, file or other writer.
-pub struct Out {
+pub struct OutputWriter {
     to: Box<dyn Write>,
     terminal: bool,
 }
 
-impl Out {
+impl OutputWriter {
     /// Wraps a standard stream.
     pub fn on(stream: impl Write + IsTerminal + 'static) -> Self {
         Self {
@@ -39,24 +39,24 @@ impl Out {
         self.terminal
     }
 
-    /// Writes text with escape sequences. User-supplied parts must be escaped with [`visible`]
+    /// Writes text with escape sequences. User-supplied parts must be escaped with [`escape_controls`]
     /// first.
     ///
     /// # Errors
     /// Fails if the stream is closed.
     #[doc(hidden)]
-    pub fn paint(&mut self, text: &str) -> std::io::Result<()> {
+    pub fn write_styled(&mut self, text: &str) -> std::io::Result<()> {
         self.to.write_all(text.as_bytes())
     }
 }
 
-impl Write for Out {
+impl Write for OutputWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         if !self.terminal {
             return self.to.write(bytes);
         }
         let text = String::from_utf8_lossy(bytes);
-        self.to.write_all(visible(&text).as_bytes())?;
+        self.to.write_all(escape_controls(&text).as_bytes())?;
         Ok(bytes.len())
     }
 
@@ -67,20 +67,20 @@ impl Write for Out {
 
 /// Whether a terminal would interpret the character instead of showing it. The last ranges are
 /// bidirectional controls.
-fn acts(c: char) -> bool {
+fn is_terminal_control(c: char) -> bool {
     (c.is_control() && !matches!(c, '\n' | '\t'))
         || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes each character that a terminal would interpret as `\u{..}`.
 #[doc(hidden)]
-pub fn visible(text: &str) -> Cow<'_, str> {
-    if !text.contains(acts) {
+pub fn escape_controls(text: &str) -> Cow<'_, str> {
+    if !text.contains(is_terminal_control) {
         return text.into();
     }
     let mut shown = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        match acts(c) {
+        match is_terminal_control(c) {
             true => shown.extend(c.escape_unicode()),
             false => shown.push(c),
         }
@@ -89,8 +89,8 @@ pub fn visible(text: &str) -> Cow<'_, str> {
 }
 
 /// Like `visible`, but preserves byte offsets: each byte of such a character becomes `?`.
-pub(crate) fn visible_in_place(text: &str) -> String {
-    let shown = |c: char| match acts(c) {
+pub(crate) fn mask_controls(text: &str) -> String {
+    let shown = |c: char| match is_terminal_control(c) {
         true => "?".repeat(c.len_utf8()),
         false => c.to_string(),
     };
@@ -100,9 +100,9 @@ pub(crate) fn visible_in_place(text: &str) -> String {
 /// An in-memory output buffer.
 #[derive(Clone, Default)]
 #[doc(hidden)]
-pub struct Kept(Arc<Mutex<Vec<u8>>>);
+pub struct OutputBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Kept {
+impl OutputBuffer {
     /// Takes the text written so far.
     pub fn take(&self) -> String {
         let bytes = std::mem::take(&mut *self.0.lock().expect("no panic while held"));
@@ -110,7 +110,7 @@ impl Kept {
     }
 }
 
-impl Write for Kept {
+impl Write for OutputBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0
             .lock()
@@ -124,27 +124,31 @@ impl Write for Kept {
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::OutputWriter as Out;
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::out::Kept;
+    use crate::out::OutputBuffer;
 
     #[test]
     fn escapes_control_characters_on_a_terminal() {
         let text = "a\tb\u{1b}[2J\r\u{9b}1A\u{7f}\u{202e}ä\n";
         let shown = "a\tb\\u{1b}[2J\\u{d}\\u{9b}1A\\u{7f}\\u{202e}ä\n";
         for (terminal, expected) in [(true, shown), (false, text)] {
-            let kept = Kept::default();
-            let mut out = Out {
+            let kept = OutputBuffer::default();
+            let mut out = OutputWriter {
                 to: Box::new(kept.clone()),
                 terminal,
             };
             write!(out, "{text}").expect("it is kept");
             assert_eq!(kept.take(), expected);
-            out.paint("\u{1b}[H").expect("it is kept");
+            out.write_styled("\u{1b}[H").expect("it is kept");
             assert_eq!(kept.take(), "\u{1b}[H");
         }
-        assert_eq!(visible_in_place(text).len(), text.len());
-        assert!(!visible_in_place(text).contains(acts));
+        assert_eq!(mask_controls(text).len(), text.len());
+        assert!(!mask_controls(text).contains(is_terminal_control));
     }
 }

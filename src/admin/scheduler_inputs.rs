@@ -51,43 +51,43 @@ impl Series {
 
 /// The name of one saved input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name {
+pub struct InputName {
     /// Its series.
     pub series: Series,
     /// Its number in the series.
     pub number: u32,
 }
 
-impl Name {
+impl InputName {
     /// Parses `pe-input-7.bz2`, `pe-input-7` or just `7`.
     #[must_use]
-    pub fn parse(text: &str) -> Option<Name> {
+    pub fn parse(text: &str) -> Option<InputName> {
         let text = text.strip_suffix(".bz2").unwrap_or(text);
         for series in Series::ALL {
             let rest = text.strip_prefix(series.prefix());
             if let Some(number) = rest.and_then(|rest| rest.strip_prefix('-')) {
                 let number = number.parse().ok()?;
-                return Some(Name { series, number });
+                return Some(InputName { series, number });
             }
         }
         let number = text.parse().ok()?;
         let series = Series::Input;
-        Some(Name { series, number })
+        Some(InputName { series, number })
     }
 }
 
 /// Resolves an input by name, by number, or counting back from the newest as the crm shell does
 /// (`-1` is the previous one). Returns `None` if the text is invalid or too few inputs are stored.
 #[must_use]
-pub fn meant(data: &Path, text: &str) -> Option<Name> {
+pub fn meant(data: &Path, text: &str) -> Option<InputName> {
     let Some(back) = text.strip_prefix('-') else {
-        return Name::parse(text);
+        return InputName::parse(text);
     };
     let back: usize = back.parse().ok()?;
     list(data).ok()?.into_iter().rev().nth(back)
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for InputName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.series.prefix(), self.number)
     }
@@ -101,18 +101,18 @@ pub fn folder(data: &Path) -> PathBuf {
 
 /// Returns the path of a saved input.
 #[must_use]
-pub fn file(data: &Path, name: Name) -> PathBuf {
+pub fn file(data: &Path, name: InputName) -> PathBuf {
     folder(data).join(format!("{name}.bz2"))
 }
 
-const MARK: &str = "<!-- systole: nothing is left out; transition ";
+const COMPLETE_INPUT_MARKER: &str = "<!-- systole: nothing is left out; transition ";
 
 /// Serializes and compresses a scheduler input.
 pub fn pack(cib: &Element, transition: i64, now_s: i64) -> std::io::Result<Vec<u8>> {
     let mut cib = cib.clone();
     cib.set("execution-date", &now_s.to_string());
     let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
-    out.write_all(format!("{MARK}{transition} -->\n").as_bytes())?;
+    out.write_all(format!("{COMPLETE_INPUT_MARKER}{transition} -->\n").as_bytes())?;
     out.write_all(write::pretty(&cib).as_bytes())?;
     out.finish()
 }
@@ -131,16 +131,16 @@ pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
 /// private values; code that masks them removes the marker.
 #[must_use]
 pub fn transition_of(text: &[u8]) -> Option<i64> {
-    let line = text.strip_prefix(MARK.as_bytes())?;
+    let line = text.strip_prefix(COMPLETE_INPUT_MARKER.as_bytes())?;
     let end = line.iter().position(|byte| *byte == b' ')?;
     std::str::from_utf8(&line[..end]).ok()?.parse().ok()
 }
 
 /// One saved input.
 #[derive(Debug, Clone)]
-pub struct Saved {
+pub struct SavedInput {
     /// Its name.
-    pub name: Name,
+    pub name: InputName,
     /// The CIB given to the policy engine.
     pub cib: Element,
     /// The DC's transition number.
@@ -159,14 +159,14 @@ pub enum Error {
 }
 
 /// Reads a saved input.
-pub fn read(data: &Path, name: Name) -> Result<Saved, Error> {
+pub fn read(data: &Path, name: InputName) -> Result<SavedInput, Error> {
     unpacked(name, &std::fs::read(file(data, name))?)
 }
 
 /// Parses a saved input from its compressed bytes.
-pub fn unpacked(name: Name, packed: &[u8]) -> Result<Saved, Error> {
+pub fn unpacked(name: InputName, packed: &[u8]) -> Result<SavedInput, Error> {
     let text = unpack(packed)?;
-    Ok(Saved {
+    Ok(SavedInput {
         name,
         cib: crate::xml::parse(&text, &Limits::STORED)?,
         transition: transition_of(&text),
@@ -174,13 +174,13 @@ pub fn unpacked(name: Name, packed: &[u8]) -> Result<Saved, Error> {
 }
 
 /// Lists all saved inputs, oldest first. Sorts by time, since the numbers wrap around to 0.
-pub fn list(data: &Path) -> std::io::Result<Vec<Name>> {
+pub fn list(data: &Path) -> std::io::Result<Vec<InputName>> {
     let found = dated(data)?.into_iter();
     Ok(found.map(|(_, name)| name).collect())
 }
 
 /// Like `list`, with the modification time of each file.
-pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, Name)>> {
+pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, InputName)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder(data))? {
         let entry = entry?;
@@ -188,7 +188,7 @@ pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, Name)>> {
         let name = file
             .to_str()
             .filter(|name| name.ends_with(".bz2"))
-            .and_then(Name::parse);
+            .and_then(InputName::parse);
         if let Some(name) = name {
             found.push((entry.metadata()?.modified()?, name));
         }
@@ -197,13 +197,19 @@ pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, Name)>> {
     Ok(found)
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::InputName as Name;
+#[doc(hidden)]
+pub use self::SavedInput as Saved;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn parses_all_name_forms() {
-        let of = |text| Name::parse(text).map(|name| name.to_string());
+        let of = |text| InputName::parse(text).map(|name| name.to_string());
         assert_eq!(of("7").as_deref(), Some("pe-input-7"));
         assert_eq!(of("pe-warn-12.bz2").as_deref(), Some("pe-warn-12"));
         assert_eq!(of("pe-error-0").as_deref(), Some("pe-error-0"));

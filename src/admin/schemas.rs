@@ -10,16 +10,16 @@ pub const USUAL: &str = "/usr/share/pacemaker";
 /// A file that could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to write {}: {cause}", path.display())]
-pub struct NotWritten {
+pub struct SchemaWriteError {
     path: PathBuf,
     cause: std::io::Error,
 }
 
 /// Writes one file per schema into `dir`, creating it if needed. Returns the number of files.
-pub fn write(dir: &Path) -> Result<usize, NotWritten> {
+pub fn write(dir: &Path) -> Result<usize, SchemaWriteError> {
     let named = |path: &Path| {
         let path = path.to_owned();
-        move |cause| NotWritten { path, cause }
+        move |cause| SchemaWriteError { path, cause }
     };
     std::fs::create_dir_all(dir).map_err(named(dir))?;
     let mut written = 0;
@@ -33,3 +33,7 @@ pub fn write(dir: &Path) -> Result<usize, NotWritten> {
     }
     Ok(written)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::SchemaWriteError as NotWritten;

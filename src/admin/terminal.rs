@@ -7,13 +7,13 @@ use std::io::{IsTerminal, stdout};
 
 use rustix::fd::AsFd;
 
-use super::out::visible;
+use super::out::escape_controls;
 
 /// Default columns and rows if the terminal does not report its size.
-const SIZE: (usize, usize) = (80, 24);
+const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
 /// Minimum wrapping width.
-const NARROWEST: usize = 40;
+const MIN_WRAP_WIDTH: usize = 40;
 
 /// Columns of standard output, if it is a terminal.
 pub fn columns() -> Option<usize> {
@@ -28,13 +28,13 @@ pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
         given.unwrap_or(known)
     };
     (
-        or(size.map(|size| size.ws_col), SIZE.0),
-        or(size.map(|size| size.ws_row), SIZE.1),
+        or(size.map(|size| size.ws_col), DEFAULT_SIZE.0),
+        or(size.map(|size| size.ws_row), DEFAULT_SIZE.1),
     )
 }
 
 /// Truncates a line before the last column, where some terminals wrap.
-pub(crate) fn cut(line: &str, columns: usize) -> String {
+pub(crate) fn truncate_line(line: &str, columns: usize) -> String {
     let room = columns.saturating_sub(1);
     if line.chars().count() <= room {
         return line.to_owned();
@@ -44,23 +44,23 @@ pub(crate) fn cut(line: &str, columns: usize) -> String {
 }
 
 /// Wraps lines between words, indenting the continuation lines.
-pub fn wrapped(text: &str, columns: usize) -> String {
-    let columns = columns.max(NARROWEST);
+pub fn wrap_text(text: &str, columns: usize) -> String {
+    let columns = columns.max(MIN_WRAP_WIDTH);
     let mut out = String::with_capacity(text.len());
     for line in text.lines() {
-        wrap(&mut out, line, columns);
+        wrap_line(&mut out, line, columns);
         out.push('\n');
     }
     out
 }
 
 /// Returns an upper bound of a text's display width, counting a tab as eight columns.
-fn length(text: &str) -> usize {
+fn display_width(text: &str) -> usize {
     text.chars().map(|c| if c == '\t' { 8 } else { 1 }).sum()
 }
 
-fn wrap(out: &mut String, line: &str, columns: usize) {
-    if length(line) <= columns {
+fn wrap_line(out: &mut String, line: &str, columns: usize) {
+    if display_width(line) <= columns {
         out.push_str(line);
         return;
     }
@@ -70,7 +70,7 @@ fn wrap(out: &mut String, line: &str, columns: usize) {
     let mut at = bullet;
     let mut begun = false;
     for word in line[bullet..].split(' ') {
-        let length = length(word);
+        let length = display_width(word);
         if begun && at + 1 + length > columns {
             out.push('\n');
             out.push_str(&" ".repeat(indent));
@@ -88,9 +88,9 @@ fn wrap(out: &mut String, line: &str, columns: usize) {
 /// Returns the sequence that redraws the screen without flicker: cursor home, each line with its
 /// remainder erased, then erase below. Lines that do not fit are counted, so the top stays visible.
 /// For [`super::out::Out::paint`].
-pub fn painted(text: &str) -> String {
+pub fn redraw_sequence(text: &str) -> String {
     let (columns, rows) = size(stdout());
-    let text = wrapped(&visible(text), columns);
+    let text = wrap_text(&escape_controls(text), columns);
     let lines: Vec<&str> = text.lines().collect();
     let room = rows.saturating_sub(1);
     let shown = if lines.len() <= room {
@@ -116,12 +116,12 @@ mod tests {
 
     #[test]
     fn truncates_before_the_last_column() {
-        assert_eq!(cut("short", 80), "short");
-        assert_eq!(cut(&"x".repeat(79), 80), "x".repeat(79));
-        let long = cut(&"ä".repeat(200), 80);
+        assert_eq!(truncate_line("short", 80), "short");
+        assert_eq!(truncate_line(&"x".repeat(79), 80), "x".repeat(79));
+        let long = truncate_line(&"ä".repeat(200), 80);
         assert_eq!(long.chars().count(), 79);
         assert!(long.ends_with("ä..."));
-        assert!(cut("some line", 2).len() <= 3);
+        assert!(truncate_line("some line", 2).len() <= 3);
     }
 
     #[test]
@@ -129,9 +129,9 @@ mod tests {
         let text = "Troubles:\n  * vip: it failed on n1 and on n2, and then nowhere was left\n";
         let expected =
             "Troubles:\n  * vip: it failed on n1 and on n2, and\n      then nowhere was left\n";
-        assert_eq!(wrapped(text, 40), expected);
-        assert_eq!(wrapped(text, 80), text);
+        assert_eq!(wrap_text(text, 40), expected);
+        assert_eq!(wrap_text(text, 80), text);
         let word = format!("  * {}\n", "x".repeat(60));
-        assert_eq!(wrapped(&word, 40), word, "a word is never broken");
+        assert_eq!(wrap_text(&word, 40), word, "a word is never broken");
     }
 }

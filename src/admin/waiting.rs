@@ -13,24 +13,24 @@ use std::{
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{failure::Failure, out::visible, terminal};
+use super::{failure::Failure, out::escape_controls, terminal};
 use crate::{clock::Mono, terms::CrmExit};
 
 /// The exit code of a process terminated by Ctrl-C.
-const INTERRUPTED: CrmExit = CrmExit(128 + 2);
+const INTERRUPTED_EXIT_CODE: CrmExit = CrmExit(128 + 2);
 
 /// Maximum delay before Ctrl-C is noticed.
-const STEP: Duration = Duration::from_millis(100);
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An active wait; it ends when this is dropped.
-pub struct Waiting {
+pub struct InterruptibleWait {
     began: Mono,
     terminal: bool,
     /// The current progress line.
     shown: Option<String>,
 }
 
-impl Waiting {
+impl InterruptibleWait {
     /// Starts waiting.
     pub fn begin() -> Self {
         ctrl_c::to(ctrl_c::Meaning::Enough);
@@ -42,13 +42,16 @@ impl Waiting {
     }
 
     /// Shows the progress line if standard error is a terminal.
-    pub fn show(&mut self, what: &str) {
+    pub fn show_progress(&mut self, what: &str) {
         if !self.terminal {
             return;
         }
         let seconds = Mono::now().since(self.began) / 1000;
         let (columns, _) = terminal::size(stderr());
-        let line = terminal::cut(&visible(&format!("waiting {seconds} s: {what}")), columns);
+        let line = terminal::truncate_line(
+            &escape_controls(&format!("waiting {seconds} s: {what}")),
+            columns,
+        );
         if self.shown.as_ref() == Some(&line) {
             return;
         }
@@ -61,11 +64,11 @@ impl Waiting {
     pub fn pause(&self, pause: Duration) -> Result<(), Failure> {
         let mut left = pause;
         loop {
-            let now = left.min(STEP);
+            let now = left.min(INTERRUPT_POLL_INTERVAL);
             std::thread::sleep(now);
             left -= now;
             if ctrl_c::was_pressed() {
-                return Err(Failure::new(INTERRUPTED, "wait interrupted")
+                return Err(Failure::new(INTERRUPTED_EXIT_CODE, "wait interrupted")
                     .cure("actions that the cluster has started will continue: see crm status"));
             }
             if left.is_zero() {
@@ -75,7 +78,7 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for InterruptibleWait {
     fn drop(&mut self) {
         if self.shown.is_some() {
             let _ = write!(stderr(), "\r\x1b[K").and_then(|()| stderr().flush());
@@ -85,17 +88,17 @@ impl Drop for Waiting {
 }
 
 /// Prompts for a line of input. Returns `None` on Ctrl-C.
-pub fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Option<String>> {
+pub fn prompt_line(out: &mut dyn Write, question: &str) -> std::io::Result<Option<String>> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
     let (input, mut line) = (std::io::stdin(), String::new());
     // Handle Ctrl-C before printing the prompt, since the user may press it immediately.
-    let enough = input.is_terminal().then(Waiting::begin);
+    let enough = input.is_terminal().then(InterruptibleWait::begin);
     write!(out, "{question} ")?;
     out.flush()?;
     if enough.is_some() {
         let step = Timespec {
             tv_sec: 0,
-            tv_nsec: i64::from(STEP.subsec_nanos()),
+            tv_nsec: i64::from(INTERRUPT_POLL_INTERVAL.subsec_nanos()),
         };
         loop {
             if ctrl_c::was_pressed() {
@@ -117,9 +120,9 @@ pub fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Option<Str
 
 /// Marks a temporary change that must be reverted. While this exists, only repeated signals
 /// terminate the process.
-pub struct Borrowed;
+pub struct DeferredTermination;
 
-impl Borrowed {
+impl DeferredTermination {
     /// Starts deferring termination.
     pub fn begin() -> Self {
         ctrl_c::borrowed(true);
@@ -127,16 +130,16 @@ impl Borrowed {
     }
 }
 
-impl Drop for Borrowed {
+impl Drop for DeferredTermination {
     fn drop(&mut self) {
         ctrl_c::borrowed(false);
     }
 }
 
 /// While this exists, a child process owns the terminal and handles Ctrl-C.
-pub struct Elsewhere;
+pub struct ForegroundChildGuard;
 
-impl Elsewhere {
+impl ForegroundChildGuard {
     /// Starts ignoring Ctrl-C.
     pub fn begin() -> Self {
         ctrl_c::to(ctrl_c::Meaning::Nothing);
@@ -144,7 +147,7 @@ impl Elsewhere {
     }
 }
 
-impl Drop for Elsewhere {
+impl Drop for ForegroundChildGuard {
     fn drop(&mut self) {
         ctrl_c::to(ctrl_c::Meaning::End);
     }

@@ -9,12 +9,16 @@ mod lazy;
 mod migration;
 mod operate;
 
-pub use cluster::Cluster;
-pub use configure::{Configure, Words};
-pub use crmsh::{History, Maintenance, Past, Ra, Secret, Site, Trace};
-pub use lazy::Later;
-pub use migration::{Import, Watch};
-pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
+pub use cluster::ClusterCommand;
+pub use configure::{ConfigureCommand, DefinitionArgs};
+pub use crmsh::{
+    HistoryArgs, HistoryCommand, MaintenanceCommand, RaCommand, SecretArgs, SiteCommand, TraceArgs,
+};
+pub use lazy::LazySubcommand;
+pub use migration::{ImportArgs, WatchArgs};
+pub use operate::{
+    ApplyArgs, CibCommand, CommitArgs, ConfirmFencingArgs, DoctorArgs, DrillArgs, UndoArgs,
+};
 
 /// The crm shell.
 #[derive(Debug, Parser)]
@@ -29,7 +33,7 @@ pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
          params ip=10.0.0.10 op monitor interval=10s\n  crm configure load update web.crm\n  crm \
          resource move vip node2\n  crm explain vip"
 )]
-pub struct Crm {
+pub struct CrmArgs {
     /// Proceed despite warnings or failed safety checks
     #[arg(short = 'F', long, global = true)]
     pub force: bool,
@@ -60,7 +64,7 @@ pub struct Crm {
     pub regression_tests: bool,
     /// The command to run
     #[command(subcommand)]
-    pub level: Option<Level>,
+    pub level: Option<ShellLevel>,
 }
 
 /// Shows and changes the cluster. `help COMMAND` shows details, Tab completes, `up` leaves a level,
@@ -73,7 +77,7 @@ pub struct Crm {
     infer_subcommands = true,
     disable_version_flag = true
 )]
-pub struct Line {
+pub struct ShellLine {
     /// Proceed despite warnings
     #[arg(short = 'F', long, global = true)]
     pub force: bool,
@@ -85,14 +89,14 @@ pub struct Line {
     pub comment: Option<String>,
     /// The command to run
     #[command(subcommand)]
-    pub level: Level,
+    pub level: ShellLevel,
 }
 
 /// The levels of the shell.
 #[derive(Debug, Subcommand)]
-pub enum Level {
+pub enum ShellLevel {
     /// Show the status of nodes and resources, and any problems
-    Status(Status),
+    Status(StatusArgs),
     /// Show and change the configuration
     #[command(
         subcommand_required = false,
@@ -102,7 +106,7 @@ pub enum Level {
     Configure {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Configure>>,
+        command: Option<LazySubcommand<ConfigureCommand>>,
     },
     /// Resources: start, stop, move, clean up
     #[command(
@@ -112,7 +116,7 @@ pub enum Level {
     Resource {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Resource>>,
+        command: Option<LazySubcommand<ResourceCommand>>,
     },
     /// Nodes: standby, maintenance, attributes, fencing
     #[command(
@@ -122,7 +126,7 @@ pub enum Level {
     Node {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Node>>,
+        command: Option<LazySubcommand<NodeCommand>>,
     },
     /// Cluster: create, join, leave
     #[command(
@@ -132,7 +136,7 @@ pub enum Level {
     Cluster {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Cluster>>,
+        command: Option<LazySubcommand<ClusterCommand>>,
     },
     /// Configuration history and shadow CIBs
     #[command(
@@ -142,24 +146,24 @@ pub enum Level {
     Cib {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Cib>>,
+        command: Option<LazySubcommand<CibCommand>>,
     },
     /// Roll back the last configuration change
-    Undo(Undo),
+    Undo(UndoArgs),
     /// Replace the configuration with the contents of a file
-    Apply(Apply),
+    Apply(ApplyArgs),
     /// Convert Pacemaker, Corosync or keepalived configuration files
-    Import(Import),
+    Import(ImportArgs),
     /// Watch a Pacemaker cluster and report where Systole would decide differently
-    Watch(Watch),
+    Watch(WatchArgs),
     /// Show which services survive a node failure
-    Drill(Drill),
+    Drill(DrillArgs),
     /// Check the cluster for latent problems
-    Doctor(Doctor),
+    Doctor(DoctorArgs),
     /// Explain where a resource runs, the state of a node, or the actions of a plan
-    Explain(Explain),
+    Explain(ExplainArgs),
     /// Show the transitions that this node ran as DC, and their actions
-    History(History),
+    History(HistoryArgs),
     /// Agents: list them, and show their descriptions and parameters
     #[command(
         disable_help_subcommand = true,
@@ -168,7 +172,7 @@ pub enum Level {
     Ra {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Ra>>,
+        command: Option<LazySubcommand<RaCommand>>,
     },
     /// Maintenance: temporarily stop managing one or all resources
     #[command(
@@ -178,7 +182,7 @@ pub enum Level {
     Maintenance {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Maintenance>>,
+        command: Option<LazySubcommand<MaintenanceCommand>>,
     },
     /// Tickets: control which site may run which resources
     #[command(
@@ -188,7 +192,7 @@ pub enum Level {
     Site {
         /// The subcommand; omit it to enter this level
         #[command(subcommand)]
-        command: Option<Later<Site>>,
+        command: Option<LazySubcommand<SiteCommand>>,
     },
     /// Check the configuration for errors
     #[command(after_help = "Example:\n  crm verify")]
@@ -199,25 +203,25 @@ pub enum Level {
              began. crm_report --help lists all options.\n\nExample:\n  crm report -f \
              \"2026-11-27 10:00\" fault"
     )]
-    Report(Passed),
+    Report(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Assist(Passed),
+    Assist(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Cibstatus(Passed),
+    Cibstatus(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Corosync(Passed),
+    Corosync(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Options(Passed),
+    Options(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Script(Passed),
+    Script(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Template(Passed),
+    Template(ForwardedArgs),
 }
 
 /// `crm status`.
@@ -225,7 +229,7 @@ pub enum Level {
 #[command(
     after_help = "Examples:\n  crm status\n  crm status --live\n  crm status --json | jq .resources"
 )]
-pub struct Status {
+pub struct StatusArgs {
     /// Show the status once (the default without --live)
     #[arg(short = '1', long)]
     pub once: bool,
@@ -255,12 +259,12 @@ pub struct Status {
     pub attributes: bool,
     /// What to show, as crmsh keywords
     #[arg(value_enum)]
-    pub what: Vec<StatusWord>,
+    pub what: Vec<StatusKeyword>,
 }
 
 /// Keywords accepted by `status`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum StatusWord {
+pub enum StatusKeyword {
     /// Everything
     Full,
     /// Group resources by node
@@ -295,7 +299,7 @@ pub enum StatusWord {
 
 /// Resources: start, stop, move, clean up
 #[derive(Debug, Subcommand)]
-pub enum Resource {
+pub enum ResourceCommand {
     /// Show where resources run
     #[command(
         alias = "show",
@@ -476,20 +480,20 @@ pub enum Resource {
              fence1 set passwd s3cret\n  crm resource secret fence1 stash passwd\n  crm resource \
              secret fence1 check passwd"
     )]
-    Secret(Secret),
+    Secret(SecretArgs),
     /// Enable tracing for a resource's agent
     #[command(
         after_help = "Examples:\n  crm resource trace db monitor\n  crm resource trace db monitor 10s /var/log/trace"
     )]
-    Trace(Trace),
+    Trace(TraceArgs),
     /// Disable tracing for a resource's agent
     #[command(after_help = "Example:\n  crm resource untrace db")]
-    Untrace(Trace),
+    Untrace(TraceArgs),
 }
 
 /// Nodes: standby, maintenance, attributes, fencing
 #[derive(Debug, Subcommand)]
-pub enum Node {
+pub enum NodeCommand {
     /// Show nodes with their attributes
     #[command(alias = "list", after_help = "Example:\n  crm node show")]
     Show {
@@ -545,7 +549,7 @@ pub enum Node {
         node: String,
         /// Preview and confirmation options
         #[command(flatten)]
-        how: Vouching,
+        how: ConfirmFencingArgs,
     },
     /// Show, set or delete an attribute of a node
     #[command(
@@ -580,7 +584,7 @@ pub enum Node {
         node: String,
         /// Preview and confirmation options
         #[command(flatten)]
-        how: Vouching,
+        how: ConfirmFencingArgs,
     },
     /// Show the host names of the cluster nodes
     #[command(after_help = "Example:\n  crm node server")]
@@ -592,7 +596,7 @@ pub enum Node {
 
 /// Arguments passed through to another command.
 #[derive(Debug, Args)]
-pub struct Passed {
+pub struct ForwardedArgs {
     /// Arguments, as described below
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
@@ -610,7 +614,7 @@ pub struct Passed {
          (see crm history)\n  crm explain --transition ./pe-warn-3.bz2\n  crm -c cib.xml explain \
          vip --json"
 )]
-pub struct Explain {
+pub struct ExplainArgs {
     /// A resource, or `node` followed by a node name
     #[arg(value_name = "RESOURCE|node NODE", num_args = 0..=2)]
     pub what: Vec<String>,
@@ -629,7 +633,67 @@ pub struct Explain {
 }
 
 /// Parses a shell line into a command.
-pub(crate) fn parse_line(words: &[String]) -> Result<Line, clap::Error> {
-    let matches = Line::command().try_get_matches_from(words)?;
-    Line::from_arg_matches(&matches)
+pub(crate) fn parse_line(words: &[String]) -> Result<ShellLine, clap::Error> {
+    let matches = ShellLine::command().try_get_matches_from(words)?;
+    ShellLine::from_arg_matches(&matches)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ApplyArgs as Apply;
+#[doc(hidden)]
+pub use self::CibCommand as Cib;
+#[doc(hidden)]
+pub use self::ClusterCommand as Cluster;
+#[doc(hidden)]
+pub use self::CommitArgs as Committing;
+#[doc(hidden)]
+pub use self::ConfigureCommand as Configure;
+#[doc(hidden)]
+pub use self::ConfirmFencingArgs as Vouching;
+#[doc(hidden)]
+pub use self::CrmArgs as Crm;
+#[doc(hidden)]
+pub use self::DefinitionArgs as Words;
+#[doc(hidden)]
+pub use self::DoctorArgs as Doctor;
+#[doc(hidden)]
+pub use self::DrillArgs as Drill;
+#[doc(hidden)]
+pub use self::ExplainArgs as Explain;
+#[doc(hidden)]
+pub use self::ForwardedArgs as Passed;
+#[doc(hidden)]
+pub use self::HistoryArgs as History;
+#[doc(hidden)]
+pub use self::HistoryCommand as Past;
+#[doc(hidden)]
+pub use self::ImportArgs as Import;
+#[doc(hidden)]
+pub use self::LazySubcommand as Later;
+#[doc(hidden)]
+pub use self::MaintenanceCommand as Maintenance;
+#[doc(hidden)]
+pub use self::NodeCommand as Node;
+#[doc(hidden)]
+pub use self::RaCommand as Ra;
+#[doc(hidden)]
+pub use self::ResourceCommand as Resource;
+#[doc(hidden)]
+pub use self::SecretArgs as Secret;
+#[doc(hidden)]
+pub use self::ShellLevel as Level;
+#[doc(hidden)]
+pub use self::ShellLine as Line;
+#[doc(hidden)]
+pub use self::SiteCommand as Site;
+#[doc(hidden)]
+pub use self::StatusArgs as Status;
+#[doc(hidden)]
+pub use self::StatusKeyword as StatusWord;
+#[doc(hidden)]
+pub use self::TraceArgs as Trace;
+#[doc(hidden)]
+pub use self::UndoArgs as Undo;
+#[doc(hidden)]
+pub use self::WatchArgs as Watch;

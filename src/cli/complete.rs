@@ -11,17 +11,17 @@ use rustyline::{
 };
 
 use crate::{
-    args::Line,
+    args::ShellLine,
     completion::{Candidate, Names, arguments, bare, matching, names_in},
     shell::Shell,
 };
 
 /// Commands available at every level.
-const EVERYWHERE: &[&str] = &[
+const GLOBAL_COMMANDS: &[&str] = &[
     "help", "up", "cd", "quit", "bye", "exit", "end", "back", "ls",
 ];
 /// Returns the names of the configured objects.
-pub(super) fn names(shell: &mut Shell) -> Names {
+pub(super) fn configured_names(shell: &mut Shell) -> Names {
     shell.cib().map(|cib| names_in(&cib)).unwrap_or_default()
 }
 
@@ -33,33 +33,33 @@ pub(crate) fn candidates(shell: &mut Shell, before: &[&str]) -> Vec<String> {
         .copied()
         .filter(|word| !word.starts_with('-'))
         .collect();
-    let words = Words::new(None, names(shell));
+    let words = ShellCompleter::new(None, configured_names(shell));
     let found = words.candidates(&before, "").into_iter();
     let found = found.map(|word| word.text);
     found
-        .filter(|word| !EVERYWHERE.contains(&word.as_str()))
+        .filter(|word| !GLOBAL_COMMANDS.contains(&word.as_str()))
         .collect()
 }
 
 /// The completer: offers the level's commands, then arguments that fit the position in the line.
-pub(super) struct Words {
+pub(super) struct ShellCompleter {
     pub(super) level: Option<&'static str>,
     pub(super) names: Names,
 }
 
-impl Words {
+impl ShellCompleter {
     /// Creates a completer for a level, with the configured names.
     pub(super) fn new(level: Option<&'static str>, names: Names) -> Self {
         Self { level, names }
     }
 
     /// Returns the completions of the prefix `begun`.
-    fn fitting(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
+    fn matching(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
         matching(self.candidates(before, begun), begun)
     }
 
     fn candidates(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
-        let mut command = Line::command();
+        let mut command = ShellLine::command();
         command.build();
         let words: Vec<&str> = self
             .level
@@ -90,10 +90,10 @@ impl Words {
             found.extend(subcommands.iter().cloned());
         }
         if before.is_empty() {
-            found.extend(EVERYWHERE.iter().copied().map(Candidate::bare));
+            found.extend(GLOBAL_COMMANDS.iter().copied().map(Candidate::bare));
         }
         if subcommands.is_empty() {
-            let of_place = self.of_kind(command.get_name(), given);
+            let of_place = self.resource_or_node_candidates(command.get_name(), given);
             found.extend(
                 of_place
                     .unwrap_or_else(|| arguments(&self.names, command.get_name(), given, begun)),
@@ -103,7 +103,7 @@ impl Words {
     }
 
     /// Returns candidates for positions that take only a resource or only a node.
-    fn of_kind(&self, command: &str, given: &[&str]) -> Option<Vec<Candidate>> {
+    fn resource_or_node_candidates(&self, command: &str, given: &[&str]) -> Option<Vec<Candidate>> {
         let Names {
             nodes, resources, ..
         } = &self.names;
@@ -120,7 +120,7 @@ impl Words {
     }
 }
 
-impl Completer for Words {
+impl Completer for ShellCompleter {
     type Candidate = Pair;
 
     fn complete(
@@ -134,7 +134,7 @@ impl Completer for Words {
             .len();
         let before: Vec<&str> = line[..start].split_whitespace().collect();
         let begun = &line[start..at];
-        let found = self.fitting(&before, begun).into_iter();
+        let found = self.matching(&before, begun).into_iter();
         Ok((
             start,
             found
@@ -151,13 +151,13 @@ impl Completer for Words {
     }
 }
 
-impl Hinter for Words {
+impl Hinter for ShellCompleter {
     type Hint = String;
 }
 
-impl Highlighter for Words {}
+impl Highlighter for ShellCompleter {}
 
-impl Validator for Words {
+impl Validator for ShellCompleter {
     /// A backslash at the end continues the line.
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         Ok(if context.input().trim_end().ends_with('\\') {
@@ -168,7 +168,7 @@ impl Validator for Words {
     }
 }
 
-impl Helper for Words {}
+impl Helper for ShellCompleter {}
 
 #[cfg(test)]
 mod tests {
@@ -185,9 +185,9 @@ mod tests {
             nodes: names(&["n1"]),
             resources: names(&["vip"]),
         };
-        let words = Words::new(Some(level), names);
+        let words = ShellCompleter::new(Some(level), names);
         let before: Vec<&str> = before.split_whitespace().collect();
-        let found = words.fitting(&before, begun).into_iter();
+        let found = words.matching(&before, begun).into_iter();
         found.map(|word| word.text).collect()
     }
 
@@ -213,7 +213,8 @@ mod tests {
 
     #[test]
     fn text_completion_offers_the_shells_statements() {
-        let mut expected = Words::new(Some("configure"), Names::default()).fitting(&[], "");
+        let mut expected =
+            ShellCompleter::new(Some("configure"), Names::default()).matching(&[], "");
         expected.retain(|word| crate::language::KEYWORDS.contains(&word.text.as_str()));
         let offer = crate::completion::in_text(&crate::cib::Cib::empty(), "", 0);
         assert_eq!(offer.words, expected);

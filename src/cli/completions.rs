@@ -5,18 +5,18 @@ use std::{io::Write, process::ExitCode};
 use clap::{Command, CommandFactory};
 use clap_complete::{Shell, generate};
 
-use super::args::Crm;
+use super::args::CrmArgs;
 
 /// Prints the completion script for `systole`, including its `crm` subcommand, or for `crm` alone.
 pub fn print(shell: Shell, program: &str, systole: Command) -> ExitCode {
     let mut command = match program {
-        "crm" => Crm::command(),
-        _ => systole.mut_subcommand("crm", |_| Crm::command()),
+        "crm" => CrmArgs::command(),
+        _ => systole.mut_subcommand("crm", |_| CrmArgs::command()),
     };
     let mut text = Vec::new();
     generate(shell, &mut command, program, &mut text);
     if program == "crm" {
-        text.extend(names(shell).as_bytes());
+        text.extend(name_completion_script(shell).as_bytes());
     }
     match std::io::stdout().write_all(&text) {
         Ok(()) => ExitCode::SUCCESS,
@@ -26,7 +26,7 @@ pub fn print(shell: Shell, program: &str, systole: Command) -> ExitCode {
 
 /// Returns the script fragment that completes resource and node names by calling `crm` when Tab is
 /// pressed. If that finds nothing, the static completions are offered.
-fn names(shell: Shell) -> &'static str {
+fn name_completion_script(shell: Shell) -> &'static str {
     match shell {
         Shell::Bash => {
             "
@@ -83,14 +83,14 @@ mod tests {
             }
         }
         let mut without = Vec::new();
-        below(&Crm::command(), "crm", &mut without);
+        below(&CrmArgs::command(), "crm", &mut without);
         assert_eq!(without, Vec::<String>::new());
     }
 
     #[test]
     fn completions_include_subcommands() {
         let mut text = Vec::new();
-        generate(Shell::Bash, &mut Crm::command(), "crm", &mut text);
+        generate(Shell::Bash, &mut CrmArgs::command(), "crm", &mut text);
         let text = String::from_utf8(text).expect("text");
         assert!(text.contains("standby") && text.contains("rsc_defaults"));
     }

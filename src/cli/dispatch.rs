@@ -6,20 +6,20 @@ use std::path::Path;
 use crate::{terms::CrmExit, xml};
 
 use super::{
-    access::{Access, File, reach},
-    args::{Configure, Later, Level, Line},
+    access::{Access, FileAccess, open_cluster},
+    args::{ConfigureCommand, LazySubcommand, ShellLevel, ShellLine},
     cmd,
     failure::Failure,
-    out::{Kept, Out},
+    out::{OutputBuffer, OutputWriter},
     shell::Shell,
     tools::{
         self,
-        tool::{Answer, Tool},
+        tool::{Tool, ToolOutput},
     },
 };
 
 /// Runs one command from the arguments, a file or the interactive shell.
-pub(crate) fn run(shell: &mut Shell, line: Line) -> Result<(), Failure> {
+pub(crate) fn run(shell: &mut Shell, line: ShellLine) -> Result<(), Failure> {
     let before = (shell.force, shell.wait);
     shell.force |= line.force;
     shell.wait |= line.wait;
@@ -30,72 +30,84 @@ pub(crate) fn run(shell: &mut Shell, line: Line) -> Result<(), Failure> {
     shell
         .access
         .comment_on(shell.comment.as_deref().unwrap_or_default());
-    let result = level(shell, line.level);
+    let result = dispatch_level(shell, line.level);
     shell.comment = all;
     (shell.force, shell.wait) = before;
     result
 }
 
-fn level(shell: &mut Shell, level: Level) -> Result<(), Failure> {
+fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
     match level {
-        Level::Status(status) => cmd::status::run(shell, &status),
-        Level::Configure {
-            command: Some(Later(command)),
+        ShellLevel::Status(status) => cmd::status::run(shell, &status),
+        ShellLevel::Configure {
+            command: Some(LazySubcommand(command)),
         } => cmd::configure::run(shell, command),
-        Level::Resource {
-            command: Some(Later(command)),
+        ShellLevel::Resource {
+            command: Some(LazySubcommand(command)),
         } => cmd::resource::run(shell, command),
-        Level::Node {
-            command: Some(Later(command)),
+        ShellLevel::Node {
+            command: Some(LazySubcommand(command)),
         } => cmd::node::run(shell, command),
-        Level::Cluster {
-            command: Some(Later(command)),
+        ShellLevel::Cluster {
+            command: Some(LazySubcommand(command)),
         } => cmd::cluster::run(shell, command),
-        Level::Cib {
-            command: Some(Later(command)),
+        ShellLevel::Cib {
+            command: Some(LazySubcommand(command)),
         } => cmd::cib::run(shell, command),
-        Level::Undo(undo) => cmd::undo::run(shell, &undo),
-        Level::Apply(apply) => cmd::configure::load::apply(shell, &apply),
-        Level::Import(import) => cmd::import::run(shell, &import),
-        Level::Watch(watch) => cmd::watch::run(shell, &watch),
-        Level::Drill(drill) => cmd::drill::run(shell, &drill),
-        Level::Doctor(doctor) => cmd::doctor::run(shell, &doctor),
-        Level::Explain(explain) => cmd::explain::run(shell, &explain),
-        Level::History(history) => cmd::history::run(shell, history),
-        Level::Ra {
-            command: Some(Later(command)),
+        ShellLevel::Undo(undo) => cmd::undo::run(shell, &undo),
+        ShellLevel::Apply(apply) => cmd::configure::load::apply(shell, &apply),
+        ShellLevel::Import(import) => cmd::import::run(shell, &import),
+        ShellLevel::Watch(watch) => cmd::watch::run(shell, &watch),
+        ShellLevel::Drill(drill) => cmd::drill::run(shell, &drill),
+        ShellLevel::Doctor(doctor) => cmd::doctor::run(shell, &doctor),
+        ShellLevel::Explain(explain) => cmd::explain::run(shell, &explain),
+        ShellLevel::History(history) => cmd::history::run(shell, history),
+        ShellLevel::Ra {
+            command: Some(LazySubcommand(command)),
         } => cmd::ra::run(shell, &command),
-        Level::Maintenance {
-            command: Some(Later(command)),
+        ShellLevel::Maintenance {
+            command: Some(LazySubcommand(command)),
         } => cmd::maintenance::run(shell, command),
-        Level::Site {
-            command: Some(Later(command)),
+        ShellLevel::Site {
+            command: Some(LazySubcommand(command)),
         } => cmd::site::run(shell, &command),
-        Level::Verify => cmd::configure::run(shell, Configure::Verify),
-        Level::Report(passed) => report(shell, &passed.words),
-        Level::Assist(words) => cmd::unsupported::answer(shell, "assist", &words.words),
-        Level::Cibstatus(words) => cmd::unsupported::answer(shell, "cibstatus", &words.words),
-        Level::Corosync(words) => cmd::unsupported::answer(shell, "corosync", &words.words),
-        Level::Options(words) => cmd::unsupported::answer(shell, "options", &words.words),
-        Level::Script(words) => cmd::unsupported::answer(shell, "script", &words.words),
-        Level::Template(words) => cmd::unsupported::answer(shell, "template", &words.words),
-        Level::Configure { command: None }
-        | Level::Resource { command: None }
-        | Level::Node { command: None }
-        | Level::Cib { command: None }
-        | Level::Ra { command: None }
-        | Level::Maintenance { command: None }
-        | Level::Site { command: None }
-        | Level::Cluster { command: None } => {
+        ShellLevel::Verify => cmd::configure::run(shell, ConfigureCommand::Verify),
+        ShellLevel::Report(passed) => report(shell, &passed.words),
+        ShellLevel::Assist(words) => {
+            cmd::unsupported::reject_command(shell, "assist", &words.words)
+        }
+        ShellLevel::Cibstatus(words) => {
+            cmd::unsupported::reject_command(shell, "cibstatus", &words.words)
+        }
+        ShellLevel::Corosync(words) => {
+            cmd::unsupported::reject_command(shell, "corosync", &words.words)
+        }
+        ShellLevel::Options(words) => {
+            cmd::unsupported::reject_command(shell, "options", &words.words)
+        }
+        ShellLevel::Script(words) => {
+            cmd::unsupported::reject_command(shell, "script", &words.words)
+        }
+        ShellLevel::Template(words) => {
+            cmd::unsupported::reject_command(shell, "template", &words.words)
+        }
+        ShellLevel::Configure { command: None }
+        | ShellLevel::Resource { command: None }
+        | ShellLevel::Node { command: None }
+        | ShellLevel::Cib { command: None }
+        | ShellLevel::Ra { command: None }
+        | ShellLevel::Maintenance { command: None }
+        | ShellLevel::Site { command: None }
+        | ShellLevel::Cluster { command: None } => {
             Err(Failure::usage("a command is missing after the level")
                 .cure("see --help, or run crm without a command for an interactive shell"))
         }
     }
 }
 
-type Run = fn(&mut Tool, &[String]) -> Result<(), Failure>;
+type ToolFn = fn(&mut Tool, &[String]) -> Result<(), Failure>;
 
-const TOOLS: &[(&str, Run)] = &[
+const TOOLS: &[(&str, ToolFn)] = &[
     ("attrd_updater", tools::attrd_updater::run),
     ("cibadmin", tools::cibadmin::run),
     ("corosync-cfgtool", tools::corosync::cfgtool::run),
@@ -138,14 +150,14 @@ pub(crate) fn help_text(name: &str) -> String {
         return String::new();
     };
     let args = ["--help".to_owned()];
-    let kept = Kept::default();
+    let kept = OutputBuffer::default();
     let mut tool = Tool {
-        access: reach(None),
-        out: Out::to(kept.clone()),
-        answer: Answer::new(name, &args),
+        access: open_cluster(None),
+        out: OutputWriter::to(kept.clone()),
+        answer: ToolOutput::new(name, &args),
     };
     let result = run(&mut tool, &args);
-    tool.close(name, result);
+    tool.finish(name, result);
     kept.take()
 }
 
@@ -170,21 +182,21 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     }
     let args: &[String] = &args;
     let mut tool = Tool {
-        access: reach(None),
-        out: Out::on(std::io::stdout()),
-        answer: Answer::new(program, args),
+        access: open_cluster(None),
+        out: OutputWriter::on(std::io::stdout()),
+        answer: ToolOutput::new(program, args),
     };
-    let result = check_words(args).and_then(|()| run(&mut tool, args));
-    Some(tool.close(name, result))
+    let result = check_arguments(args).and_then(|()| run(&mut tool, args));
+    Some(tool.finish(name, result))
 }
 
 /// Implements `crm report` by running `crm_report` with the shell's cluster connection and output.
 fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
-    let nothing: Box<dyn Access> = Box::new(File::new(""));
+    let nothing: Box<dyn Access> = Box::new(FileAccess::new(""));
     let mut tool = Tool {
         access: std::mem::replace(&mut shell.access, nothing),
-        out: std::mem::replace(&mut shell.out, Out::to(std::io::sink())),
-        answer: Answer::new("crm_report", words),
+        out: std::mem::replace(&mut shell.out, OutputWriter::to(std::io::sink())),
+        answer: ToolOutput::new("crm_report", words),
     };
     let result = tools::report::run(&mut tool, words);
     shell.access = tool.access;
@@ -193,7 +205,7 @@ fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 }
 
 /// Rejects arguments that a CIB cannot store unchanged, such as values with terminal colour codes.
-pub(crate) fn check_words(words: &[String]) -> Result<(), Failure> {
+pub(crate) fn check_arguments(words: &[String]) -> Result<(), Failure> {
     let wrong = |word: &String| Some((word.clone(), xml::forbidden(word)?.1));
     match words.iter().find_map(wrong) {
         Some((word, c)) => Err(Failure::usage(format!(

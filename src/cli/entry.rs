@@ -9,13 +9,13 @@ use std::{
 use clap::{Parser, error::ErrorKind};
 
 use crate::{
-    access::{copy_named, reach},
-    dispatch::{self, check_words},
+    access::{open_cluster, resolve_shadow_cib},
+    dispatch::{self, check_arguments},
     terms::CrmExit,
 };
 
 use super::{
-    args::{Crm, Line},
+    args::{CrmArgs, ShellLine},
     complete,
     failure::Failure,
     prompt,
@@ -23,7 +23,7 @@ use super::{
 };
 
 /// The option that shell completion scripts pass.
-pub(crate) const COMPLETE: &str = "--complete";
+pub(crate) const COMPLETE_OPTION: &str = "--complete";
 
 /// Runs the crm shell or a tool if the binary was invoked as one. Returns the exit code.
 pub fn called_as(args: &[String]) -> Option<u8> {
@@ -31,31 +31,31 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let name = Path::new(program).file_name()?.to_str()?;
     let second = args.get(1).map(String::as_str);
     if let Some(exit) = dispatch::called_as(program, &args[1..]) {
-        return Some(code(exit));
+        return Some(exit_code(exit));
     }
     let exit = match (name, second) {
-        ("crm", _) => crm(&args[1..]),
-        (_, Some("crm")) => crm(&args[2..]),
+        ("crm", _) => run_crm(&args[1..]),
+        (_, Some("crm")) => run_crm(&args[2..]),
         (
             _,
             Some(
                 "status" | "explain" | "history" | "apply" | "import" | "watch" | "drill"
                 | "doctor",
             ),
-        ) => crm(&args[1..]),
+        ) => run_crm(&args[1..]),
         (_, Some(tool)) => dispatch::called_as(tool, &args[2..])?,
         _ => return None,
     };
-    Some(code(exit))
+    Some(exit_code(exit))
 }
 
-fn code(exit: CrmExit) -> u8 {
+fn exit_code(exit: CrmExit) -> u8 {
     u8::try_from(exit.0).unwrap_or(1)
 }
 
 /// Prints completion candidates for shell completion scripts.
 fn complete(words: &[String]) -> CrmExit {
-    let mut shell = Shell::new(reach(None));
+    let mut shell = Shell::new(open_cluster(None));
     let before: Vec<&str> = words
         .iter()
         .flat_map(|word| word.split_whitespace())
@@ -69,30 +69,31 @@ fn complete(words: &[String]) -> CrmExit {
 }
 
 /// Runs the crm shell.
-fn crm(words: &[String]) -> CrmExit {
+fn run_crm(words: &[String]) -> CrmExit {
     if let Some((first, rest)) = words.split_first()
-        && first == COMPLETE
+        && first == COMPLETE_OPTION
     {
         return complete(rest);
     }
-    if let Some((level, about)) = prompt::asks_for_help(words) {
-        let mut shell = Shell::new(reach(None));
+    if let Some((level, about)) = prompt::parse_help_request(words) {
+        let mut shell = Shell::new(open_cluster(None));
         let told = prompt::help(&mut shell, level, about);
         return match told.and_then(|()| shell.out.flush().map_err(Failure::from)) {
             Ok(()) => CrmExit::OK,
             Err(failure) => shell.fail(&failure),
         };
     }
-    let crm =
-        match Crm::try_parse_from(std::iter::once("crm".to_owned()).chain(words.iter().cloned())) {
-            Ok(crm) => crm,
-            Err(error) => return wrong_usage(&error),
-        };
-    let copy = crm.cib.as_deref().and_then(copy_named);
+    let crm = match CrmArgs::try_parse_from(
+        std::iter::once("crm".to_owned()).chain(words.iter().cloned()),
+    ) {
+        Ok(crm) => crm,
+        Err(error) => return wrong_usage(&error),
+    };
+    let copy = crm.cib.as_deref().and_then(resolve_shadow_cib);
     let named = copy.as_deref().and_then(Path::to_str);
-    let mut shell = Shell::new(reach(named.or(crm.cib.as_deref())));
+    let mut shell = Shell::new(open_cluster(named.or(crm.cib.as_deref())));
     shell.copy = crm.cib.filter(|_| copy.is_some());
-    if let Err(failure) = check_words(words) {
+    if let Err(failure) = check_arguments(words) {
         return shell.fail(&failure);
     }
     shell.force = crm.force;
@@ -115,7 +116,7 @@ fn crm(words: &[String]) -> CrmExit {
         }
         (None, Some(level)) => dispatch::run(
             &mut shell,
-            Line {
+            ShellLine {
                 force: false,
                 wait: false,
                 comment: None,

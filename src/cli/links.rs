@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use super::dispatch;
 
 /// Entry point names in addition to those of the tools.
-const DOORS: &[&str] = &["crm", "crm_simulate"];
+const EXTRA_ENTRY_POINTS: &[&str] = &["crm", "crm_simulate"];
 
 /// Returns all names under which the binary can be invoked.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    DOORS.iter().copied().chain(dispatch::names())
+    EXTRA_ENTRY_POINTS.iter().copied().chain(dispatch::names())
 }
 
 /// The result of creating the links.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Made {
+pub struct LinkReport {
     /// Number of links now in place.
     pub links: usize,
     /// Existing paths that were left alone, with a description of each.
@@ -31,7 +31,7 @@ pub struct Made {
 ///
 /// # Errors
 /// The error names the link that could not be created.
-pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
+pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<LinkReport> {
     let named = |path: &Path, e: std::io::Error| {
         std::io::Error::new(
             e.kind(),
@@ -39,21 +39,21 @@ pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
         )
     };
     std::fs::create_dir_all(dir).map_err(|e| named(dir, e))?;
-    let mut made = Made::default();
+    let mut made = LinkReport::default();
     for name in names() {
         let path = dir.join(name);
         let path = path.as_path();
-        match standing(path, program).map_err(|e| named(path, e))? {
-            Standing::Right => {}
-            Standing::Free => symlink(program, path).map_err(|e| named(path, e))?,
-            Standing::Old => replace(path, program).map_err(|e| named(path, e))?,
-            Standing::Foreign(what) if what == DIRECTORY || !force => {
+        match inspect_link(path, program).map_err(|e| named(path, e))? {
+            LinkState::Right => {}
+            LinkState::Free => symlink(program, path).map_err(|e| named(path, e))?,
+            LinkState::Old => replace_with_link(path, program).map_err(|e| named(path, e))?,
+            LinkState::Foreign(what) if what == DIRECTORY_LABEL || !force => {
                 made.left.push((path.to_owned(), what));
                 continue;
             }
-            Standing::Foreign(_) => {
-                let saved = aside(path).map_err(|e| named(path, e))?;
-                replace(path, program).map_err(|e| named(path, e))?;
+            LinkState::Foreign(_) => {
+                let saved = back_up(path).map_err(|e| named(path, e))?;
+                replace_with_link(path, program).map_err(|e| named(path, e))?;
                 made.kept.push(saved);
             }
         }
@@ -62,10 +62,10 @@ pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
     Ok(made)
 }
 
-const DIRECTORY: &str = "a directory";
+const DIRECTORY_LABEL: &str = "a directory";
 
 /// What currently exists at a link's path.
-enum Standing {
+enum LinkState {
     Free,
     /// A correct link.
     Right,
@@ -74,29 +74,29 @@ enum Standing {
     Foreign(String),
 }
 
-fn standing(path: &Path, program: &Path) -> std::io::Result<Standing> {
+fn inspect_link(path: &Path, program: &Path) -> std::io::Result<LinkState> {
     let found = match std::fs::symlink_metadata(path) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Standing::Free),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(LinkState::Free),
         found => found?,
     };
     if found.is_dir() {
-        return Ok(Standing::Foreign(DIRECTORY.to_owned()));
+        return Ok(LinkState::Foreign(DIRECTORY_LABEL.to_owned()));
     }
     if !found.is_symlink() {
-        return Ok(Standing::Foreign("another program".to_owned()));
+        return Ok(LinkState::Foreign("another program".to_owned()));
     }
     let target = std::fs::read_link(path)?;
     Ok(if target == program {
-        Standing::Right
+        LinkState::Right
     } else if target.file_name() == program.file_name() || !path.exists() {
-        Standing::Old
+        LinkState::Old
     } else {
-        Standing::Foreign(format!("a link to {}", target.display()))
+        LinkState::Foreign(format!("a link to {}", target.display()))
     })
 }
 
 /// Atomically replaces `path` with a link.
-fn replace(path: &Path, program: &Path) -> std::io::Result<()> {
+fn replace_with_link(path: &Path, program: &Path) -> std::io::Result<()> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let beside = path.with_file_name(format!(".{name}.{}", uuid::Uuid::new_v4()));
     symlink(program, &beside)?;
@@ -107,7 +107,7 @@ fn replace(path: &Path, program: &Path) -> std::io::Result<()> {
 }
 
 /// Backs `path` up as `NAME.saved`, adding a number if that name is taken by something else.
-fn aside(path: &Path) -> std::io::Result<PathBuf> {
+fn back_up(path: &Path) -> std::io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let target = std::fs::read_link(path).ok();
     let mut saved = path.with_file_name(format!("{name}.saved"));
@@ -129,6 +129,10 @@ fn aside(path: &Path) -> std::io::Result<PathBuf> {
     }
     Ok(saved)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::LinkReport as Made;
 
 #[cfg(test)]
 mod tests {
@@ -157,7 +161,7 @@ mod tests {
 
         let made = make(dir.path(), program, true).expect("they are made");
         assert_eq!(made.kept, [at("crm.saved"), at("crm_mon.saved")]);
-        assert_eq!(made.left, [(at("crm_node"), DIRECTORY.to_owned())]);
+        assert_eq!(made.left, [(at("crm_node"), DIRECTORY_LABEL.to_owned())]);
         assert_eq!(target("crm_mon").as_deref(), Some(program));
         let saved = std::fs::read_to_string(at("crm_mon.saved")).expect("it is kept");
         assert_eq!(saved, "theirs");

@@ -9,18 +9,18 @@ use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
-use super::{args::Crm, cmd::simulate, dispatch};
+use super::{args::CrmArgs, cmd::simulate, dispatch};
 
 /// The manual section for system administration commands.
-const SECTION: &str = "8";
+const MAN_SECTION: &str = "8";
 
-const MANUAL: &str = "Systole";
+const MANUAL_NAME: &str = "Systole";
 
 /// The man page of the node-local settings file.
-const SETTINGS: &str = include_str!("man/systole.toml.5");
+const SETTINGS_MAN_PAGE: &str = include_str!("man/systole.toml.5");
 
 /// `systole` commands whose options clap does not know; they have separate pages.
-const ELSEWHERE: &[&str] = &["crm", "simulate", "demo", "lab", "agent"];
+const SEPARATELY_DOCUMENTED: &[&str] = &["crm", "simulate", "demo", "lab", "agent"];
 
 /// Writes all pages into `dir`, creating it if needed. Returns the number of pages.
 ///
@@ -34,9 +34,9 @@ pub fn write(dir: &Path, systole: Command) -> Result<usize> {
     std::fs::create_dir_all(dir).map_err(|error| failed(dir, error))?;
     let pages = pages(systole)?;
     let settings = dir.join("systole.toml.5");
-    std::fs::write(&settings, SETTINGS).map_err(|error| failed(&settings, error))?;
+    std::fs::write(&settings, SETTINGS_MAN_PAGE).map_err(|error| failed(&settings, error))?;
     for (name, text) in &pages {
-        let path = dir.join(format!("{name}.{SECTION}"));
+        let path = dir.join(format!("{name}.{MAN_SECTION}"));
         std::fs::write(&path, text).map_err(|error| failed(&path, error))?;
     }
     Ok(pages.len() + 1)
@@ -45,43 +45,57 @@ pub fn write(dir: &Path, systole: Command) -> Result<usize> {
 /// Returns the name and text of every page.
 fn pages(systole: Command) -> Result<Vec<(String, Vec<u8>)>> {
     let mut pages = Vec::new();
-    tree(systole, ELSEWHERE, &mut pages)?;
-    tree(Crm::command(), &[], &mut pages)?;
+    add_command_pages(systole, SEPARATELY_DOCUMENTED, &mut pages)?;
+    add_command_pages(CrmArgs::command(), &[], &mut pages)?;
     for name in dispatch::names() {
-        pages.push((name.to_owned(), of_help(name, &dispatch::help_text(name))?));
+        pages.push((
+            name.to_owned(),
+            page_from_help(name, &dispatch::help_text(name))?,
+        ));
     }
     let text = simulate::help_text();
-    pages.push(("crm_simulate".to_owned(), of_help("crm_simulate", text)?));
+    pages.push((
+        "crm_simulate".to_owned(),
+        page_from_help("crm_simulate", text)?,
+    ));
     Ok(pages)
 }
 
 /// Generates the pages of a command and its subcommands, except those in `without`.
-fn tree(command: Command, without: &[&str], pages: &mut Vec<(String, Vec<u8>)>) -> Result<()> {
+fn add_command_pages(
+    command: Command,
+    without: &[&str],
+    pages: &mut Vec<(String, Vec<u8>)>,
+) -> Result<()> {
     let mut command = command.disable_help_subcommand(true);
     command.build();
-    below(&command, without, pages)
+    add_subcommand_pages(&command, without, pages)
 }
 
-fn below(command: &Command, without: &[&str], pages: &mut Vec<(String, Vec<u8>)>) -> Result<()> {
+fn add_subcommand_pages(
+    command: &Command,
+    without: &[&str],
+    pages: &mut Vec<(String, Vec<u8>)>,
+) -> Result<()> {
     let name = command.get_display_name().unwrap_or(command.get_name());
-    pages.push((name.to_owned(), page(command)?));
+    pages.push((name.to_owned(), render_page(command)?));
     let shown = command.get_subcommands().filter(|one| !one.is_hide_set());
     for inner in shown.filter(|one| !without.contains(&one.get_name())) {
-        below(inner, without, pages)?;
+        add_subcommand_pages(inner, without, pages)?;
     }
     Ok(())
 }
 
-fn page(command: &Command) -> Result<Vec<u8>> {
+fn render_page(command: &Command) -> Result<Vec<u8>> {
     // The text after the options contains examples, so its line breaks must be kept.
     let after = command
         .get_after_long_help()
         .or(command.get_after_help())
         .map(ToString::to_string);
     let man = Man::new(command.clone())
-        .section(SECTION)
+        .section(MAN_SECTION)
         .source(format!("Systole {}", env!("CARGO_PKG_VERSION")))
-        .manual(MANUAL);
+        .manual(MANUAL_NAME);
     let mut text = Vec::new();
     man.render_title(&mut text)?;
     man.render_name_section(&mut text)?;
@@ -120,13 +134,13 @@ fn see_also(roff: &mut Roff, names: &[&str]) {
             words.push(roman(", "));
         }
         words.push(bold(*name));
-        words.push(roman(format!("({SECTION})")));
+        words.push(roman(format!("({MAN_SECTION})")));
     }
     roff.text(words);
 }
 
 /// Converts help text to a man page: `name - description`, headings and option lines.
-fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
+fn page_from_help(name: &str, help: &str) -> Result<Vec<u8>> {
     let mut lines = help.lines();
     let first = lines.clone().next().unwrap_or_default();
     let what = match first.split_once(" - ") {
@@ -142,7 +156,7 @@ fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
     let what = what.trim().trim_end_matches('.');
     let mut roff = Roff::new();
     let version = format!("Systole {}", env!("CARGO_PKG_VERSION"));
-    roff.control("TH", [name, SECTION, "", version.as_str(), MANUAL]);
+    roff.control("TH", [name, MAN_SECTION, "", version.as_str(), MANUAL_NAME]);
     roff.control("SH", ["NAME"]);
     roff.text([roman(format!("{name} - {what}"))]);
     roff.control("SH", ["DESCRIPTION"]);
@@ -155,7 +169,7 @@ fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
         ),
     ]);
     for line in lines {
-        one_line(&mut roff, line);
+        render_help_line(&mut roff, line);
     }
     see_also(&mut roff, &["systole", "crm", "crm_error"]);
     let mut text = Vec::new();
@@ -163,7 +177,7 @@ fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
     Ok(text)
 }
 
-fn one_line(roff: &mut Roff, line: &str) {
+fn render_help_line(roff: &mut Roff, line: &str) {
     let words = line.trim();
     if words.is_empty() {
         return;
@@ -213,7 +227,7 @@ mod tests {
     #[test]
     fn converts_help_to_man_page() {
         let help = "tool - does it\n\nUsage: tool [OPTIONS]\n\nOptions:\n  -x, --file=FILE  Read\n                   it\n  --all\n";
-        let text = of_help("tool", help).expect("memory takes it");
+        let text = page_from_help("tool", help).expect("memory takes it");
         let text = String::from_utf8(text).expect("text");
         for part in [
             "tool \\- does it",

@@ -7,17 +7,17 @@ use rustyline::{CompletionType, Editor, error::ReadlineError, history::FileHisto
 
 use crate::{
     args::parse_line,
-    cmd::commit::at_once,
+    cmd::commit::commit_without_prompt,
     dispatch,
     language::{Statement, statements},
-    ops::configuration::Session,
+    ops::configuration::ConfigSession,
     terms::CrmExit,
 };
 
 use super::{
-    args::{Committing, Level, Line},
+    args::{CommitArgs, ShellLevel, ShellLine},
     cmd::configure,
-    complete::{Words, names},
+    complete::{ShellCompleter, configured_names},
     completion::Names,
     decode,
     failure::Failure,
@@ -41,7 +41,7 @@ const LEVELS: &[&str] = &[
 fn level_named(word: &str) -> Option<&'static str> {
     let exact = LEVELS.iter().find(|level| **level == word);
     let begun = || {
-        let command = Line::command();
+        let command = ShellLine::command();
         let mut fits = command.get_subcommands().filter(|it| {
             let mut names = std::iter::once(it.get_name()).chain(it.get_all_aliases());
             names.any(|name| name.starts_with(word))
@@ -53,38 +53,38 @@ fn level_named(word: &str) -> Option<&'static str> {
 }
 
 /// Whether a level was named without a command.
-pub(crate) fn is_bare(level: &Level) -> bool {
+pub(crate) fn is_bare(level: &ShellLevel) -> bool {
     matches!(
         level,
-        Level::Configure { command: None }
-            | Level::Resource { command: None }
-            | Level::Node { command: None }
-            | Level::Cluster { command: None }
-            | Level::Cib { command: None }
-            | Level::Ra { command: None }
-            | Level::Maintenance { command: None }
-            | Level::Site { command: None }
+        ShellLevel::Configure { command: None }
+            | ShellLevel::Resource { command: None }
+            | ShellLevel::Node { command: None }
+            | ShellLevel::Cluster { command: None }
+            | ShellLevel::Cib { command: None }
+            | ShellLevel::Ra { command: None }
+            | ShellLevel::Maintenance { command: None }
+            | ShellLevel::Site { command: None }
     )
 }
 
 /// The name of a level that can be entered.
-pub(crate) fn name_of(level: &Level) -> Option<&'static str> {
+pub(crate) fn name_of(level: &ShellLevel) -> Option<&'static str> {
     match level {
-        Level::Configure { .. } => Some("configure"),
-        Level::Resource { .. } => Some("resource"),
-        Level::Node { .. } => Some("node"),
-        Level::Cluster { .. } => Some("cluster"),
-        Level::Cib { .. } => Some("cib"),
-        Level::Ra { .. } => Some("ra"),
-        Level::Maintenance { .. } => Some("maintenance"),
-        Level::Site { .. } => Some("site"),
+        ShellLevel::Configure { .. } => Some("configure"),
+        ShellLevel::Resource { .. } => Some("resource"),
+        ShellLevel::Node { .. } => Some("node"),
+        ShellLevel::Cluster { .. } => Some("cluster"),
+        ShellLevel::Cib { .. } => Some("cib"),
+        ShellLevel::Ra { .. } => Some("ra"),
+        ShellLevel::Maintenance { .. } => Some("maintenance"),
+        ShellLevel::Site { .. } => Some("site"),
         _ => None,
     }
 }
 
 /// The shell's current level and whether it should exit.
 #[derive(Debug, Default)]
-struct Place {
+struct PromptState {
     level: Option<&'static str>,
     done: bool,
 }
@@ -101,46 +101,54 @@ pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?;
     }
-    let (source, doubt) = decode::text(file, &bytes)?;
+    let (source, doubt) = decode::decode_with_warning(file, &bytes)?;
     if let Some(doubt) = doubt {
         shell.warn(&doubt);
     }
-    script(shell, &source, None)
+    run_script(shell, &source, None)
 }
 
-fn script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> Result<(), Failure> {
+fn run_script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> Result<(), Failure> {
     let lines =
         statements(source).map_err(|error| Failure::syntax(error, source, CrmExit::USAGE))?;
     shell.deferred = true;
     // Batch mode never prompts, even if started from a terminal.
     shell.person = false;
-    let mut place = Place { level, done: false };
+    let mut place = PromptState { level, done: false };
     for line in &lines {
-        statement(shell, &mut place, line, &source[line.span.clone()]).map_err(|mut failure| {
-            let number = source[..line.span.start].lines().count()
-                + usize::from(line.span.start == 0 || source[..line.span.start].ends_with('\n'));
-            failure.message = format!("line {number}: {}", failure.message);
-            failure
-        })?;
+        run_statement(shell, &mut place, line, &source[line.span.clone()]).map_err(
+            |mut failure| {
+                let number = source[..line.span.start].lines().count()
+                    + usize::from(
+                        line.span.start == 0 || source[..line.span.start].ends_with('\n'),
+                    );
+                failure.message = format!("line {number}: {}", failure.message);
+                failure
+            },
+        )?;
         if place.done {
             break;
         }
     }
-    leave(shell)
+    commit_on_leave(shell)
 }
 
 /// Commits pending changes when the level is left non-interactively.
-fn leave(shell: &mut Shell) -> Result<(), Failure> {
-    if shell.session.as_ref().is_some_and(Session::is_changed) {
-        at_once(shell, false)?;
+fn commit_on_leave(shell: &mut Shell) -> Result<(), Failure> {
+    if shell
+        .session
+        .as_ref()
+        .is_some_and(ConfigSession::is_changed)
+    {
+        commit_without_prompt(shell, false)?;
     }
     Ok(())
 }
 
 /// Runs one line: enters or leaves a level, or runs a command.
-fn statement(
+fn run_statement(
     shell: &mut Shell,
-    place: &mut Place,
+    place: &mut PromptState,
     line: &Statement,
     source: &str,
 ) -> Result<(), Failure> {
@@ -155,7 +163,7 @@ fn statement(
             if words.len() == 1 || words.get(1).is_some_and(|word| word == "..") =>
         {
             if place.level == Some("configure") {
-                on_leaving(shell)?;
+                prompt_on_leave(shell)?;
             }
             place.level = None;
             return Ok(());
@@ -205,19 +213,19 @@ fn statement(
             line.words[0].span.start
         };
         let text = &source[from - line.span.start..];
-        return configure::state(shell, text);
+        return configure::apply_statement(shell, text);
     }
     match parse_line(&words) {
         Ok(line) => dispatch::run(shell, line),
         Err(error) if matches!(error.kind(), clap::error::ErrorKind::DisplayHelp) => {
             shell.say(&error.to_string())
         }
-        Err(error) => Err(wrong_words(&error, line, source)),
+        Err(error) => Err(usage_failure(&error, line, source)),
     }
 }
 
 /// Converts a clap error to a failure that points at the offending word.
-fn wrong_words(error: &clap::Error, line: &Statement, source: &str) -> Failure {
+fn usage_failure(error: &clap::Error, line: &Statement, source: &str) -> Failure {
     use clap::error::{ContextKind, ContextValue};
     let text = error.to_string();
     let text = text.trim_start_matches("error: ");
@@ -246,23 +254,26 @@ fn wrong_words(error: &clap::Error, line: &Statement, source: &str) -> Failure {
     failure
 }
 
-fn on_leaving(shell: &mut Shell) -> Result<(), Failure> {
-    let changed = shell.session.as_ref().is_some_and(Session::is_changed);
+fn prompt_on_leave(shell: &mut Shell) -> Result<(), Failure> {
+    let changed = shell
+        .session
+        .as_ref()
+        .is_some_and(ConfigSession::is_changed);
     if !changed {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return leave(shell);
+        return commit_on_leave(shell);
     }
     loop {
         let question = "There are uncommitted changes. Commit (y) or discard (n) them?";
-        let Some(answer) = waiting::answer(&mut shell.out, question)? else {
+        let Some(answer) = waiting::prompt_line(&mut shell.out, question)? else {
             let text = "cancelled; the pending changes were neither committed nor discarded";
             return Err(Failure::new(CrmExit::ERROR, text));
         };
         match answer.trim() {
             "y" | "Y" | "yes" => {
-                return super::cmd::commit::commit(shell, &Committing::default(), false);
+                return super::cmd::commit::commit(shell, &CommitArgs::default(), false);
             }
             "n" | "N" | "no" => {
                 shell.session = None;
@@ -280,7 +291,7 @@ fn on_leaving(shell: &mut Shell) -> Result<(), Failure> {
 }
 
 fn has_command(level: &str, name: &str) -> bool {
-    let command = Line::command();
+    let command = ShellLine::command();
     command
         .find_subcommand(level)
         .cloned()
@@ -294,7 +305,7 @@ fn has_command(level: &str, name: &str) -> bool {
 
 /// Recognizes `crm help`, `crm LEVEL help` and `crm LEVEL help COMMAND`. Returns the level and the
 /// topic.
-pub(crate) fn asks_for_help(words: &[String]) -> Option<(Option<&str>, &[String])> {
+pub(crate) fn parse_help_request(words: &[String]) -> Option<(Option<&str>, &[String])> {
     let (first, rest) = words.split_first()?;
     if first == "help" {
         return Some((None, rest));
@@ -310,7 +321,7 @@ pub(crate) fn help(
     level: Option<&str>,
     words: &[String],
 ) -> Result<(), Failure> {
-    let mut command = Line::command();
+    let mut command = ShellLine::command();
     command.build();
     let path = level.into_iter().chain(words.iter().map(String::as_str));
     for word in path {
@@ -329,8 +340,8 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     if !std::io::stdin().is_terminal() {
         let mut bytes = Vec::new();
         std::io::stdin().lock().read_to_end(&mut bytes)?;
-        let (source, _) = decode::text("standard input", &bytes)?;
-        return script(shell, &source, level);
+        let (source, _) = decode::decode_with_warning("standard input", &bytes)?;
+        return run_script(shell, &source, level);
     }
     shell.deferred = true;
     let failed = |error: ReadlineError| {
@@ -341,19 +352,20 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     };
     // List all matches, as other shells do.
     let config = rustyline::Config::builder().completion_type(CompletionType::List);
-    let editor: rustyline::Result<Editor<Words, FileHistory>> = Editor::with_config(config.build());
+    let editor: rustyline::Result<Editor<ShellCompleter, FileHistory>> =
+        Editor::with_config(config.build());
     let mut editor = editor.map_err(failed)?;
-    editor.set_helper(Some(Words::new(level, Names::default())));
+    editor.set_helper(Some(ShellCompleter::new(level, Names::default())));
     let history = std::env::var_os("HOME")
         .map(|home| std::path::Path::new(&home).join(".local/share/systole/history"));
     if let Some(history) = &history {
         // There is no history file on first use.
         let _ = editor.load_history(history);
     }
-    let mut place = Place { level, done: false };
+    let mut place = PromptState { level, done: false };
     loop {
         if place.done {
-            match on_leaving(shell) {
+            match prompt_on_leave(shell) {
                 Ok(()) => break,
                 Err(failure) => shell.fail(&failure),
             };
@@ -361,9 +373,12 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
         }
         if let Some(words) = editor.helper_mut() {
             words.level = place.level;
-            words.names = names(shell);
+            words.names = configured_names(shell);
         }
-        let pending = shell.session.as_ref().is_some_and(Session::is_changed);
+        let pending = shell
+            .session
+            .as_ref()
+            .is_some_and(ConfigSession::is_changed);
         let prompt = format!(
             "crm({}{}){} ",
             place
@@ -379,11 +394,11 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
             Ok(line) => {
                 // Run the line even if it cannot be added to the history.
                 let _ = editor.add_history_entry(line.as_str());
-                one(shell, &mut place, &line);
+                run_line(shell, &mut place, &line);
             }
             // Ctrl-C discards the line without changing anything.
             Err(ReadlineError::Interrupted) => {}
-            Err(ReadlineError::Eof) if place.level.is_some() => one(shell, &mut place, "up"),
+            Err(ReadlineError::Eof) if place.level.is_some() => run_line(shell, &mut place, "up"),
             Err(ReadlineError::Eof) => place.done = true,
             Err(error) => return Err(failed(error)),
         }
@@ -396,13 +411,13 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     Ok(())
 }
 
-fn one(shell: &mut Shell, place: &mut Place, line: &str) {
+fn run_line(shell: &mut Shell, place: &mut PromptState, line: &str) {
     let result = statements(line)
         .map_err(|error| Failure::syntax(error, line, CrmExit::USAGE))
         .and_then(|found| {
             found
                 .iter()
-                .try_for_each(|found| statement(shell, place, found, &line[found.span.clone()]))
+                .try_for_each(|found| run_statement(shell, place, found, &line[found.span.clone()]))
         });
     if let Err(failure) = result {
         shell.fail(&failure);

@@ -5,12 +5,12 @@ use regex::Regex;
 use std::io::Write;
 
 use crate::{
-    access::{self, Access, unexpected},
+    access::{self, Access, unexpected_response},
     cib::Cib,
     failure::Failure,
     ops::wait,
-    out::{Out, visible},
-    rpc::{AdminAnswer, AdminRequest},
+    out::{OutputWriter, escape_controls},
+    rpc::{AdminRequest, AdminResponse},
     terminal,
     terms::CrmExit,
     waiting,
@@ -19,16 +19,16 @@ use crate::{
 
 // Public because that path is released.
 #[doc(hidden)]
-pub use crate::ops::configuration::Session;
+pub use crate::ops::configuration::ConfigSession;
 
 /// A crm shell session.
 pub struct Shell {
     /// The cluster.
     pub access: Box<dyn Access>,
     /// Standard output.
-    pub out: Out,
+    pub out: OutputWriter,
     /// Standard error.
-    pub errors: Out,
+    pub errors: OutputWriter,
     /// Whether errors are coloured.
     pub colour: bool,
     /// Whether to proceed despite warnings.
@@ -44,21 +44,21 @@ pub struct Shell {
     /// Whether changes wait for a commit, as in the interactive shell and in command files.
     pub deferred: bool,
     /// The configuration being edited, loaded on first use.
-    pub session: Option<Session>,
+    pub session: Option<ConfigSession>,
     /// The shadow CIB used instead of the cluster.
     pub copy: Option<String>,
     /// The filters for `crm history`.
-    pub past: View,
+    pub past: HistoryFilter,
 }
 
 impl Shell {
     /// Creates a shell on the standard streams.
     pub fn new(access: Box<dyn Access>) -> Self {
-        let errors = Out::on(std::io::stderr());
+        let errors = OutputWriter::on(std::io::stderr());
         let colour = errors.is_terminal() && std::env::var_os("NO_COLOR").is_none();
         Shell {
             access,
-            out: Out::on(std::io::stdout()),
+            out: OutputWriter::on(std::io::stdout()),
             errors,
             colour,
             force: false,
@@ -69,14 +69,14 @@ impl Shell {
             deferred: false,
             session: None,
             copy: None,
-            past: View::default(),
+            past: HistoryFilter::default(),
         }
     }
 
     /// The configuration being edited.
-    pub fn session(&mut self) -> Result<&mut Session, Failure> {
+    pub fn session(&mut self) -> Result<&mut ConfigSession, Failure> {
         if self.session.is_none() {
-            self.session = Some(Session::new(self.access.cib()?));
+            self.session = Some(ConfigSession::new(self.access.cib()?));
         }
         Ok(self.session.as_mut().expect("the session was just created"))
     }
@@ -99,7 +99,7 @@ impl Shell {
     /// Prints text, wrapped to the width of the terminal if there is one.
     pub fn show(&mut self, text: &str) -> Result<(), Failure> {
         match terminal::columns() {
-            Some(columns) => self.say(&terminal::wrapped(&visible(text), columns)),
+            Some(columns) => self.say(&terminal::wrap_text(&escape_controls(text), columns)),
             None => self.say(text),
         }
     }
@@ -115,7 +115,7 @@ impl Shell {
         if self.declines {
             return Ok(false);
         }
-        let answer = waiting::answer(&mut self.out, &format!("{question} [y/N]"))?;
+        let answer = waiting::prompt_line(&mut self.out, &format!("{question} [y/N]"))?;
         let answer = answer.unwrap_or_default();
         Ok(matches!(
             answer.trim().to_ascii_lowercase().as_str(),
@@ -135,7 +135,7 @@ impl Shell {
     /// Waits for the cluster to become idle if something changed and waiting was requested.
     pub fn settle(&mut self, changed: bool) -> Result<(), Failure> {
         if changed && self.wait {
-            wait::idle(&mut *self.access, 3600)
+            wait::until_idle(&mut *self.access, 3600)
         } else {
             Ok(())
         }
@@ -144,11 +144,11 @@ impl Shell {
     /// Sends a request to the daemon and prints the response.
     pub fn pass(&mut self, request: AdminRequest) -> Result<(), Failure> {
         match self.access.ask(request)? {
-            AdminAnswer::Done | AdminAnswer::Written(_) => Ok(()),
-            AdminAnswer::Text(text) | AdminAnswer::Xml(text) => self.say(&text),
-            AdminAnswer::Json(value) => self.say(&format!("{value:#}")),
-            AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
-            other => Err(unexpected(&other)),
+            AdminResponse::Done | AdminResponse::Written(_) => Ok(()),
+            AdminResponse::Text(text) | AdminResponse::Xml(text) => self.say(&text),
+            AdminResponse::Json(value) => self.say(&format!("{value:#}")),
+            AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -161,7 +161,7 @@ impl Shell {
 
 /// History filters that persist during an interactive session.
 #[derive(Debug, Default)]
-pub struct View {
+pub struct HistoryFilter {
     /// Start of the time range.
     pub(super) from_s: Option<i64>,
     /// End of the time range.
@@ -172,7 +172,7 @@ pub struct View {
     pub(super) deeds: Option<usize>,
 }
 
-impl View {
+impl HistoryFilter {
     /// Whether a transition at this time is shown.
     pub(super) fn shows_time(&self, time_s: i64) -> bool {
         self.from_s.is_none_or(|from_s| time_s >= from_s)
@@ -180,10 +180,16 @@ impl View {
     }
 
     /// Whether an action is shown.
-    pub(super) fn shows(&self, deed: &str) -> bool {
+    pub(super) fn shows_action(&self, deed: &str) -> bool {
         !self.without.iter().any(|pattern| pattern.is_match(deed))
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ConfigSession as Session;
+#[doc(hidden)]
+pub use self::HistoryFilter as View;
 
 #[cfg(test)]
 mod tests {
@@ -191,7 +197,7 @@ mod tests {
 
     #[test]
     fn view_filters_by_time_and_pattern() {
-        let view = View {
+        let view = HistoryFilter {
             from_s: Some(10),
             to_s: Some(20),
             without: vec![Regex::new("^Start").expect("it is one")],
@@ -199,6 +205,6 @@ mod tests {
         };
         assert!(view.shows_time(10) && view.shows_time(20));
         assert!(!view.shows_time(9) && !view.shows_time(21));
-        assert!(view.shows("Stop a") && !view.shows("Start a"));
+        assert!(view.shows_action("Stop a") && !view.shows_action("Start a"));
     }
 }

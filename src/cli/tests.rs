@@ -1,8 +1,8 @@
 //! Tests of the crm shell on CIB files.
 
-use crate::{args::parse_line, cib::Cib, dispatch, out::Kept, terms::CrmExit, xml::write};
+use crate::{args::parse_line, cib::Cib, dispatch, out::OutputBuffer, terms::CrmExit, xml::write};
 
-use super::{access::File, out::Out, shell::Shell};
+use super::{access::FileAccess, out::OutputWriter, shell::Shell};
 
 mod commands;
 mod crmsh_behaviour;
@@ -20,10 +20,10 @@ fn session_on(cib: &str, lines: &[&str]) -> String {
     std::fs::write(&file, cib).expect("a file is written");
     let mut said = String::new();
     for line in lines {
-        let kept = Kept::default();
-        let mut shell = Shell::new(Box::new(File::new(&file)));
-        shell.out = Out::to(kept.clone());
-        shell.errors = Out::to(kept.clone());
+        let kept = OutputBuffer::default();
+        let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
+        shell.out = OutputWriter::to(kept.clone());
+        shell.errors = OutputWriter::to(kept.clone());
         shell.colour = false;
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let exit = match parse_line(&words) {
@@ -97,7 +97,7 @@ fn batch_file_error_shows_the_invalid_word() {
     std::fs::write(&file, write::pretty(Cib::empty().root())).expect("a file is written");
     let text = "configure\nprimitive a ocf:systole:Dummy\nprimitve b ocf:systole:Dummy\n";
     std::fs::write(&commands, text).expect("a file is written");
-    let mut shell = Shell::new(Box::new(File::new(&file)));
+    let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
     let failure = super::prompt::batch(&mut shell, &commands.display().to_string())
         .expect_err("a word is wrong");
     assert_eq!(

@@ -69,7 +69,7 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     let (ocf, fence) = (dir.join("ocf/systole"), dir.join("fence"));
     let alert = dir.join("alert");
     for dir in [&ocf, &fence, &alert] {
-        std::fs::create_dir_all(dir).map_err(at(dir))?;
+        std::fs::create_dir_all(dir).map_err(install_error_at(dir))?;
     }
     for (name, text) in OCF {
         write(&ocf.join(name), text)?;
@@ -95,9 +95,10 @@ fn write(path: &Path, text: &str) -> Result<(), InstallError> {
         return Ok(());
     }
     let new = path.with_extension("new");
-    std::fs::write(&new, text).map_err(at(&new))?;
-    std::fs::set_permissions(&new, std::fs::Permissions::from_mode(0o755)).map_err(at(&new))?;
-    std::fs::rename(&new, path).map_err(at(path))
+    std::fs::write(&new, text).map_err(install_error_at(&new))?;
+    std::fs::set_permissions(&new, std::fs::Permissions::from_mode(0o755))
+        .map_err(install_error_at(&new))?;
+    std::fs::rename(&new, path).map_err(install_error_at(path))
 }
 
 fn link(path: &Path, program: &Path) -> Result<(), InstallError> {
@@ -106,11 +107,11 @@ fn link(path: &Path, program: &Path) -> Result<(), InstallError> {
     }
     let new = path.with_extension("new");
     let _ = std::fs::remove_file(&new);
-    symlink(program, &new).map_err(at(&new))?;
-    std::fs::rename(&new, path).map_err(at(path))
+    symlink(program, &new).map_err(install_error_at(&new))?;
+    std::fs::rename(&new, path).map_err(install_error_at(path))
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> InstallError {
+fn install_error_at(path: &Path) -> impl FnOnce(io::Error) -> InstallError {
     let path = path.to_path_buf();
     |error| InstallError { path, error }
 }

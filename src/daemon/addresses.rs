@@ -22,12 +22,12 @@ use crate::terms::NodeId;
 
 /// How long the old addresses stay open. A peer that was offline for longer learns the new ones
 /// when it connects to any other member.
-const FAREWELL: Duration = Duration::from_secs(30);
+const OLD_ADDRESS_GRACE: Duration = Duration::from_secs(30);
 /// Interval between checks of whether the old addresses can be closed.
-const LOOK: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The current and requested listen addresses of this node.
-pub(super) struct Addresses {
+pub(super) struct ListenAddresses {
     me: NodeId,
     config: NodeConfig,
     paths: Paths,
@@ -35,14 +35,14 @@ pub(super) struct Addresses {
     leases: watch::Sender<Vec<SocketAddr>>,
 }
 
-impl Addresses {
+impl ListenAddresses {
     /// Starts with the addresses from both the node configuration and the replicated state.
     pub(super) fn new(config: &NodeConfig, paths: Paths, raft: &Raft) -> Arc<Self> {
         let state = raft.local();
         let (mut peers, mut leases) = (config.addresses.clone(), config.leases());
-        for address in own(&state, config.node) {
-            add(&mut peers, address);
-            add(&mut leases, lease_address(address));
+        for address in member_addresses(&state, config.node) {
+            push_unique(&mut peers, address);
+            push_unique(&mut leases, lease_address(address));
         }
         Arc::new(Self {
             me: config.node,
@@ -54,12 +54,12 @@ impl Addresses {
     }
 
     /// Subscribes to the listen addresses for peer connections.
-    pub(super) fn peers(&self) -> watch::Receiver<Vec<SocketAddr>> {
+    pub(super) fn subscribe_peer_addresses(&self) -> watch::Receiver<Vec<SocketAddr>> {
         self.peers.subscribe()
     }
 
     /// Subscribes to the listen addresses for lease traffic.
-    pub(super) fn leases(&self) -> watch::Receiver<Vec<SocketAddr>> {
+    pub(super) fn subscribe_lease_addresses(&self) -> watch::Receiver<Vec<SocketAddr>> {
         self.leases.subscribe()
     }
 
@@ -82,26 +82,26 @@ impl Addresses {
     fn listen(&self, wanted: &[SocketAddr], also: bool) {
         self.peers.send_modify(|now| {
             now.retain(|address| also || wanted.contains(address));
-            wanted.iter().for_each(|address| add(now, *address));
+            wanted.iter().for_each(|address| push_unique(now, *address));
         });
         let wanted: Vec<SocketAddr> = wanted.iter().copied().map(lease_address).collect();
         self.leases.send_modify(|now| {
             now.retain(|address| also || wanted.contains(address));
-            wanted.iter().for_each(|address| add(now, *address));
+            wanted.iter().for_each(|address| push_unique(now, *address));
         });
     }
 
     /// Keeps the listeners in sync with the replicated state.
-    pub(super) async fn follow(self: Arc<Self>, raft: Raft) {
+    pub(super) async fn sync_listeners(self: Arc<Self>, raft: Raft) {
         let mut states = raft.watch();
         let mut done = Vec::new();
-        let mut look = tokio::time::interval(LOOK);
+        let mut look = tokio::time::interval(CHECK_INTERVAL);
         let mut stale_since = None;
         loop {
-            let wanted = own(&states.borrow_and_update(), self.me);
+            let wanted = member_addresses(&states.borrow_and_update(), self.me);
             if !wanted.is_empty() && wanted != done {
                 if wanted != self.config.addresses || !done.is_empty() {
-                    tracing::info!("this node now listens on {}", listed(&wanted));
+                    tracing::info!("this node now listens on {}", format_addresses(&wanted));
                     let written = NodeConfig::move_to(&wanted, &self.paths);
                     if let Err(e) = written {
                         tracing::error!(
@@ -116,7 +116,7 @@ impl Addresses {
             let stale = self.peers.borrow().iter().any(|it| !done.contains(it));
             if !stale || done.is_empty() {
                 stale_since = None;
-            } else if stale_since.get_or_insert_with(Instant::now).elapsed() > FAREWELL {
+            } else if stale_since.get_or_insert_with(Instant::now).elapsed() > OLD_ADDRESS_GRACE {
                 self.listen(&done, false);
             }
             tokio::select! {
@@ -129,20 +129,20 @@ impl Addresses {
     }
 }
 
-fn add(all: &mut Vec<SocketAddr>, address: SocketAddr) {
+fn push_unique(all: &mut Vec<SocketAddr>, address: SocketAddr) {
     if !all.contains(&address) {
         all.push(address);
     }
 }
 
 /// Returns a member's addresses from the replicated state.
-pub(super) fn own(state: &State, me: NodeId) -> Vec<SocketAddr> {
+pub(super) fn member_addresses(state: &State, me: NodeId) -> Vec<SocketAddr> {
     let member = state.members.get(&me);
     member.map(|m| m.addresses.clone()).unwrap_or_default()
 }
 
 /// Formats addresses as a comma-separated list.
-pub(super) fn listed(addresses: &[SocketAddr]) -> String {
+pub(super) fn format_addresses(addresses: &[SocketAddr]) -> String {
     let all: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     all.join(", ")
 }

@@ -2,17 +2,17 @@
 
 use std::ffi::OsString;
 
-use crate::executor::agent::{Place, inherited};
+use crate::executor::agent::{AgentEnvironment, inherited};
 use crate::fencer;
 use crate::process::nss::User;
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::NodeName;
 
 /// Returns the directories and environment for this node's agents.
-pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
+pub(super) fn agent_environment(paths: &Paths, name: &NodeName) -> AgentEnvironment {
     let dir = &paths.data;
     let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
-    let mut place = Place {
+    let mut place = AgentEnvironment {
         node: name.clone(),
         ocf_root: ocf_root.into(),
         own_agents: dir.join("agents"),
@@ -22,7 +22,7 @@ pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
         fence_agents: vec!["/usr/sbin".into()],
         bus: None,
         units: "/run/systemd/system".into(),
-        extra_env: reached_by(paths),
+        extra_env: daemon_env_vars(paths),
     };
     place
         .extra_env
@@ -32,7 +32,7 @@ pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
 
 /// Returns the environment with which tools called by agents find this daemon. It is empty for the
 /// default paths: the tools look there anyway, and the socket is not in the data directory.
-fn reached_by(paths: &Paths) -> Vec<(String, String)> {
+fn daemon_env_vars(paths: &Paths) -> Vec<(String, String)> {
     let dir = Some(paths.data.clone());
     if Paths::new(dir).socket != paths.socket {
         return Vec::new();
@@ -42,10 +42,10 @@ fn reached_by(paths: &Paths) -> Vec<(String, String)> {
 
 /// Returns the search path and environment for fence agents.
 pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::driver::Config {
-    let place = place(paths, &config.name);
+    let place = agent_environment(paths, &config.name);
     fencer::driver::Config {
         node: config.name.clone(),
-        place: fencer::agent::Place {
+        place: fencer::agent::FenceAgentEnv {
             agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
             path: place.path(),
             secrets: place.secrets.clone(),
@@ -56,7 +56,7 @@ pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::drive
 
 /// Returns the environment of alert agents, apart from the event variables.
 pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::driver::Config {
-    let place = place(paths, &config.name);
+    let place = agent_environment(paths, &config.name);
     let mut env = vec![
         ("LANG".into(), "C".into()),
         ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
@@ -66,7 +66,7 @@ pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts:
         env,
         user: alert_user(),
         own: place.own_agents.join("alert"),
-        register: Some(super::runtime::alert_register(paths)),
+        register: Some(super::runtime::alert_registry_path(paths)),
     }
 }
 
@@ -80,7 +80,7 @@ fn alert_user() -> Option<crate::alerts::driver::User> {
     let ids = (user.uid, user.gid);
     // In a user namespace, most users are not mapped.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
-    let there = maps.iter().all(|(file, id)| is_mapped(file, *id));
+    let there = maps.iter().all(|(file, id)| is_id_mapped(file, *id));
     there.then_some(crate::alerts::driver::User {
         ids,
         home: user.home,
@@ -88,7 +88,7 @@ fn alert_user() -> Option<crate::alerts::driver::User> {
     })
 }
 
-fn is_mapped(file: &str, id: u32) -> bool {
+fn is_id_mapped(file: &str, id: u32) -> bool {
     let text = std::fs::read_to_string(file).unwrap_or_default();
     text.lines().any(|line| {
         let mut numbers = line.split_whitespace().map(str::parse::<u64>);
@@ -104,8 +104,8 @@ mod tests {
 
     #[test]
     fn agent_environment_points_tools_at_the_socket() {
-        assert_eq!(reached_by(&Paths::new(None)), []);
-        let own = reached_by(&Paths::new(Some("/srv/n1".into())));
+        assert_eq!(daemon_env_vars(&Paths::new(None)), []);
+        let own = daemon_env_vars(&Paths::new(Some("/srv/n1".into())));
         assert_eq!(own, [("SYSTOLE_DIR".to_owned(), "/srv/n1".to_owned())]);
     }
 }

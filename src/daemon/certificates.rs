@@ -11,43 +11,45 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
-use super::outcome::{Failure, accepted, unwritten};
-use super::renewal::{Own, Step, due, remote_is_due, uses};
+use super::outcome::{Failure, check_accepted, write_failure};
+use super::renewal::{
+    LocalCredentials, RenewalStep, certificate_announcement, due_steps, remote_is_due,
+};
 use crate::cib::config::options;
 use crate::clock::wall_s;
 use crate::presence::OVERLAP_MS;
 use crate::raft::{AuthorityRecord, ClusterChange, KeyChange, Raft, State};
 use crate::rpc::{
-    Authority, CertificateQuestion as Question, Issue, Keyring, LIFETIME, NewKey, Paths,
-    PeerAnswer, Peers, Shown, good_until,
+    CertificateSpec, ClusterCa, KeyAndCsr, Keyring, LIFETIME, Paths,
+    PeerCertificateRequest as Question, PeerResponse, Peers, RemoteCertificateInfo, good_until,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 
 /// Interval between renewal checks.
-const PAUSE: Duration = Duration::from_millis(500);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a request to another node.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for the certificate renewal of another node.
-const LONG_PATIENCE: Duration = Duration::from_secs(30);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A peer that has not been reconnected within this time is assumed to be offline.
-const SETTLED: Duration = Duration::from_secs(5);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reply channel of a request to renew this node's certificate.
-type Asked = oneshot::Sender<Result<String, String>>;
+type RenewalReply = oneshot::Sender<Result<String, String>>;
 
 /// Manages this node's keys and certificates.
-pub(super) struct Certificates {
+pub(super) struct CertificateManager {
     me: NodeId,
     raft: Raft,
     peers: Peers,
     keys: Keyring,
     paths: Paths,
     /// The CAs whose private keys this node holds, by the SHA-256 of their certificates.
-    held: Mutex<BTreeMap<String, Arc<Authority>>>,
-    asks: mpsc::UnboundedSender<Asked>,
+    held: Mutex<BTreeMap<String, Arc<ClusterCa>>>,
+    asks: mpsc::UnboundedSender<RenewalReply>,
 }
 
-impl Certificates {
+impl CertificateManager {
     /// Starts the task that maintains this node's keys.
     ///
     /// # Errors
@@ -68,31 +70,31 @@ impl Certificates {
             held: Mutex::default(),
             asks,
         });
-        this.look()?;
-        this.follow_floors();
-        tokio::spawn(Arc::clone(&this).keep(asked));
+        this.reload_ca_keys()?;
+        this.update_min_generations();
+        tokio::spawn(Arc::clone(&this).run(asked));
         Ok(this)
     }
 
-    fn look(&self) -> Result<(), crate::rpc::Error> {
+    fn reload_ca_keys(&self) -> Result<(), crate::rpc::Error> {
         // The daemon may have crashed before it deleted the former CA.
         if let [only] = self.raft.local().authorities.as_slice() {
-            Authority::forget_former(&self.paths.data, &only.fingerprint)?;
+            ClusterCa::forget_former(&self.paths.data, &only.fingerprint)?;
         }
-        let all = Authority::all(&self.paths.data)?.into_iter();
+        let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();
         *self.held.lock().expect("lock is not poisoned") = all;
         Ok(())
     }
 
-    fn held(&self, authority: &str) -> Option<Arc<Authority>> {
+    fn held_ca(&self, authority: &str) -> Option<Arc<ClusterCa>> {
         let held = self.held.lock().expect("lock is not poisoned");
         held.get(authority).cloned()
     }
 
-    fn own(&self) -> Own {
+    fn local_credentials(&self) -> LocalCredentials {
         let held = self.held.lock().expect("lock is not poisoned");
-        Own {
+        LocalCredentials {
             facts: self.keys.facts(),
             issuer: self.keys.issuer(),
             trusted: self.keys.trusted().into_keys().collect(),
@@ -100,23 +102,23 @@ impl Certificates {
         }
     }
 
-    fn follow_floors(&self) {
+    fn update_min_generations(&self) {
         let state = self.raft.local();
         let floors = state.credentials.iter();
         let floors = floors.map(|(id, it)| (*id, it.generation)).collect();
         self.keys.set_floors(floors);
     }
 
-    async fn keep(self: Arc<Self>, mut asked: mpsc::UnboundedReceiver<Asked>) {
+    async fn run(self: Arc<Self>, mut asked: mpsc::UnboundedReceiver<RenewalReply>) {
         let mut states = self.raft.watch();
         let mut told = String::new();
         loop {
-            let mut waiting: Vec<Asked> = Vec::new();
+            let mut waiting: Vec<RenewalReply> = Vec::new();
             while let Ok(ask) = asked.try_recv() {
                 waiting.push(ask);
             }
-            self.follow_floors();
-            let result = self.round(!waiting.is_empty()).await;
+            self.update_min_generations();
+            let result = self.run_due_steps(!waiting.is_empty()).await;
             if let Err(why) = &result
                 && *why != told
             {
@@ -125,7 +127,7 @@ impl Certificates {
             told = result.as_ref().err().cloned().unwrap_or_default();
             for ask in waiting {
                 // A client that has disconnected can see the result in the status.
-                let _ = ask.send(result.clone().map(|()| self.said()));
+                let _ = ask.send(result.clone().map(|()| self.renewal_message()));
             }
             tokio::select! {
                 ask = asked.recv() => match ask {
@@ -133,7 +135,7 @@ impl Certificates {
                     Some(ask) => drop(self.asks.send(ask)),
                     None => return,
                 },
-                () = sleep(PAUSE) => {}
+                () = sleep(RENEWAL_CHECK_INTERVAL) => {}
             }
             if states.has_changed().is_err() {
                 return;
@@ -142,7 +144,7 @@ impl Certificates {
         }
     }
 
-    fn said(&self) -> String {
+    fn renewal_message(&self) -> String {
         let facts = self.keys.facts();
         let state = self.raft.local();
         let name = state.members.get(&self.me).map(|it| it.name.to_string());
@@ -156,14 +158,22 @@ impl Certificates {
     }
 
     /// Performs all steps that are due.
-    async fn round(&self, asked: bool) -> Result<(), String> {
+    async fn run_due_steps(&self, asked: bool) -> Result<(), String> {
         let state = self.raft.local();
         let leads = self.raft.leadership().borrow().mine;
         let days = options::integer(&state.cib, LIFETIME);
-        let steps = due(self.me, &self.own(), &state, leads, asked, wall_s(), days);
+        let steps = due_steps(
+            self.me,
+            &self.local_credentials(),
+            &state,
+            leads,
+            asked,
+            wall_s(),
+            days,
+        );
         let mut failed = Vec::new();
         for step in steps {
-            if let Err(why) = self.take(step, &state).await {
+            if let Err(why) = self.run_step(step, &state).await {
                 failed.push(why);
             }
         }
@@ -173,24 +183,24 @@ impl Certificates {
         }
     }
 
-    async fn take(&self, step: Step, state: &State) -> Result<(), String> {
+    async fn run_step(&self, step: RenewalStep, state: &State) -> Result<(), String> {
         match step {
-            Step::Trust(all) => {
+            RenewalStep::Trust(all) => {
                 let pems: Vec<String> = all.iter().map(|it| it.pem.clone()).collect();
                 self.keys.trust(&pems).map_err(|e| e.to_string())?;
                 tracing::info!(
                     "updated the trusted CAs; this node now trusts {}",
                     all.len()
                 );
-                self.look().map_err(|e| e.to_string())
+                self.reload_ca_keys().map_err(|e| e.to_string())
             }
-            Step::Say(change) => self.say(change).await,
-            Step::Renew(authority) => self.renew(&authority, state).await,
-            Step::Fetch(authority) => self.fetch(&authority, state).await,
+            RenewalStep::Say(change) => self.propose_key_change(change).await,
+            RenewalStep::Renew(authority) => self.renew(&authority, state).await,
+            RenewalStep::Fetch(authority) => self.fetch_ca_key(&authority, state).await,
         }
     }
 
-    async fn say(&self, change: KeyChange) -> Result<(), String> {
+    async fn propose_key_change(&self, change: KeyChange) -> Result<(), String> {
         let change = ClusterChange::Keys(change);
         let answer = self.raft.change(change).await.map_err(|e| e.to_string())?;
         answer.outcome.message().map_or(Ok(()), Err)
@@ -204,7 +214,7 @@ impl Certificates {
             .get(&self.me)
             .map_or(0, |it| it.generation);
         let generation = known.max(self.keys.facts().generation) + 1;
-        let key = NewKey::create(None).map_err(|e| e.to_string())?;
+        let key = KeyAndCsr::create(None).map_err(|e| e.to_string())?;
         let pem = match self.sign(&key.request, self.me, generation, authority) {
             Some(signed) => signed?,
             None => {
@@ -213,7 +223,7 @@ impl Certificates {
                     generation,
                     authority: authority.to_owned(),
                 };
-                self.ask_around(&question, state).await?
+                self.query_members(&question, state).await?
             }
         };
         let der = crate::rpc::certificate_of(&pem).map_err(|e| e.to_string())?;
@@ -222,11 +232,11 @@ impl Certificates {
         self.peers.renew();
         let begun = Instant::now();
         sleep(Duration::from_millis(OVERLAP_MS + 200)).await;
-        while !self.peers.are_renewed() && begun.elapsed() < SETTLED {
+        while !self.peers.are_renewed() && begun.elapsed() < RECONNECT_TIMEOUT {
             sleep(Duration::from_millis(20)).await;
         }
-        match uses(self.me, &self.own(), &self.raft.local()) {
-            Some(change) => self.say(change).await,
+        match certificate_announcement(self.me, &self.local_credentials(), &self.raft.local()) {
+            Some(change) => self.propose_key_change(change).await,
             None => Ok(()),
         }
     }
@@ -239,9 +249,9 @@ impl Certificates {
         generation: u64,
         authority: &str,
     ) -> Option<Result<String, String>> {
-        let authority = self.held(authority)?;
+        let authority = self.held_ca(authority)?;
         let (cluster, _) = self.keys.identity();
-        let issue = Issue {
+        let issue = CertificateSpec {
             cluster,
             node,
             generation,
@@ -256,7 +266,7 @@ impl Certificates {
     }
 
     /// Whether a remote node's certificate is due for renewal.
-    pub(super) fn remote_is_due(&self, shown: &Shown) -> bool {
+    pub(super) fn remote_is_due(&self, shown: &RemoteCertificateInfo) -> bool {
         let state = self.raft.local();
         let days = options::integer(&state.cib, LIFETIME);
         remote_is_due(shown, &state, wall_s(), days)
@@ -264,7 +274,7 @@ impl Certificates {
 
     /// Signs a certificate that is valid only for the named remote node.
     pub(super) fn sign_remote(&self, request: &[u8], name: &NodeName) -> Result<String, String> {
-        let authority = self.signing()?;
+        let authority = self.signing_ca()?;
         let (cluster, _) = self.keys.identity();
         let until_s = good_until(&self.raft.local().cib, wall_s());
         let signed = authority.sign_remote(request, cluster, name, until_s);
@@ -274,38 +284,38 @@ impl Certificates {
     }
 
     /// Returns the current signing CA.
-    pub(super) fn signing(&self) -> Result<Arc<Authority>, String> {
+    pub(super) fn signing_ca(&self) -> Result<Arc<ClusterCa>, String> {
         let state = self.raft.local();
         let signing = state.signing().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
-        let authority = self.held(&signing);
+        let authority = self.held_ca(&signing);
         authority.ok_or_else(|| "this node does not have the CA key".into())
     }
 
     /// Returns all CAs whose keys this node holds.
-    pub(super) fn authorities(&self) -> Vec<Arc<Authority>> {
+    pub(super) fn authorities(&self) -> Vec<Arc<ClusterCa>> {
         let held = self.held.lock().expect("lock is not poisoned");
         held.values().cloned().collect()
     }
 
-    async fn fetch(&self, authority: &str, state: &State) -> Result<(), String> {
+    async fn fetch_ca_key(&self, authority: &str, state: &State) -> Result<(), String> {
         let question = Question::Key(authority.to_owned());
-        let pem = self.ask_around(&question, state).await?;
-        let fetched = Authority::from_pem(&pem).map_err(|e| e.to_string())?;
+        let pem = self.query_members(&question, state).await?;
+        let fetched = ClusterCa::from_pem(&pem).map_err(|e| e.to_string())?;
         if fetched.fingerprint() != authority {
             return Err("the peer sent the key of a different CA than requested".into());
         }
         fetched
             .keep_as_next(&self.paths.data)
             .map_err(|e| e.to_string())?;
-        self.look().map_err(|e| e.to_string())
+        self.reload_ca_keys().map_err(|e| e.to_string())
     }
 
     /// Queries the other members in turn and returns the first successful response.
-    async fn ask_around(&self, question: &Question, state: &State) -> Result<String, String> {
+    async fn query_members(&self, question: &Question, state: &State) -> Result<String, String> {
         let mut failed = Vec::new();
         for member in state.members.values().filter(|it| it.id != self.me) {
-            match ask(&self.peers, member.id, question, PATIENCE).await {
+            match query_peer(&self.peers, member.id, question, REQUEST_TIMEOUT).await {
                 Ok(text) => return Ok(text),
                 Err(why) => failed.push(format!("{}: {why}", member.name)),
             }
@@ -317,10 +327,14 @@ impl Certificates {
     }
 
     /// Handles a request from another member.
-    pub(super) async fn answer(&self, from: NodeId, question: Question) -> PeerAnswer {
+    pub(super) async fn handle_peer_request(
+        &self,
+        from: NodeId,
+        question: Question,
+    ) -> PeerResponse {
         let state = self.raft.local();
         let Some(member) = state.members.get(&from) else {
-            return PeerAnswer::Refused("the sender is not a cluster member".into());
+            return PeerResponse::Refused("the sender is not a cluster member".into());
         };
         let answer = match question {
             Question::Renew => self.renew_now().await,
@@ -338,14 +352,14 @@ impl Certificates {
             Question::Key(_) if !member.role.runs_resources() => {
                 Err("CA keys are not sent to a witness".into())
             }
-            Question::Key(authority) => match self.held(&authority) {
+            Question::Key(authority) => match self.held_ca(&authority) {
                 Some(authority) => Ok(authority.to_pem()),
                 None => Err("this node does not have the CA key".into()),
             },
         };
         match answer {
-            Ok(text) => PeerAnswer::to::<Question>(&text),
-            Err(why) => PeerAnswer::Refused(why),
+            Ok(text) => PeerResponse::to::<Question>(&text),
+            Err(why) => PeerResponse::Refused(why),
         }
     }
 
@@ -361,7 +375,7 @@ impl Certificates {
     pub(super) async fn renew_member(&self, id: NodeId) -> Result<String, String> {
         match id == self.me {
             true => self.renew_now().await,
-            false => ask(&self.peers, id, &Question::Renew, LONG_PATIENCE).await,
+            false => query_peer(&self.peers, id, &Question::Renew, RENEWAL_TIMEOUT).await,
         }
     }
 
@@ -369,40 +383,40 @@ impl Certificates {
     /// current CA.
     pub(super) async fn replace_authority(&self) -> Result<String, Failure> {
         let tls = |e: crate::rpc::Error| (e.exit(), e.to_string());
-        let state = self.raft.barrier().await.map_err(unwritten)?;
+        let state = self.raft.barrier().await.map_err(write_failure)?;
         let signing = state.authorities.first().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
-        let Some(present) = self.held(&signing) else {
+        let Some(present) = self.held_ca(&signing) else {
             let why =
                 "this node does not have the CA key: run the command on a node that runs resources";
             return Err((CrmExit::UNSATISFIED, why.into()));
         };
-        let record = |it: &Authority| AuthorityRecord {
+        let record = |it: &ClusterCa| AuthorityRecord {
             fingerprint: it.fingerprint(),
             pem: crate::rpc::to_pem(it.certificate()),
         };
         let (cluster, _) = self.keys.identity();
-        let new = Authority::create(cluster).map_err(tls)?;
+        let new = ClusterCa::create(cluster).map_err(tls)?;
         let change = KeyChange::AddAuthority {
             present: record(&present),
             new: record(&new),
         };
         // Persist the key first: a CA that the cluster trusts must be able to sign.
-        self.look().map_err(tls)?;
+        self.reload_ca_keys().map_err(tls)?;
         let before = state.authorities.get(1);
-        let before = before.and_then(|newest| self.held(&newest.fingerprint));
+        let before = before.and_then(|newest| self.held_ca(&newest.fingerprint));
         new.keep_as_next(&self.paths.data).map_err(tls)?;
-        self.look().map_err(tls)?;
+        self.reload_ca_keys().map_err(tls)?;
         let answer = self.raft.change(ClusterChange::Keys(change)).await;
-        let answer = answer.map_err(unwritten)?;
-        if let (Err(refused), Some(before)) = (accepted(&answer), before) {
+        let answer = answer.map_err(write_failure)?;
+        if let (Err(refused), Some(before)) = (check_accepted(&answer), before) {
             before.keep_as_next(&self.paths.data).map_err(tls)?;
-            self.look().map_err(tls)?;
+            self.reload_ca_keys().map_err(tls)?;
             return Err(refused);
         }
-        accepted(&answer)?;
+        check_accepted(&answer)?;
         let begun = Instant::now();
-        while begun.elapsed() < LONG_PATIENCE {
+        while begun.elapsed() < RENEWAL_TIMEOUT {
             let state = self.raft.local();
             if state.authorities.len() == 1 && state.authorities[0].fingerprint == new.fingerprint()
             {
@@ -422,7 +436,7 @@ impl Certificates {
     }
 }
 
-async fn ask(
+async fn query_peer(
     peers: &Peers,
     to: NodeId,
     question: &Question,

@@ -8,33 +8,33 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::outcome::{Failure, failure, finish};
-use super::web_token::Invited;
+use super::outcome::{Failure, rpc_failure, run_and_report};
+use super::web_token::WebTokenArgs;
 use super::{preflight, systemd_unit};
 use crate::raft::MemberRole;
-use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
+use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
 use crate::terms::{CrmExit, NodeName, span};
 
 /// Timeout for a request to the daemon.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The systemd unit of a node.
-const NODE: &str = "systole.service";
+const NODE_UNIT: &str = "systole.service";
 
 /// `systole init`.
 #[derive(Debug, Args)]
-pub struct Init {
+pub struct InitArgs {
     #[command(flatten)]
-    node: Node,
+    node: LocalNodeArgs,
     /// Name of the cluster
     #[arg(long, default_value = "systole")]
     cluster: String,
     #[command(flatten)]
-    manner: Manner,
+    manner: SetupArgs,
 }
 
 /// Options for creating a node.
 #[derive(Debug, Args)]
-pub(super) struct Manner {
+pub(super) struct SetupArgs {
     /// Do not start the node. By default it is started now and enabled at boot, if its systemd unit
     /// is installed
     #[arg(long)]
@@ -46,18 +46,18 @@ pub(super) struct Manner {
 
 /// `systole join`.
 #[derive(Debug, Args)]
-pub struct Join {
+pub struct JoinArgs {
     #[command(flatten)]
-    node: Node,
+    node: LocalNodeArgs,
     #[command(flatten)]
-    token: GivenToken,
+    token: TokenSource,
     #[command(flatten)]
-    manner: Manner,
+    manner: SetupArgs,
 }
 
 /// The source of a join token. It must be possible to keep the token out of the process list.
 #[derive(Debug, Args)]
-pub(super) struct GivenToken {
+pub(super) struct TokenSource {
     /// Token printed by `systole token` (with or without `--short`) on a cluster member. Use `-` to
     /// read it from standard input, since other users can see command-line arguments
     #[arg(required_unless_present = "file", conflicts_with = "file")]
@@ -67,12 +67,12 @@ pub(super) struct GivenToken {
     file: Option<PathBuf>,
 }
 
-impl GivenToken {
+impl TokenSource {
     /// Read limit in bytes, larger than any token.
-    const MOST: u64 = 16 << 10;
+    const MAX_BYTES: u64 = 16 << 10;
 
     /// Returns the token, and the cluster's time if a member was contacted to resolve it.
-    pub(super) fn read(&self) -> Result<(rpc::Token, Option<i64>), Failure> {
+    pub(super) fn read(&self) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
         let text = match (self.token.as_deref(), &self.file) {
             (Some("-"), _) => {
                 let input = std::io::stdin();
@@ -80,42 +80,44 @@ impl GivenToken {
                     // If standard error is closed, the prompt is not needed.
                     let _ = write!(std::io::stderr(), "token: ");
                 }
-                first_line(input, "standard input")?
+                read_first_line(input, "standard input")?
             }
             (Some(token), _) => token.to_owned(),
             (None, Some(file)) => {
                 let name = file.display().to_string();
                 let opened = std::fs::File::open(file);
-                first_line(opened.map_err(|e| unreadable(&name, &e))?, &name)?
+                read_first_line(opened.map_err(|e| token_read_error(&name, &e))?, &name)?
             }
             (None, None) => String::new(),
         };
         if text.contains('/') {
-            let short: rpc::ShortToken = text.parse().map_err(failure)?;
-            let whole = runtime()?.block_on(short.whole()).map_err(failure)?;
+            let short: rpc::ShortToken = text.parse().map_err(rpc_failure)?;
+            let whole = build_runtime()?
+                .block_on(short.whole())
+                .map_err(rpc_failure)?;
             return Ok((whole.token, Some(whole.now_s)));
         }
-        Ok((text.parse().map_err(failure)?, None))
+        Ok((text.parse().map_err(rpc_failure)?, None))
     }
 }
 
 /// Reads one line, so that interactive input ends at Enter.
-fn first_line(from: impl Read, name: &str) -> Result<String, Failure> {
+fn read_first_line(from: impl Read, name: &str) -> Result<String, Failure> {
     let mut text = String::new();
-    let mut from = BufReader::new(from.take(GivenToken::MOST));
+    let mut from = BufReader::new(from.take(TokenSource::MAX_BYTES));
     let read = from.read_line(&mut text);
-    read.map_err(|e| unreadable(name, &e))?;
+    read.map_err(|e| token_read_error(name, &e))?;
     Ok(text)
 }
 
-fn unreadable(name: &str, e: &std::io::Error) -> Failure {
+fn token_read_error(name: &str, e: &std::io::Error) -> Failure {
     let text = format!("failed to read the token from {name}: {e}");
     (CrmExit::NO_INPUT, text)
 }
 
 /// `systole token`.
 #[derive(Debug, Args)]
-pub struct Token {
+pub struct TokenArgs {
     /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
@@ -133,12 +135,12 @@ pub struct Token {
     #[arg(long)]
     short: bool,
     #[command(flatten)]
-    invited: Invited,
+    invited: WebTokenArgs,
 }
 
 /// Options that describe the local node.
 #[derive(Debug, Args)]
-struct Node {
+struct LocalNodeArgs {
     /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
@@ -154,51 +156,56 @@ struct Node {
 }
 
 /// Creates a cluster.
-pub fn init(init: &Init) -> ExitCode {
-    finish("init", || {
+pub fn init(init: &InitArgs) -> ExitCode {
+    run_and_report("init", || {
         let mut addresses = init.node.addresses()?;
         if addresses.is_empty() {
-            addresses.push(preflight::only()?);
+            addresses.push(preflight::sole_address()?);
         }
-        let founding = rpc::Founding {
+        let founding = rpc::BootstrapParams {
             cluster_name: init.cluster.clone(),
             name: init.node.name(),
             addresses,
             lease_addresses: Vec::new(),
         };
         let paths = Paths::of(init.node.dir.as_deref());
-        rpc::refuse_member(&paths).map_err(failure)?;
+        rpc::refuse_member(&paths).map_err(rpc_failure)?;
         if !init.manner.force {
             preflight::check(&founding.name, &founding.addresses, None)?;
         }
-        let config = rpc::init(&paths, founding).map_err(failure)?;
+        let config = rpc::init(&paths, founding).map_err(rpc_failure)?;
         let founded = format!(
             "created cluster {} with {} as node {}",
             config.cluster_name, config.name, config.node
         );
         let next = "run `systole token --short` to add another node";
-        Ok(match init.manner.start(NODE, init.node.dir.as_deref())? {
-            true => format!("{founded}, and started it; {next}"),
-            false => format!("{founded}; start it with `systole daemon`"),
-        })
+        Ok(
+            match init
+                .manner
+                .start_unit(NODE_UNIT, init.node.dir.as_deref())?
+            {
+                true => format!("{founded}, and started it; {next}"),
+                false => format!("{founded}; start it with `systole daemon`"),
+            },
+        )
     })
 }
 
 /// Joins a cluster.
-pub fn join(join: &Join) -> ExitCode {
-    finish("join", || {
+pub fn join(join: &JoinArgs) -> ExitCode {
+    run_and_report("join", || {
         let paths = Paths::of(join.node.dir.as_deref());
-        rpc::refuse_member(&paths).map_err(failure)?;
+        rpc::refuse_member(&paths).map_err(rpc_failure)?;
         let mut addresses = join.node.addresses()?;
         let (token, cluster_s) = join.token.read()?;
         if addresses.is_empty() {
             let towards = token
                 .addresses
                 .iter()
-                .find_map(|peer| preflight::towards(*peer));
-            addresses.push(towards.map_or_else(preflight::only, Ok)?);
+                .find_map(|peer| preflight::source_address_for(*peer));
+            addresses.push(towards.map_or_else(preflight::sole_address, Ok)?);
         }
-        let joining = rpc::Joining {
+        let joining = rpc::JoinParams {
             token,
             name: join.node.name(),
             addresses,
@@ -207,25 +214,30 @@ pub fn join(join: &Join) -> ExitCode {
         if !join.manner.force {
             preflight::check(&joining.name, &joining.addresses, cluster_s)?;
         }
-        let joined = runtime()?.block_on(rpc::join(&paths, joining));
-        let config = joined.map_err(failure)?;
+        let joined = build_runtime()?.block_on(rpc::join(&paths, joining));
+        let config = joined.map_err(rpc_failure)?;
         let joined = format!(
             "{} is node {} of cluster {}",
             config.name, config.node, config.cluster_name
         );
-        Ok(match join.manner.start(NODE, join.node.dir.as_deref())? {
-            true => format!("{joined}, and is running"),
-            false => format!("{joined}; start it with `systole daemon`"),
-        })
+        Ok(
+            match join
+                .manner
+                .start_unit(NODE_UNIT, join.node.dir.as_deref())?
+            {
+                true => format!("{joined}, and is running"),
+                false => format!("{joined}; start it with `systole daemon`"),
+            },
+        )
     })
 }
 
 /// Prints a token.
-pub fn token(token: &Token) -> ExitCode {
-    finish("token", || {
+pub fn token(token: &TokenArgs) -> ExitCode {
+    run_and_report("token", || {
         let valid = token.valid.as_deref();
         if token.invited.web {
-            return token.invited.invite(token.dir.as_deref(), valid);
+            return token.invited.run(token.dir.as_deref(), valid);
         }
         let valid = valid.unwrap_or("1h");
         let valid_ms = span::parse_ms(valid).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
@@ -235,13 +247,13 @@ pub fn token(token: &Token) -> ExitCode {
             remote: token.remote.as_deref().map(NodeName::from),
             short: token.short,
         };
-        ask(token.dir.as_deref(), &request)
+        send_request(token.dir.as_deref(), &request)
     })
 }
 
 /// Creates the symlinks for the command-line tools.
 pub fn links(dir: &Path, force: bool) -> ExitCode {
-    finish("links", || {
+    run_and_report("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
         let made = systole_cli::links::make(dir, &program, force)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
@@ -271,7 +283,7 @@ pub fn links(dir: &Path, force: bool) -> ExitCode {
 
 /// Writes the manual pages.
 pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
-    finish("man", || {
+    run_and_report("man", || {
         let written = systole_cli::man::write(dir, systole)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         Ok(format!("{written} manual pages in {}", dir.display()))
@@ -280,7 +292,7 @@ pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
 
 /// Writes the schemas that other tools use to validate a CIB.
 pub fn schemas(dir: &Path) -> ExitCode {
-    finish("schemas", || {
+    run_and_report("schemas", || {
         let written = systole_admin::schemas::write(dir)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         Ok(format!("{written} schemas in {}", dir.display()))
@@ -290,7 +302,7 @@ pub fn schemas(dir: &Path) -> ExitCode {
 /// Prints the systemd unit of a node, a remote node or the web server. The unit runs the current
 /// binary.
 pub fn unit(remote: bool, web: bool) -> ExitCode {
-    finish("unit", || {
+    run_and_report("unit", || {
         let text = match (remote, web) {
             (true, _) => include_str!("systole-remote.service"),
             (_, true) => include_str!("../web/systole-web.service"),
@@ -305,17 +317,17 @@ pub fn unit(remote: bool, web: bool) -> ExitCode {
             );
             return Err((CrmExit::CONFIG, text));
         }
-        Ok(text.trim_end().replace(PACKAGED, &program))
+        Ok(text.trim_end().replace(PACKAGED_BINARY_PATH, &program))
     })
 }
 
 /// Where packages install the binary.
-const PACKAGED: &str = "/usr/sbin/systole";
+const PACKAGED_BINARY_PATH: &str = "/usr/sbin/systole";
 
-impl Manner {
+impl SetupArgs {
     /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
     /// whether it was started.
-    pub(super) fn start(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
+    pub(super) fn start_unit(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
         let can = !self.no_start && systemd_unit::can_start(unit, dir);
         if can {
             systemd_unit::start(unit)?;
@@ -324,7 +336,7 @@ impl Manner {
     }
 }
 
-impl Node {
+impl LocalNodeArgs {
     fn name(&self) -> NodeName {
         let host = || {
             rustix::system::uname()
@@ -338,7 +350,7 @@ impl Node {
     fn addresses(&self) -> Result<Vec<SocketAddr>, Failure> {
         let mut all = Vec::new();
         for text in &self.addresses {
-            all.push(rpc::parse_address(text, rpc::PORT).map_err(failure)?);
+            all.push(rpc::parse_address(text, rpc::PORT).map_err(rpc_failure)?);
         }
         if !all.is_empty() {
             crate::raft::usable(&all).map_err(|why| (CrmExit::USAGE, why))?;
@@ -348,17 +360,19 @@ impl Node {
 }
 
 /// Builds a single-threaded runtime for a command that awaits one future.
-pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+pub(super) fn build_runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|e| (CrmExit::OS, e.to_string()))
 }
 
-fn ask(dir: Option<&Path>, request: &AdminRequest) -> Result<String, Failure> {
-    match rpc::call_blocking(&Paths::of(dir).socket, request, PATIENCE).map_err(failure)? {
-        AdminAnswer::Text(text) => Ok(text),
-        AdminAnswer::Failed { exit, message } => Err((exit, message)),
+fn send_request(dir: Option<&Path>, request: &AdminRequest) -> Result<String, Failure> {
+    match rpc::call_blocking(&Paths::of(dir).socket, request, REQUEST_TIMEOUT)
+        .map_err(rpc_failure)?
+    {
+        AdminResponse::Text(text) => Ok(text),
+        AdminResponse::Failed { exit, message } => Err((exit, message)),
         _ => Ok(String::new()),
     }
 }

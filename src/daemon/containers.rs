@@ -6,16 +6,16 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::certificates::Certificates;
+use super::certificates::CertificateManager;
 use crate::executor::Invocation;
 use crate::policy::AUTHKEY;
 use crate::raft::Raft;
-use crate::rpc::{self, Introduction, Keyring, Secret};
+use crate::rpc::{self, EnrollmentParams, Keyring, Secret};
 use crate::terms::NodeName;
 
 /// This member's container enrollment service.
-pub(super) struct Containers {
-    certificates: Arc<Certificates>,
+pub(super) struct ContainerEnrollment {
+    certificates: Arc<CertificateManager>,
     keys: Keyring,
     raft: Raft,
     path: PathBuf,
@@ -23,8 +23,12 @@ pub(super) struct Containers {
     writing: Mutex<()>,
 }
 
-impl Containers {
-    pub(super) fn new(certificates: Arc<Certificates>, keys: Keyring, raft: Raft) -> Arc<Self> {
+impl ContainerEnrollment {
+    pub(super) fn new(
+        certificates: Arc<CertificateManager>,
+        keys: Keyring,
+        raft: Raft,
+    ) -> Arc<Self> {
         Arc::new(Self {
             certificates,
             keys,
@@ -35,7 +39,7 @@ impl Containers {
     }
 
     /// Writes the key file, if the container mounts it, before the agent starts the container.
-    pub(super) fn prepare(&self, call: &Invocation) -> Result<(), String> {
+    pub(super) fn write_authkey(&self, call: &Invocation) -> Result<(), String> {
         if !mounts_authkey(&call.params) {
             return Ok(());
         }
@@ -46,14 +50,14 @@ impl Containers {
 
     /// Returns the cluster-generated content of the key file.
     pub(super) fn authkey(&self) -> Result<String, String> {
-        let signing = self.certificates.signing()?;
+        let signing = self.certificates.signing_ca()?;
         let trusted: Vec<String> = self.keys.trusted().into_values().collect();
         Ok(rpc::authkey(&signing, &trusted))
     }
 
     /// Issues a certificate for `name` to the server, if it is a container without one. Returns
     /// false otherwise.
-    pub(super) async fn introduce(
+    pub(super) async fn enroll(
         &self,
         name: &NodeName,
         server: (&str, u16),
@@ -61,7 +65,7 @@ impl Containers {
         let held = self.certificates.authorities();
         let mut secrets: Vec<Secret> = held.iter().map(|it| Secret::of_authority(it)).collect();
         secrets.extend(Secret::of_people(&self.path).map_err(|e| e.to_string())?);
-        let introduction = Introduction {
+        let introduction = EnrollmentParams {
             name: name.clone(),
             cluster_name: self.raft.local().name.clone(),
             secrets,

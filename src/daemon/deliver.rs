@@ -1,6 +1,6 @@
 //! Delivers commands to other nodes, retrying until they are accepted, rejected or obsolete.
 //! Results are read from the CIB, never from the response. A command that will not run leaves no
-//! result there, so the node that knows this notifies the coordinator ([`Teller`]).
+//! result there, so the node that knows this notifies the coordinator ([`CoordinatorNotifier`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,29 +13,32 @@ use crate::coordinator;
 use crate::executor;
 use crate::presence;
 use crate::raft::Raft;
-use crate::rpc::{PeerAnswer, PeerRequest, Peers};
+use crate::rpc::{PeerRequest, PeerResponse, Peers};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, NodeName, Term, TransitionKey};
 
 /// Retry interval.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Number of rejections of a command before the coordinator replans. A node may receive a command
 /// slightly before it learns of its first lease.
-pub(super) const REFUSALS: u32 = 5;
+pub(super) const MAX_REJECTIONS: u32 = 5;
 
 /// Maximum attempts to notify the coordinator that an action will not run. Its own timeout expires
 /// soon afterwards.
-const TELLINGS: u32 = 600;
+const MAX_NOTIFY_ATTEMPTS: u32 = 600;
 
 /// The incarnation of each online node, as known to the coordinator (`Effect::Life`). A command is
 /// valid for one incarnation only. Work sent to an earlier incarnation is recovered elsewhere, so
 /// the returning node must not execute it, however late it arrives.
-pub(super) type Lives = watch::Sender<BTreeMap<NodeId, u64>>;
+pub(super) type NodeIncarnations = watch::Sender<BTreeMap<NodeId, u64>>;
 
 /// Checks that this node may accept a command: it holds a run lease and is still in the command's
 /// incarnation.
-pub(super) fn taken(me: &presence::View, life: u64) -> Result<(), &'static str> {
+pub(super) fn check_can_accept(
+    me: &presence::LeaseSnapshot,
+    life: u64,
+) -> Result<(), &'static str> {
     if seeded(Bug::TakeAnyOrder) {
         return Ok(());
     }
@@ -51,13 +54,13 @@ pub(super) fn taken(me: &presence::View, life: u64) -> Result<(), &'static str> 
 
 /// Notifies the current coordinator that an action will not be executed.
 #[derive(Clone)]
-pub(super) struct Teller {
+pub(super) struct CoordinatorNotifier {
     raft: Raft,
     peers: Peers,
     coordinator: coordinator::Handle,
 }
 
-impl Teller {
+impl CoordinatorNotifier {
     pub(super) fn new(raft: Raft, peers: Peers, coordinator: coordinator::Handle) -> Self {
         Self {
             raft,
@@ -68,15 +71,15 @@ impl Teller {
 
     /// Sends the notification in the background, retrying while the same coordinator may be
     /// waiting.
-    pub(super) fn not_done(&self, key: TransitionKey, why: String) {
+    pub(super) fn notify_not_executed(&self, key: TransitionKey, why: String) {
         let this = self.clone();
         let leadership = this.raft.leadership();
         let term = leadership.borrow().term;
         tokio::spawn(async move {
-            for _ in 0..TELLINGS {
+            for _ in 0..MAX_NOTIFY_ATTEMPTS {
                 // Also sleep before the first attempt: the coordinator may reissue the command, and
                 // must not busy-loop.
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
                 let now = *leadership.borrow();
                 if now.term > term {
                     return;
@@ -90,7 +93,7 @@ impl Teller {
                     key: key.clone(),
                     why: why.clone(),
                 };
-                if let Ok(PeerAnswer::Done) = this.peers.call(leader, &request).await {
+                if let Ok(PeerResponse::Done) = this.peers.call(leader, &request).await {
                     return;
                 }
             }
@@ -98,10 +101,10 @@ impl Teller {
     }
 
     /// Notifies the local coordinator of an isolated node.
-    pub(super) fn not_done_alone(&self, key: TransitionKey, why: String) {
+    pub(super) fn notify_not_executed_locally(&self, key: TransitionKey, why: String) {
         let coordinator = self.coordinator.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
             coordinator.tell(coordinator::Event::NotDone { key, why });
         });
     }
@@ -109,10 +112,10 @@ impl Teller {
 
 /// Delivers a command in the background, while `term` is the newest known term and the target's
 /// incarnation is unchanged.
-pub(super) fn order(
-    teller: &Teller,
+pub(super) fn deliver_command(
+    teller: &CoordinatorNotifier,
     newest: &Arc<AtomicU64>,
-    lives: &Lives,
+    lives: &NodeIncarnations,
     (to, remote): (NodeId, Option<NodeName>),
     term: Term,
     command: executor::Command,
@@ -123,7 +126,7 @@ pub(super) fn order(
         // The coordinator was notified of this before it issued the command, and may not be
         // notified again.
         let why = format!("node {to} is offline: the command was not sent");
-        return teller.not_done(command.key().clone(), why);
+        return teller.notify_not_executed(command.key().clone(), why);
     };
     let request = PeerRequest::Execute {
         life,
@@ -135,15 +138,15 @@ pub(super) fn order(
             let mut refusals = 0;
             while newest.load(Ordering::Acquire) <= term.0 {
                 match teller.peers.call(to, &request).await {
-                    Ok(PeerAnswer::Refused(why)) => {
+                    Ok(PeerResponse::Refused(why)) => {
                         refusals += 1;
-                        if refusals == REFUSALS {
+                        if refusals == MAX_REJECTIONS {
                             tracing::warn!("node {to} rejected a command: {why}");
                             let PeerRequest::Execute { command, .. } = &request else {
                                 return;
                             };
                             let why = format!("node {to} rejected the command: {why}");
-                            return teller.not_done(command.key().clone(), why);
+                            return teller.notify_not_executed(command.key().clone(), why);
                         }
                     }
                     Ok(_) => return,
@@ -151,7 +154,7 @@ pub(super) fn order(
                     // may respond.
                     Err(e) => tracing::debug!("failed to send a command to node {to}: {e}"),
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -164,7 +167,7 @@ pub(super) fn order(
 }
 
 /// Sends a request once, without retrying.
-pub(super) fn tell(peers: &Peers, to: NodeId, request: PeerRequest) {
+pub(super) fn send_once(peers: &Peers, to: NodeId, request: PeerRequest) {
     let peers = peers.clone();
     tokio::spawn(async move {
         if let Err(e) = peers.call(to, &request).await {
@@ -179,17 +182,17 @@ mod tests {
 
     #[test]
     fn rejects_command_for_earlier_incarnation() {
-        let me = presence::View {
+        let me = presence::LeaseSnapshot {
             held: true,
             incarnation: 7,
-            ..presence::View::default()
+            ..presence::LeaseSnapshot::default()
         };
-        assert_eq!(taken(&me, 7), Ok(()));
+        assert_eq!(check_can_accept(&me, 7), Ok(()));
         assert!(
-            taken(&me, 6).is_err(),
+            check_can_accept(&me, 6).is_err(),
             "it acted alone since, or was restarted"
         );
-        let cut_off = presence::View { held: false, ..me };
-        assert!(taken(&cut_off, 7).is_err());
+        let cut_off = presence::LeaseSnapshot { held: false, ..me };
+        assert!(check_can_accept(&cut_off, 7).is_err());
     }
 }

@@ -7,36 +7,39 @@ use std::time::Duration;
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
-use crate::executor::agent::{Place, find};
+use crate::executor::agent::{AgentEnvironment, find};
 use crate::process::nss;
 use crate::raft::Member;
-use crate::rpc::{CheckupRequest, NodeReport};
+use crate::rpc::{HealthReportRequest, NodeHealthReport};
 use crate::sbd;
 use crate::terms::AgentName;
 use crate::xml;
 
 /// A node that does not respond within this time is reported as unresponsive.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of attempts to sample all nodes of a busy cluster at the same log index.
-const LOOKS: u32 = 5;
+const MAX_SAMPLE_ATTEMPTS: u32 = 5;
 
 /// Collects the reports of all members, ordered by node ID.
-pub(super) async fn all(service: &Service, request: CheckupRequest) -> Vec<NodeReport> {
+pub(super) async fn collect_reports(
+    service: &Service,
+    request: HealthReportRequest,
+) -> Vec<NodeHealthReport> {
     let members = service.raft.local().members.clone();
     let mut reports = Vec::new();
     for member in members.values() {
         reports.push(match member.id == service.me {
-            true => own(service, request.clone()).await,
-            false => of(service, member, &request).await,
+            true => local_report(service, request.clone()).await,
+            false => request_report(service, member, &request).await,
         });
     }
     if request.cib {
-        for _ in 0..LOOKS {
-            if same_moment(&reports) {
+        for _ in 0..MAX_SAMPLE_ATTEMPTS {
+            if same_log_index(&reports) {
                 return reports;
             }
-            look_again(service, &mut reports).await;
+            resample_reports(service, &mut reports).await;
         }
         // The cluster is too busy for the nodes' CIBs to be compared.
         reports.iter_mut().for_each(|report| report.cib = None);
@@ -45,7 +48,7 @@ pub(super) async fn all(service: &Service, request: CheckupRequest) -> Vec<NodeR
 }
 
 /// Whether all nodes that responded have applied the same log index.
-fn same_moment(reports: &[NodeReport]) -> bool {
+fn same_log_index(reports: &[NodeHealthReport]) -> bool {
     let mut known = reports
         .iter()
         .filter_map(|report| Some(report.cib.as_ref()?.0));
@@ -53,50 +56,58 @@ fn same_moment(reports: &[NodeReport]) -> bool {
     known.all(|index| Some(index) == first)
 }
 
-async fn look_again(service: &Service, reports: &mut [NodeReport]) {
-    let request = CheckupRequest {
+async fn resample_reports(service: &Service, reports: &mut [NodeHealthReport]) {
+    let request = HealthReportRequest {
         cib: true,
-        ..CheckupRequest::default()
+        ..HealthReportRequest::default()
     };
     let members = service.raft.local().members.clone();
     for member in members.values() {
-        let heard =
-            |report: &&mut NodeReport| report.name == member.name.as_str() && report.cib.is_some();
+        let heard = |report: &&mut NodeHealthReport| {
+            report.name == member.name.as_str() && report.cib.is_some()
+        };
         let Some(report) = reports.iter_mut().find(heard) else {
             continue;
         };
         report.cib = match member.id == service.me {
-            true => own(service, request.clone()).await.cib,
-            false => of(service, member, &request).await.cib,
+            true => local_report(service, request.clone()).await.cib,
+            false => request_report(service, member, &request).await.cib,
         };
     }
 }
 
 /// Requests another member's report. Its clock is compared at the midpoint of the round trip.
-async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> NodeReport {
-    let silent = |why: String| NodeReport {
+async fn request_report(
+    service: &Service,
+    member: &Member,
+    request: &HealthReportRequest,
+) -> NodeHealthReport {
+    let silent = |why: String| NodeHealthReport {
         name: member.name.to_string(),
         silent: Some(why),
-        ..NodeReport::default()
+        ..NodeHealthReport::default()
     };
     // The first request may include connection setup, which distorts the clock measurement.
     let mut report = silent("it was not queried".into());
-    for asked in [&CheckupRequest::default(), request] {
+    for asked in [&HealthReportRequest::default(), request] {
         let (began, wall) = (Mono::now(), wall_ms());
-        let answer = service.peers.ask(member.id, asked.clone(), PATIENCE).await;
+        let answer = service
+            .peers
+            .ask(member.id, asked.clone(), RESPONSE_TIMEOUT)
+            .await;
         let round_trip_ms = Mono::now().since(began);
         let said = match answer {
             Ok(said) => said,
             Err(why) => return silent(why),
         };
         // The short request measures the clock; the full one returns everything else.
-        let first = *asked == CheckupRequest::default();
+        let first = *asked == HealthReportRequest::default();
         let half = i64::try_from(round_trip_ms / 2).unwrap_or(0);
         let clock = match first {
             true => (said.time_ms - wall - half, round_trip_ms),
             false => (report.ahead_ms, report.round_trip_ms),
         };
-        report = NodeReport {
+        report = NodeHealthReport {
             ahead_ms: clock.0,
             round_trip_ms: clock.1,
             ..said
@@ -109,7 +120,10 @@ async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> Nod
 }
 
 /// Builds this node's report.
-pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeReport {
+pub(super) async fn local_report(
+    service: &Service,
+    request: HealthReportRequest,
+) -> NodeHealthReport {
     let guard = service
         .feeder
         .lock()
@@ -117,7 +131,11 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         .connect();
     let place = service.executor.place().clone();
     let until_s = service.common.keys.facts().until_s;
-    let addresses = service.addresses.peers().borrow().clone();
+    let addresses = service
+        .addresses
+        .subscribe_peer_addresses()
+        .borrow()
+        .clone();
     let paths = service.peers.every_path();
     let name = service.name.to_string();
     let time_ms = wall_ms();
@@ -131,7 +149,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         .expect("lock is not poisoned")
         .clone();
     // Reading files, resolving names and listing interfaces are blocking calls.
-    let asked = tokio::task::spawn_blocking(move || NodeReport {
+    let asked = tokio::task::spawn_blocking(move || NodeHealthReport {
         name,
         silent: None,
         time_ms,
@@ -141,7 +159,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         agents: request
             .agents
             .iter()
-            .map(|agent| (agent.clone(), digest(&place, agent)))
+            .map(|agent| (agent.clone(), agent_digest(&place, agent)))
             .collect(),
         unresolved: request
             .names
@@ -150,7 +168,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
             .collect(),
         mtus: addresses
             .iter()
-            .filter_map(|address| Some((address.to_string(), mtu(*address)?)))
+            .filter_map(|address| Some((address.to_string(), interface_mtu(*address)?)))
             .collect(),
         certificate_until_s: Some(until_s),
         paths,
@@ -177,13 +195,13 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
 }
 
 /// Returns the free space on the file system of the node directory, in MiB.
-pub(super) fn free_mib(place: &Place) -> Option<u64> {
+pub(super) fn free_mib(place: &AgentEnvironment) -> Option<u64> {
     let disk = rustix::fs::statvfs(place.own_agents.parent()?).ok()?;
     Some(disk.f_bavail.saturating_mul(disk.f_frsize) >> 20)
 }
 
 /// Returns the digest of an agent's file, if it is installed. systemd units have no digest.
-fn digest(place: &Place, agent: &str) -> Option<String> {
+fn agent_digest(place: &AgentEnvironment, agent: &str) -> Option<String> {
     let mut parts = agent.split(':');
     let (class, second, third) = (parts.next()?, parts.next()?, parts.next());
     let path: PathBuf = match (class, third) {
@@ -211,7 +229,7 @@ fn digest(place: &Place, agent: &str) -> Option<String> {
 }
 
 /// Returns the name and MTU of the interface that has this address.
-fn mtu(address: SocketAddr) -> Option<(String, u64)> {
+fn interface_mtu(address: SocketAddr) -> Option<(String, u64)> {
     let mut all = nix::ifaddrs::getifaddrs().ok()?;
     let has = |storage: &nix::sys::socket::SockaddrStorage| {
         let v4 = storage

@@ -6,20 +6,20 @@ use crate::cib::{Command, Op};
 use crate::counts;
 use crate::fencer;
 use crate::presence::PeerState;
-use crate::raft::{Body, Change};
+use crate::raft::{Change, WriteBody};
 use crate::terms::NodeId;
 
 /// The previous state needed to count changes.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct EventCounter {
     leader: Option<NodeId>,
     /// The last known incarnation of each node, and whether it is suspected.
     lives: BTreeMap<NodeId, (u64, bool)>,
 }
 
-impl Tally {
+impl EventCounter {
     /// Counts leader changes.
-    pub(super) fn leads(&mut self, leader: Option<NodeId>) {
+    pub(super) fn observe_leader(&mut self, leader: Option<NodeId>) {
         let Some(now) = leader else { return };
         if self.leader.replace(now).is_some_and(|before| before != now) {
             counts::LEADER_CHANGES.add();
@@ -28,7 +28,7 @@ impl Tally {
 
     /// Counts suspicions from the leader's failure detector. A suspicion counts as withdrawn only
     /// if the same incarnation returns.
-    pub(super) fn peer(&mut self, id: NodeId, name: &str, state: PeerState) {
+    pub(super) fn observe_peer(&mut self, id: NodeId, name: &str, state: PeerState) {
         match state {
             PeerState::Alive { incarnation } => {
                 let before = self.lives.insert(id, (incarnation, false));
@@ -48,9 +48,9 @@ impl Tally {
     }
 
     /// Counts node losses from applied writes, so that all nodes report the same count.
-    pub(super) fn changed(&self, change: &Change) {
-        if let Some(Body::Cib(command)) = change.write.as_deref().map(|write| &write.body) {
-            losses(command, &mut |node, proof| {
+    pub(super) fn observe_change(&self, change: &Change) {
+        if let Some(WriteBody::Cib(command)) = change.write.as_deref().map(|write| &write.body) {
+            for_each_loss(command, &mut |node, proof| {
                 counts::NODE_LOSSES.add([node, proof])
             });
         }
@@ -58,9 +58,9 @@ impl Tally {
 }
 
 /// Calls `found` with the node and kind of proof for each loss that a write records.
-fn losses(command: &Command, found: &mut dyn FnMut(&str, &str)) {
+fn for_each_loss(command: &Command, found: &mut dyn FnMut(&str, &str)) {
     if let Op::CommitTransaction(parts) = &command.op {
-        parts.iter().for_each(|part| losses(part, found));
+        parts.iter().for_each(|part| for_each_loss(part, found));
     }
     // Ignore a whole CIB that is loaded: it records no new loss.
     let state = command.input.as_ref().filter(|it| it.is("node_state"));
@@ -95,7 +95,7 @@ mod tests {
             state("h4", Some(fencer::A_HUMAN)),
         ]);
         let mut seen = Vec::new();
-        losses(&all, &mut |node, proof| {
+        for_each_loss(&all, &mut |node, proof| {
             seen.push(format!("{node} {proof}"))
         });
         assert_eq!(seen, ["h2 lease", "h3 fenced", "h4 assumed"]);

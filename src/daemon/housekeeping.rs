@@ -12,15 +12,15 @@ use crate::cib::config::moves::Move;
 use crate::cib::{Command, Origin, Patch, patch};
 use crate::clock::{Mono, wall_s};
 use crate::counts;
-use crate::raft::{Answer, ClusterChange, Error, Raft, State};
+use crate::raft::{ClusterChange, Error, Raft, State, WriteResponse};
 use crate::terms::NodeName;
 
 /// Interval between checks.
-const PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A task that is due.
 #[derive(Debug, PartialEq)]
-enum Chore {
+enum HousekeepingTask {
     /// Roll back this change, which was not confirmed in time.
     TakeBack(u64),
     /// Remove these expired constraints.
@@ -29,12 +29,12 @@ enum Chore {
 
 /// The number of the unconfirmed change, and when this node first saw it.
 #[derive(Debug, Default)]
-struct OnTrial(Option<(u64, Mono)>);
+struct ConfirmationTimer(Option<(u64, Mono)>);
 
-impl OnTrial {
+impl ConfirmationTimer {
     /// Returns the number of the change whose confirmation period has expired. Call it on every
     /// state change, since that starts the timer.
-    fn over(&mut self, state: &State, now: Mono) -> Option<u64> {
+    fn expired_change(&mut self, state: &State, now: Mono) -> Option<u64> {
         let trial = state.trial.as_deref();
         let seen = self
             .0
@@ -47,10 +47,10 @@ impl OnTrial {
 }
 
 /// Runs the housekeeping loop.
-pub(super) async fn keep(raft: Raft, name: NodeName) {
-    let mut pause = tokio::time::interval(PAUSE);
+pub(super) async fn run_loop(raft: Raft, name: NodeName) {
+    let mut pause = tokio::time::interval(CHECK_INTERVAL);
     pause.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut states, mut on_trial) = (raft.watch(), OnTrial::default());
+    let (mut states, mut on_trial) = (raft.watch(), ConfirmationTimer::default());
     loop {
         tokio::select! {
             _ = pause.tick() => {}
@@ -58,19 +58,22 @@ pub(super) async fn keep(raft: Raft, name: NodeName) {
                 if changed.is_err() {
                     return;
                 }
-                on_trial.over(&states.borrow_and_update(), Mono::now());
+                on_trial.expired_change(&states.borrow_and_update(), Mono::now());
                 continue;
             }
         }
         let state = raft.local();
-        let over = on_trial.over(&state, Mono::now());
+        let over = on_trial.expired_change(&state, Mono::now());
         if !raft.leadership().borrow().mine {
             continue;
         }
         let now_s = wall_s();
-        for chore in due(&state, over, now_s) {
-            let (what, is_trial) = (chore.told(), matches!(chore, Chore::TakeBack(_)));
-            match perform(&raft, &name, chore, now_s).await {
+        for chore in due_tasks(&state, over, now_s) {
+            let (what, is_trial) = (
+                chore.describe(),
+                matches!(chore, HousekeepingTask::TakeBack(_)),
+            );
+            match run_task(&raft, &name, chore, now_s).await {
                 Ok(answer) => match answer.outcome.message() {
                     None => {
                         if is_trial {
@@ -88,17 +91,17 @@ pub(super) async fn keep(raft: Raft, name: NodeName) {
 }
 
 /// For test clusters: offsets the wall clock by the number of seconds in a file.
-pub(super) async fn follow_clock(file: std::path::PathBuf) {
+pub(super) async fn follow_clock_offset(file: std::path::PathBuf) {
     loop {
         let text = tokio::fs::read_to_string(&file).await.unwrap_or_default();
         crate::clock::jump_ahead_s(text.trim().parse().unwrap_or(0));
-        tokio::time::sleep(PAUSE / 10).await;
+        tokio::time::sleep(CHECK_INTERVAL / 10).await;
     }
 }
 
-fn due(state: &State, over: Option<u64>, now_s: i64) -> Vec<Chore> {
+fn due_tasks(state: &State, over: Option<u64>, now_s: i64) -> Vec<HousekeepingTask> {
     let mut chores = Vec::new();
-    chores.extend(over.map(Chore::TakeBack));
+    chores.extend(over.map(HousekeepingTask::TakeBack));
     let old = state.cib.root();
     let over: Vec<String> = Move::all(old, now_s)
         .into_iter()
@@ -116,31 +119,36 @@ fn due(state: &State, over: Option<u64>, now_s: i64) -> Vec<Chore> {
             target.epoch += 1;
             target.num_updates = 0;
         }
-        chores.push(Chore::Clear(over, Box::new(made)));
+        chores.push(HousekeepingTask::Clear(over, Box::new(made)));
     }
     chores
 }
 
-impl Chore {
-    fn told(&self) -> String {
+impl HousekeepingTask {
+    fn describe(&self) -> String {
         match self {
-            Chore::TakeBack(number) => {
+            HousekeepingTask::TakeBack(number) => {
                 format!("change {number} rolled back: not confirmed in time")
             }
-            Chore::Clear(ids, _) => format!("expired: {}", ids.join(", ")),
+            HousekeepingTask::Clear(ids, _) => format!("expired: {}", ids.join(", ")),
         }
     }
 }
 
-async fn perform(raft: &Raft, name: &NodeName, chore: Chore, now_s: i64) -> Result<Answer, Error> {
+async fn run_task(
+    raft: &Raft,
+    name: &NodeName,
+    chore: HousekeepingTask,
+    now_s: i64,
+) -> Result<WriteResponse, Error> {
     let origin = Origin {
         node: name.to_string(),
         client: "systole".into(),
-        comment: chore.told(),
+        comment: chore.describe(),
         ..Origin::default()
     };
     match chore {
-        Chore::TakeBack(number) => {
+        HousekeepingTask::TakeBack(number) => {
             let change = ClusterChange::EndTrial {
                 number,
                 keep: false,
@@ -149,7 +157,7 @@ async fn perform(raft: &Raft, name: &NodeName, chore: Chore, now_s: i64) -> Resu
             };
             raft.change(change).await
         }
-        Chore::Clear(_, patch) => {
+        HousekeepingTask::Clear(_, patch) => {
             let input = Some(patch.to_element());
             let command = Command::new(crate::cib::Op::Patch, crate::cib::Target::Whole, input);
             raft.propose(command.from(origin).at(now_s)).await
@@ -163,7 +171,7 @@ mod tests {
 
     use super::*;
     use crate::cib::{self, Cib};
-    use crate::raft::Trial;
+    use crate::raft::UnconfirmedChange;
     use crate::xml::{Element, Limits};
 
     fn state(constraints: &str) -> State {
@@ -184,7 +192,7 @@ mod tests {
     #[test]
     fn confirmation_period_is_independent_of_clock_skew() {
         let on_trial = |number, since_s| State {
-            trial: Some(Arc::new(Trial {
+            trial: Some(Arc::new(UnconfirmedChange {
                 number,
                 since_s,
                 until_s: since_s + 60,
@@ -199,24 +207,27 @@ mod tests {
         let at = |s: u64| Mono(5_000 + s * 1000);
         // Changes from machines whose clocks are an hour behind and an hour ahead.
         for since_s in [wall_s() - 3600, wall_s() + 3600] {
-            let (mut watch, first) = (OnTrial::default(), on_trial(7, since_s));
-            assert_eq!(watch.over(&first, at(0)), None);
-            assert_eq!(watch.over(&first, at(59)), None);
-            assert_eq!(watch.over(&first, at(60)), Some(7));
-            assert_eq!(due(&first, Some(7), wall_s()), [Chore::TakeBack(7)]);
+            let (mut watch, first) = (ConfirmationTimer::default(), on_trial(7, since_s));
+            assert_eq!(watch.expired_change(&first, at(0)), None);
+            assert_eq!(watch.expired_change(&first, at(59)), None);
+            assert_eq!(watch.expired_change(&first, at(60)), Some(7));
+            assert_eq!(
+                due_tasks(&first, Some(7), wall_s()),
+                [HousekeepingTask::TakeBack(7)]
+            );
             let next = on_trial(9, since_s);
-            assert_eq!(watch.over(&next, at(61)), None, "another change");
-            assert_eq!(watch.over(&state(""), at(70)), None);
-            assert_eq!(watch.over(&next, at(130)), None, "it is new");
+            assert_eq!(watch.expired_change(&next, at(61)), None, "another change");
+            assert_eq!(watch.expired_change(&state(""), at(70)), None);
+            assert_eq!(watch.expired_change(&next, at(130)), None, "it is new");
         }
     }
 
     #[test]
     fn removes_expired_ban_only_if_the_cib_is_unchanged() {
         let now = state(BAN);
-        assert_eq!(due(&now, None, 59), []);
-        let chores = due(&now, None, 60);
-        let [Chore::Clear(ids, patch)] = chores.as_slice() else {
+        assert_eq!(due_tasks(&now, None, 59), []);
+        let chores = due_tasks(&now, None, 60);
+        let [HousekeepingTask::Clear(ids, patch)] = chores.as_slice() else {
             panic!("{chores:?}");
         };
         assert_eq!(ids, &["cli-ban-d-on-n1"]);

@@ -46,8 +46,18 @@ mod systemd_unit;
 mod voter_replacement;
 mod web_token;
 
-pub use command::{Init, Join, Token, init, join, links, man, schemas, token, unit};
+pub use command::{InitArgs, JoinArgs, TokenArgs, init, join, links, man, schemas, token, unit};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
 pub use start::{Options, run};
-pub use stop::{Stop, stop};
+pub use stop::{StopArgs, stop};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::InitArgs as Init;
+#[doc(hidden)]
+pub use self::JoinArgs as Join;
+#[doc(hidden)]
+pub use self::StopArgs as Stop;
+#[doc(hidden)]
+pub use self::TokenArgs as Token;

@@ -7,12 +7,12 @@ use std::sync::Mutex;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use systole_admin::out::Out;
+use systole_admin::out::OutputWriter;
 
 /// Environment variable with the log file path, as in Pacemaker; `none` disables the file.
-pub(super) const LOG_FILE: &str = "PCMK_logfile";
+pub(super) const LOG_FILE_VARIABLE: &str = "PCMK_logfile";
 /// A log file larger than this is renamed to `FILE.1` at the next start.
-const LONGEST: u64 = 16 << 20;
+const MAX_LOG_BYTES: u64 = 16 << 20;
 
 /// Initializes logging. `SYSTOLE_LOG` sets the filter in tracing's syntax; the default is `info`
 /// for Systole's own messages.
@@ -21,7 +21,7 @@ pub fn init() {
         .ok()
         .and_then(|text| tracing_subscriber::EnvFilter::try_new(with_crate_targets(&text)).ok())
         .unwrap_or_else(|| "warn,systole=info,openraft=off".into());
-    let file = std::env::var_os(LOG_FILE).filter(|file| file != "none");
+    let file = std::env::var_os(LOG_FILE_VARIABLE).filter(|file| file != "none");
     let file = file.map(|file| open(Path::new(&file)));
     let failed = file.as_ref().and_then(|file| file.as_ref().err());
     let failed = failed.map(ToString::to_string);
@@ -30,7 +30,7 @@ pub fn init() {
             .with_writer(Mutex::new(file))
             .with_ansi(false)
             .with_target(false)
-            .with_timer(Clock)
+            .with_timer(TimestampFormat)
     });
     let registry = tracing_subscriber::registry().with(filter).with(file);
     let journal = std::env::var_os("JOURNAL_STREAM").and_then(|_| tracing_journald::layer().ok());
@@ -38,17 +38,17 @@ pub fn init() {
         Some(journal) => registry.with(journal).try_init(),
         None => {
             let layer = tracing_subscriber::fmt::layer()
-                .with_writer(|| Out::on(std::io::stderr()))
+                .with_writer(|| OutputWriter::on(std::io::stderr()))
                 .with_ansi(false)
                 .with_target(false)
-                .with_timer(Clock);
+                .with_timer(TimestampFormat);
             registry.with(layer).try_init()
         }
     };
     // Tests start several daemons in one process; they share the first subscriber.
     let _ = done;
     if let Some(e) = failed {
-        tracing::warn!("failed to open the log file set in {LOG_FILE}: {e}");
+        tracing::warn!("failed to open the log file set in {LOG_FILE_VARIABLE}: {e}");
     }
 }
 
@@ -75,16 +75,16 @@ fn open(path: &Path) -> std::io::Result<File> {
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir)?;
     }
-    if std::fs::metadata(path).is_ok_and(|there| there.len() > LONGEST) {
+    if std::fs::metadata(path).is_ok_and(|there| there.len() > MAX_LOG_BYTES) {
         std::fs::rename(path, path.with_added_extension("1"))?;
     }
     OpenOptions::new().create(true).append(true).open(path)
 }
 
 /// Formats timestamps with milliseconds, which are needed to analyze failover times.
-struct Clock;
+struct TimestampFormat;
 
-impl tracing_subscriber::fmt::time::FormatTime for Clock {
+impl tracing_subscriber::fmt::time::FormatTime for TimestampFormat {
     fn format_time(&self, w: &mut tracing_subscriber::fmt::format::Writer<'_>) -> std::fmt::Result {
         let now = jiff::Timestamp::from_millisecond(crate::clock::wall_ms()).unwrap_or_default();
         write!(w, "{}", now.strftime("%Y-%m-%dT%H:%M:%S%.3fZ"))

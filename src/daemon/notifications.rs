@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::route::Router;
-use crate::alerts::{Happened, Moment, What};
+use crate::alerts::{AlertEvent, AlertKind, Moment};
 use crate::attributes::{Effect, Event, Message, WriteId};
 use crate::cib::{self, Cib, Command, status::node_state::NodeState};
 use crate::clock::wall_s;
@@ -17,7 +17,7 @@ use crate::{executor, fencer};
 use systole_cli::tools::corosync::conf;
 
 /// Converts the member list into an event for the attribute manager.
-pub(super) fn members(members: &BTreeMap<NodeId, Member>) -> Event {
+pub(super) fn members_event(members: &BTreeMap<NodeId, Member>) -> Event {
     let witness = |m: &&Member| !m.role.runs_resources();
     Event::Members {
         nodes: members.values().map(|m| (m.id, m.name.clone())).collect(),
@@ -26,11 +26,11 @@ pub(super) fn members(members: &BTreeMap<NodeId, Member>) -> Event {
 }
 
 /// Callback that writes the member list to a file.
-pub(super) type Describe = Box<dyn Fn(&BTreeMap<NodeId, Member>) + Send + Sync>;
+pub(super) type MemberListWriter = Box<dyn Fn(&BTreeMap<NodeId, Member>) + Send + Sync>;
 
 /// Returns a callback that maintains `corosync.conf` in the node directory. Systole does not need
 /// the file, so write errors are only logged.
-pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
+pub(super) fn corosync_conf_writer(data: &Path, config: &NodeConfig) -> MemberListWriter {
     let path = data.join(conf::NAME);
     let (cluster, uuid) = (
         config.cluster_name.clone(),
@@ -56,7 +56,7 @@ pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
 
 impl Router {
     /// Passes this node's view of the CIB to the attribute manager.
-    pub(super) async fn show(&mut self, cib: Cib) {
+    pub(super) async fn send_cib_to_attributes(&mut self, cib: Cib) {
         self.alert_members(&cib);
         self.attributes.send(Event::Cib(cib)).await;
     }
@@ -75,7 +75,7 @@ impl Router {
             }
             Effect::Changed(values) => {
                 for one in values {
-                    let what = What::Attribute {
+                    let what = AlertKind::Attribute {
                         id: one.id.parse().unwrap_or(0),
                         name: one.name,
                         value: one.value.unwrap_or_default(),
@@ -104,10 +104,10 @@ impl Router {
 
     /// Queues an alert. Alert agents run only on nodes that can run resources.
     /// // rules/cluster §17.2
-    fn alert(&self, node: NodeName, what: What) {
+    fn alert(&self, node: NodeName, what: AlertKind) {
         if self.runs_resources {
             let at = Moment::now();
-            self.alerts.happened(Happened { at, node, what });
+            self.alerts.happened(AlertEvent { at, node, what });
         }
     }
 
@@ -126,7 +126,7 @@ impl Router {
             if before.get(&state.id).copied().unwrap_or(false) == member {
                 continue;
             }
-            let what = What::Node {
+            let what = AlertKind::Node {
                 id: state.id.parse().unwrap_or(0),
                 state: if member { "member" } else { "lost" },
             };
@@ -145,7 +145,7 @@ impl Router {
             if e.op.task == Verb::MetaData || (e.op.is_probe() && expected) {
                 continue;
             }
-            let what = What::Resource {
+            let what = AlertKind::Resource {
                 rsc: e.op.rsc.to_string(),
                 task: e.op.task.to_string(),
                 interval_ms: e.op.interval_ms,
@@ -174,7 +174,7 @@ impl Router {
             reason.map(|r| format!(" ({r})")).unwrap_or_default(),
             record.op,
         );
-        let what = What::Fencing {
+        let what = AlertKind::Fencing {
             task: record.action.to_string(),
             desc,
             // A negative errno: EIO.
@@ -189,7 +189,7 @@ impl Router {
             let request = PeerRequest::from(PeerCall::Attributes(message));
             let arrived = matches!(
                 peers.call(to, &request).await,
-                Ok(crate::rpc::PeerAnswer::Done)
+                Ok(crate::rpc::PeerResponse::Done)
             );
             attributes.send(Event::Sent(to, arrived)).await;
         });

@@ -3,21 +3,21 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use crate::raft::{self, Answer};
+use crate::raft::{self, WriteResponse};
 use crate::rpc;
 use crate::terms::CrmExit;
-use systole_admin::out::Out;
+use systole_admin::out::OutputWriter;
 
 /// Exit status and error message.
 pub(super) type Failure = (CrmExit, String);
 
 /// Converts an error from the daemon or the connection to it.
-pub(super) fn failure(e: rpc::Error) -> Failure {
+pub(super) fn rpc_failure(e: rpc::Error) -> Failure {
     (e.exit(), e.to_string())
 }
 
 /// Returns an error if the cluster rejected the write.
-pub(super) fn accepted(answer: &Answer) -> Result<(), Failure> {
+pub(super) fn check_accepted(answer: &WriteResponse) -> Result<(), Failure> {
     let refused = answer
         .outcome
         .message()
@@ -26,7 +26,7 @@ pub(super) fn accepted(answer: &Answer) -> Result<(), Failure> {
 }
 
 /// Converts the error of a write that got no result.
-pub(super) fn unwritten(e: raft::Error) -> Failure {
+pub(super) fn write_failure(e: raft::Error) -> Failure {
     use raft::Error;
     let exit = match &e {
         Error::NoLeader(_) => CrmExit::QUORUM,
@@ -39,13 +39,22 @@ pub(super) fn unwritten(e: raft::Error) -> Failure {
 }
 
 /// Runs a command, prints its output or error, and returns the exit code.
-pub(super) fn finish(command: &str, act: impl FnOnce() -> Result<String, Failure>) -> ExitCode {
+pub(super) fn run_and_report(
+    command: &str,
+    act: impl FnOnce() -> Result<String, Failure>,
+) -> ExitCode {
     let (exit, written) = match act() {
         Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),
-        Ok(text) => (CrmExit::OK, writeln!(Out::on(std::io::stdout()), "{text}")),
+        Ok(text) => (
+            CrmExit::OK,
+            writeln!(OutputWriter::on(std::io::stdout()), "{text}"),
+        ),
         Err((exit, message)) => (
             exit,
-            writeln!(Out::on(std::io::stderr()), "systole {command}: {message}"),
+            writeln!(
+                OutputWriter::on(std::io::stderr()),
+                "systole {command}: {message}"
+            ),
         ),
     };
     let exit = if written.is_err() { CrmExit::IO } else { exit };

@@ -10,10 +10,10 @@ use crate::rpc::{PORT, lease_address};
 use crate::terms::{CrmExit, NodeName};
 
 /// A clock earlier than this (2026-01-01) predates the binary and must be wrong.
-const BUILT_S: i64 = 1_767_225_600;
+const MIN_PLAUSIBLE_TIME_S: i64 = 1_767_225_600;
 /// Maximum clock skew in seconds. Certificates and leases tolerate more, but logs become hard to
 /// compare.
-const APART_S: i64 = 10;
+const MAX_CLOCK_SKEW_S: i64 = 10;
 
 /// Checks the node name, the clock and the addresses.
 ///
@@ -31,7 +31,7 @@ pub(super) fn check(
              use --name"
         ));
     }
-    wrong.extend(clock(wall_s(), cluster_s));
+    wrong.extend(check_clock(wall_s(), cluster_s));
     for &address in addresses {
         for address in [address, lease_address(address)] {
             if let Err(e) = TcpListener::bind(address) {
@@ -52,14 +52,14 @@ pub(super) fn check(
     }
 }
 
-fn clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
+fn check_clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
     let cure = "set the clock, for example with `timedatectl set-ntp true`";
-    if here_s < BUILT_S {
+    if here_s < MIN_PLAUSIBLE_TIME_S {
         let shown = jiff::Timestamp::from_second(here_s).unwrap_or_default();
         return Some(format!("this machine's clock says {shown}: {cure}"));
     }
     let apart_s = here_s - cluster_s?;
-    (apart_s.abs() > APART_S).then(|| {
+    (apart_s.abs() > MAX_CLOCK_SKEW_S).then(|| {
         let side = if apart_s > 0 { "ahead of" } else { "behind" };
         format!(
             "this machine's clock is {} s {side} the cluster's: {cure}",
@@ -69,7 +69,7 @@ fn clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
 }
 
 /// Returns the local address that the kernel would use to reach `peer`.
-pub(super) fn towards(peer: SocketAddr) -> Option<SocketAddr> {
+pub(super) fn source_address_for(peer: SocketAddr) -> Option<SocketAddr> {
     let any: IpAddr = match peer {
         SocketAddr::V4(_) => std::net::Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => std::net::Ipv6Addr::UNSPECIFIED.into(),
@@ -82,7 +82,10 @@ pub(super) fn towards(peer: SocketAddr) -> Option<SocketAddr> {
 
 /// Filters out virtual addresses that the machine currently holds. They are recognized by source
 /// address selection: the kernel reaches their neighbours from the primary address.
-fn own(all: &[IpAddr], speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>) -> Vec<IpAddr> {
+fn without_virtual_addresses(
+    all: &[IpAddr],
+    speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>,
+) -> Vec<IpAddr> {
     let is_own = |ip: &IpAddr| {
         let neighbour = |bits: u8| match *ip {
             IpAddr::V4(ip) => IpAddr::from((u32::from(ip) ^ u32::from(bits)).to_be_bytes()),
@@ -100,7 +103,7 @@ fn own(all: &[IpAddr], speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>) -> Vec<
 ///
 /// # Errors
 /// Lists the candidates if there is not exactly one.
-pub(super) fn only() -> Result<SocketAddr, Failure> {
+pub(super) fn sole_address() -> Result<SocketAddr, Failure> {
     let all = nix::ifaddrs::getifaddrs().into_iter().flatten();
     let mut found: Vec<IpAddr> = all
         .filter_map(|one| {
@@ -117,8 +120,8 @@ pub(super) fn only() -> Result<SocketAddr, Failure> {
     if found.iter().any(IpAddr::is_ipv4) {
         found.retain(IpAddr::is_ipv4);
     }
-    let mut found = own(&found, |neighbour| {
-        towards(SocketAddr::new(neighbour, PORT))
+    let mut found = without_virtual_addresses(&found, |neighbour| {
+        source_address_for(SocketAddr::new(neighbour, PORT))
     });
     if let [ip] = found[..] {
         return Ok(SocketAddr::new(ip, PORT));
@@ -154,9 +157,12 @@ mod tests {
             let by = SocketAddr::new(if near { own_ip } else { other_net }, PORT);
             (neighbour.to_string() != "192.0.2.0").then_some(by)
         };
-        assert_eq!(own(&all, speaks_by), [own_ip, other_net]);
         assert_eq!(
-            own(&all, |_| None),
+            without_virtual_addresses(&all, speaks_by),
+            [own_ip, other_net]
+        );
+        assert_eq!(
+            without_virtual_addresses(&all, |_| None),
             all,
             "without a way there, nobody can tell"
         );
@@ -189,18 +195,21 @@ mod tests {
 
     #[test]
     fn rejects_clock_set_to_1970() {
-        let said = clock(3600, None).expect("wrong");
+        let said = check_clock(3600, None).expect("wrong");
         assert!(
             said.contains("1970") && said.contains("timedatectl"),
             "{said}"
         );
-        assert_eq!(clock(BUILT_S + 5, None), None);
-        assert_eq!(clock(BUILT_S + 5, Some(BUILT_S)), None);
+        assert_eq!(check_clock(MIN_PLAUSIBLE_TIME_S + 5, None), None);
+        assert_eq!(
+            check_clock(MIN_PLAUSIBLE_TIME_S + 5, Some(MIN_PLAUSIBLE_TIME_S)),
+            None
+        );
     }
 
     #[test]
     fn route_to_a_peer_determines_the_local_address() {
         let peer = "127.0.0.1:5405".parse().expect("an address");
-        assert_eq!(towards(peer), Some(peer));
+        assert_eq!(source_address_for(peer), Some(peer));
     }
 }

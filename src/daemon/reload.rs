@@ -13,12 +13,12 @@ use crate::raft::Raft;
 use crate::terms::{CrmExit, Verb};
 
 /// How long to wait for running operations. Slower ones are interrupted and run again.
-const FOR_OPERATIONS: Duration = Duration::from_secs(60);
+const OPERATIONS_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the leadership transfer; ample if any node can take over.
-const FOR_ANOTHER_LEADER: Duration = Duration::from_secs(2);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
-pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
+pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
     let Ok(mut asked) = signal(SignalKind::user_defined2()) else {
         return;
     };
@@ -34,7 +34,10 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    if tokio::time::timeout(FOR_OPERATIONS, quiet).await.is_err() {
+    if tokio::time::timeout(OPERATIONS_TIMEOUT, quiet)
+        .await
+        .is_err()
+    {
         tracing::warn!("timed out waiting for running operations; the restart interrupts them");
     }
     // The next daemon must be up before the lease ends, so it should have little to replay.
@@ -47,7 +50,7 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
         && raft.leadership().borrow().mine
         && raft.local().members.len() > 1
     {
-        let handed_over = tokio::time::timeout(FOR_ANOTHER_LEADER, raft.step_down(None)).await;
+        let handed_over = tokio::time::timeout(LEADER_TRANSFER_TIMEOUT, raft.step_down(None)).await;
         if !matches!(handed_over, Ok(Ok(_))) {
             tracing::info!("no other node took over leadership before the restart");
         }

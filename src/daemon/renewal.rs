@@ -9,14 +9,14 @@
 use std::collections::BTreeSet;
 
 use crate::raft::{AuthorityRecord, KeyChange, State};
-use crate::rpc::{Facts, Shown};
+use crate::rpc::{CertificateFields, RemoteCertificateInfo};
 use crate::terms::NodeId;
 
 /// The keys and certificates on this node's disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Own {
+pub(super) struct LocalCredentials {
     /// The fields of its certificate.
-    pub(super) facts: Facts,
+    pub(super) facts: CertificateFields,
     /// The CA that signed it; `None` if that CA is no longer trusted.
     pub(super) issuer: Option<String>,
     /// The trusted CAs.
@@ -27,7 +27,7 @@ pub(super) struct Own {
 
 /// A renewal step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RenewalStep {
     /// Trust exactly these CAs.
     Trust(Vec<AuthorityRecord>),
     /// Obtain a new certificate signed by this CA.
@@ -39,15 +39,15 @@ pub(super) enum Step {
 }
 
 /// Returns the steps that are due, in order. A step may fail; later steps do not depend on it.
-pub(super) fn due(
+pub(super) fn due_steps(
     me: NodeId,
-    own: &Own,
+    own: &LocalCredentials,
     state: &State,
     leads: bool,
     asked: bool,
     now_s: i64,
     days: i64,
-) -> Vec<Step> {
+) -> Vec<RenewalStep> {
     let Some(member) = state.members.get(&me) else {
         return Vec::new();
     };
@@ -58,12 +58,12 @@ pub(super) fn due(
         .collect();
     if !all.is_empty() && all != own.trusted {
         // All other decisions depend on the updated trust set.
-        return vec![Step::Trust(state.authorities.to_vec())];
+        return vec![RenewalStep::Trust(state.authorities.to_vec())];
     }
     let mut steps = Vec::new();
     let known = state.credentials.get(&me);
     if !all.is_empty() && known.is_none_or(|it| it.trusts != own.trusted) {
-        steps.push(Step::Say(KeyChange::Trusts {
+        steps.push(RenewalStep::Say(KeyChange::Trusts {
             id: me,
             authorities: own.trusted.clone(),
         }));
@@ -71,18 +71,18 @@ pub(super) fn due(
     let newest = state.authorities.last().map(|it| &it.fingerprint);
     let signing = state.signing().map(|it| &it.fingerprint);
     let signing = signing.or(own.issuer.as_ref()).cloned();
-    let ends = ends(own.facts.until_s, now_s, days);
+    let ends = is_renewal_due(own.facts.until_s, now_s, days);
     // A certificate from the newest CA is never outdated: all nodes are moving to that CA.
     let outdated = own.issuer != signing && own.issuer.as_ref() != newest;
     match signing {
-        Some(signing) if asked || ends || outdated => steps.push(Step::Renew(signing)),
-        _ => steps.extend(uses(me, own, state).map(Step::Say)),
+        Some(signing) if asked || ends || outdated => steps.push(RenewalStep::Renew(signing)),
+        _ => steps.extend(certificate_announcement(me, own, state).map(RenewalStep::Say)),
     }
     if let Some(newest) = newest
         && member.role.runs_resources()
         && !own.keys.contains(newest)
     {
-        steps.push(Step::Fetch(newest.clone()));
+        steps.push(RenewalStep::Fetch(newest.clone()));
     }
     if leads && let Some(newest) = newest {
         let has_new = |id| {
@@ -92,7 +92,7 @@ pub(super) fn due(
         if state.members.keys().all(has_new) {
             let older = all.iter().filter(|it| *it != newest);
             steps.extend(older.map(|it| {
-                Step::Say(KeyChange::DropAuthority {
+                RenewalStep::Say(KeyChange::DropAuthority {
                     fingerprint: it.clone(),
                 })
             }));
@@ -102,21 +102,30 @@ pub(super) fn due(
 }
 
 /// Whether a certificate is due for renewal: two thirds of the configured lifetime have passed.
-fn ends(until_s: i64, now_s: i64, days: i64) -> bool {
+fn is_renewal_due(until_s: i64, now_s: i64, days: i64) -> bool {
     days > 0 && until_s - now_s < days.saturating_mul(86_400) / 3
 }
 
 /// Whether the certificate that a remote node presents is due for renewal.
-pub(super) fn remote_is_due(shown: &Shown, state: &State, now_s: i64, days: i64) -> bool {
+pub(super) fn remote_is_due(
+    shown: &RemoteCertificateInfo,
+    state: &State,
+    now_s: i64,
+    days: i64,
+) -> bool {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
     let signing = state.signing().map(|it| &it.fingerprint);
     let outdated =
         signing.is_some() && shown.issuer.as_ref() != signing && shown.issuer.as_ref() != newest;
-    outdated || ends(shown.until_s, now_s, days)
+    outdated || is_renewal_due(shown.until_s, now_s, days)
 }
 
 /// Returns the change that announces this node's certificate, unless it is already recorded.
-pub(super) fn uses(me: NodeId, own: &Own, state: &State) -> Option<KeyChange> {
+pub(super) fn certificate_announcement(
+    me: NodeId,
+    own: &LocalCredentials,
+    state: &State,
+) -> Option<KeyChange> {
     let issuer = own.issuer.clone()?;
     let facts = &own.facts;
     let known = state.credentials.get(&me);

@@ -13,34 +13,34 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use uuid::Uuid;
 
-use crate::process::{self, How, Spec};
-use crate::rpc::{PartAnswer, PartAsk, PartWanted, Paths};
+use crate::process::{self, ProcessExit, ProcessSpec};
+use crate::rpc::{NodeReportPartRequest, Paths, ReportPartResponse, ReportPartSpec};
 
 /// Maximum number of concurrent parts. Each needs a process and a file.
-const MOST: usize = 2;
+const MAX_CONCURRENT_PARTS: usize = 2;
 /// Timeout for collecting a part.
-const PATIENCE: Duration = Duration::from_secs(300);
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long an unfetched part is kept.
-const KEPT: Duration = Duration::from_secs(300);
+const RETENTION: Duration = Duration::from_secs(300);
 /// Chunk size in bytes. A Raft message may be queued behind one chunk.
-const PIECE: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// File name prefix of a part until it is unlinked.
-const NAME: &str = "report-";
+const FILE_PREFIX: &str = "report-";
 
 /// The parts that are being collected or fetched.
 #[derive(Clone)]
-pub(super) struct Parts {
+pub(super) struct ReportParts {
     paths: Paths,
-    all: Arc<Mutex<BTreeMap<Uuid, Part>>>,
+    all: Arc<Mutex<BTreeMap<Uuid, PartState>>>,
 }
 
-enum Part {
+enum PartState {
     Collecting,
     Done(Arc<File>, u64),
     Failed(String),
 }
 
-impl Parts {
+impl ReportParts {
     /// Creates an empty set, and removes files left behind by a crashed daemon.
     pub(super) fn new(paths: Paths) -> Self {
         for entry in std::fs::read_dir(&paths.data)
@@ -48,7 +48,7 @@ impl Parts {
             .flatten()
             .flatten()
         {
-            if entry.file_name().to_string_lossy().starts_with(NAME) {
+            if entry.file_name().to_string_lossy().starts_with(FILE_PREFIX) {
                 // If this fails, it is retried at the next start.
                 let _ = std::fs::remove_file(entry.path());
             }
@@ -58,43 +58,43 @@ impl Parts {
     }
 
     /// Returns the node directory.
-    pub(super) fn data(&self) -> &Path {
+    pub(super) fn node_dir(&self) -> &Path {
         &self.paths.data
     }
 
     /// Handles a request to collect or read a part.
-    pub(super) fn answer(&self, ask: PartAsk) -> PartAnswer {
+    pub(super) fn handle_request(&self, ask: NodeReportPartRequest) -> ReportPartResponse {
         match ask {
-            PartAsk::Collect(wanted) => self.collect(&wanted),
-            PartAsk::Read { part, offset } => self.read(part, offset),
+            NodeReportPartRequest::Collect(wanted) => self.collect(&wanted),
+            NodeReportPartRequest::Read { part, offset } => self.read(part, offset),
         }
     }
 
-    fn collect(&self, wanted: &PartWanted) -> PartAnswer {
+    fn collect(&self, wanted: &ReportPartSpec) -> ReportPartResponse {
         let number = Uuid::new_v4();
         {
             let mut all = self.all.lock().expect("lock is not poisoned");
-            if all.len() >= MOST {
-                return PartAnswer::Failed(format!(
-                    "the node is already collecting {MOST} reports: try again in a few minutes"
+            if all.len() >= MAX_CONCURRENT_PARTS {
+                return ReportPartResponse::Failed(format!(
+                    "the node is already collecting {MAX_CONCURRENT_PARTS} reports: try again in a few minutes"
                 ));
             }
-            all.insert(number, Part::Collecting);
+            all.insert(number, PartState::Collecting);
         }
         let (parts, words) = (self.clone(), wanted.words());
         tokio::spawn(async move {
             let part = match parts.run(number, words).await {
-                Ok((file, length)) => Part::Done(Arc::new(file), length),
-                Err(why) => Part::Failed(why),
+                Ok((file, length)) => PartState::Done(Arc::new(file), length),
+                Err(why) => PartState::Failed(why),
             };
-            parts.put(number, Some(part));
-            tokio::time::sleep(KEPT).await;
-            parts.put(number, None);
+            parts.set_state(number, Some(part));
+            tokio::time::sleep(RETENTION).await;
+            parts.set_state(number, None);
         });
-        PartAnswer::Begun(number)
+        ReportPartResponse::Begun(number)
     }
 
-    fn put(&self, number: Uuid, part: Option<Part>) {
+    fn set_state(&self, number: Uuid, part: Option<PartState>) {
         let mut all = self.all.lock().expect("lock is not poisoned");
         match part {
             Some(part) => all.insert(number, part),
@@ -103,30 +103,37 @@ impl Parts {
     }
 
     async fn run(&self, number: Uuid, words: Vec<String>) -> Result<(File, u64), String> {
-        let dest = self.paths.data.join(format!("{NAME}{number}.tar.bz2"));
-        let spec = self.spec(&dest, words);
+        let dest = self
+            .paths
+            .data
+            .join(format!("{FILE_PREFIX}{number}.tar.bz2"));
+        let spec = self.process_spec(&dest, words);
         let ended = process::run(spec, std::future::pending()).await;
         let opened = File::open(&dest).and_then(|file| Ok((file.metadata()?.len(), file)));
         // The open handle is all that is needed to serve it.
         let _ = std::fs::remove_file(&dest);
         match (ended.how, opened) {
-            (How::Exited(0), Ok((length, file))) => Ok((file, length)),
-            (How::Exited(0), Err(e)) => Err(format!("failed to open the node's report: {e}")),
-            (How::TimedOut, _) => Err(format!(
+            (ProcessExit::Exited(0), Ok((length, file))) => Ok((file, length)),
+            (ProcessExit::Exited(0), Err(e)) => {
+                Err(format!("failed to open the node's report: {e}"))
+            }
+            (ProcessExit::TimedOut, _) => Err(format!(
                 "collecting the report timed out after {} s",
-                PATIENCE.as_secs()
+                COLLECT_TIMEOUT.as_secs()
             )),
-            (How::CannotExec(_, why), _) => Err(why),
-            (How::Exited(_), _) => Err(ended.stderr.text().trim().to_owned()),
+            (ProcessExit::CannotExec(_, why), _) => Err(why),
+            (ProcessExit::Exited(_), _) => Err(ended.stderr.text().trim().to_owned()),
             (how, _) => Err(format!("crm_report failed: {how:?}")),
         }
     }
 
-    fn spec(&self, dest: &Path, words: Vec<String>) -> Spec {
+    fn process_spec(&self, dest: &Path, words: Vec<String>) -> ProcessSpec {
         // This path works even after an upgrade has replaced the binary.
         let program = PathBuf::from("/proc/self/exe");
-        let mut spec = words.into_iter().fold(Spec::new(program), Spec::arg);
-        spec = spec.arg("--dest").arg(dest).timeout(PATIENCE);
+        let mut spec = words
+            .into_iter()
+            .fold(ProcessSpec::new(program), ProcessSpec::arg);
+        spec = spec.arg("--dest").arg(dest).timeout(COLLECT_TIMEOUT);
         spec.called = Some("crm_report".into());
         spec = spec.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
         if self.paths != Paths::new(None) {
@@ -135,32 +142,32 @@ impl Parts {
         spec
     }
 
-    fn read(&self, number: Uuid, offset: u64) -> PartAnswer {
+    fn read(&self, number: Uuid, offset: u64) -> ReportPartResponse {
         let file = match self.all.lock().expect("lock is not poisoned").get(&number) {
             None => {
-                let kept = KEPT.as_secs();
+                let kept = RETENTION.as_secs();
                 let why = format!("the report was already fetched, or expired after {kept} s");
-                return PartAnswer::Failed(why);
+                return ReportPartResponse::Failed(why);
             }
-            Some(Part::Collecting) => return PartAnswer::Collecting,
-            Some(Part::Failed(why)) => Err(why.clone()),
-            Some(Part::Done(file, length)) => Ok((Arc::clone(file), *length)),
+            Some(PartState::Collecting) => return ReportPartResponse::Collecting,
+            Some(PartState::Failed(why)) => Err(why.clone()),
+            Some(PartState::Done(file, length)) => Ok((Arc::clone(file), *length)),
         };
         let answer = file.and_then(|(file, of)| {
-            let mut bytes = vec![0; PIECE];
+            let mut bytes = vec![0; CHUNK_BYTES];
             let read = file.read_at(&mut bytes, offset);
             let read = read.map_err(|e| format!("failed to read the node's report: {e}"))?;
             let bytes = STANDARD.encode(&bytes[..read]);
-            Ok(PartAnswer::Piece { bytes, of })
+            Ok(ReportPartResponse::Piece { bytes, of })
         });
         match answer {
-            Ok(PartAnswer::Piece { bytes, of }) if !bytes.is_empty() => {
-                PartAnswer::Piece { bytes, of }
+            Ok(ReportPartResponse::Piece { bytes, of }) if !bytes.is_empty() => {
+                ReportPartResponse::Piece { bytes, of }
             }
             // End of file, or an error that a retry cannot fix.
             end => {
-                self.put(number, None);
-                end.unwrap_or_else(PartAnswer::Failed)
+                self.set_state(number, None);
+                end.unwrap_or_else(ReportPartResponse::Failed)
             }
         }
     }

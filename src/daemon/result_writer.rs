@@ -11,44 +11,44 @@ use crate::cib;
 use crate::clock::wall_s;
 use crate::coordinator::ownership;
 use crate::executor::{self, Report};
-use crate::node::reports::{Life, Waiting};
+use crate::node::reports::{ReportIncarnation, ReportQueue};
 use crate::node::stop_rules::StopRules;
 use crate::raft::{ClientWrite, Raft};
 use crate::terms::{NodeId, NodeName};
 
-use super::deliver::Teller;
+use super::deliver::CoordinatorNotifier;
 use super::supervisor::Supervisor;
 
 /// Re-exported for other modules that write results.
-pub(super) use crate::node::reports::flatten;
+pub(super) use crate::node::reports::flatten_transactions;
 
 /// Writes reports through Raft, one batch at a time.
-pub(super) struct Writer {
-    reports: mpsc::UnboundedSender<(Life, Vec<Report>)>,
+pub(super) struct ResultWriter {
+    reports: mpsc::UnboundedSender<(ReportIncarnation, Vec<Report>)>,
     /// Incremented whenever this node becomes isolated, which invalidates queued reports.
     life: watch::Sender<u64>,
     rules: watch::Sender<Option<Arc<StopRules>>>,
 }
 
 /// Delay between retries of a write.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A healthy migration target answers within one tick of its daemon.
-const FOR_PROMISES: Duration = Duration::from_secs(1);
+const RESET_GUARANTEE_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Writer {
+impl ResultWriter {
     /// Starts the task.
     pub(super) fn start(
         raft: Raft,
         executor: executor::driver::Handle,
         (me, name): (NodeId, NodeName),
-        teller: Teller,
+        teller: CoordinatorNotifier,
         supervisor: &Supervisor,
     ) -> Self {
         let (reports, inbox) = mpsc::unbounded_channel();
         let (life, lives) = watch::channel(0);
         let rules = watch::Sender::default();
-        let task = Task {
+        let task = WriterTask {
             rules: rules.subscribe(),
             raft,
             executor,
@@ -77,23 +77,23 @@ impl Writer {
 
     /// Discards queued reports. This node is isolated, and reports its full history when it
     /// rejoins.
-    pub(super) fn abandon(&self) {
+    pub(super) fn discard_queued(&self) {
         self.life.send_modify(|life| *life += 1);
     }
 }
 
 /// The state of the writer task.
-struct Task {
+struct WriterTask {
     rules: watch::Receiver<Option<Arc<StopRules>>>,
     raft: Raft,
     executor: executor::driver::Handle,
     me: NodeId,
     name: NodeName,
-    teller: Teller,
+    teller: CoordinatorNotifier,
 }
 
 /// The outcome of a write.
-pub(super) enum Written {
+pub(super) enum WriteResult {
     Yes,
     /// The CIB rejected it.
     Refused,
@@ -101,31 +101,31 @@ pub(super) enum Written {
     No,
 }
 
-impl Task {
+impl WriterTask {
     async fn write_all(
         self,
-        mut inbox: mpsc::UnboundedReceiver<(Life, Vec<Report>)>,
+        mut inbox: mpsc::UnboundedReceiver<(ReportIncarnation, Vec<Report>)>,
         mut lives: watch::Receiver<u64>,
     ) {
-        let mut waiting = Waiting::new(self.me, &self.name);
+        let mut waiting = ReportQueue::new(self.me, &self.name);
         loop {
             if waiting.is_empty() {
                 let Some((life, reports)) = inbox.recv().await else {
                     return;
                 };
-                self.tell(waiting.take(life, reports)).await;
+                self.notify_executor(waiting.enqueue(life, reports)).await;
             }
             let life = *lives.borrow_and_update();
             while let Ok((life, reports)) = inbox.try_recv() {
-                self.tell(waiting.take(life, reports)).await;
+                self.notify_executor(waiting.enqueue(life, reports)).await;
             }
-            if waiting.life().0 != life {
-                self.tell(waiting.give_up()).await;
+            if waiting.incarnation().0 != life {
+                self.notify_executor(waiting.discard_all()).await;
                 continue;
             }
             let cib = self.raft.local().cib.clone();
             waiting.rules.clone_from(&self.rules.borrow());
-            let Some((batch, command)) = waiting.next(&cib) else {
+            let Some((batch, command)) = waiting.next_batch(&cib) else {
                 continue;
             };
             let origin = cib::Origin {
@@ -139,37 +139,37 @@ impl Task {
             let write = ClientWrite::cib(client, seq, command);
             let written = tokio::select! {
                 written = write_until_done(&self.raft, write) => written,
-                _ = lives.changed() => Written::No,
+                _ = lives.changed() => WriteResult::No,
             };
-            if let Written::Refused = written {
-                for (key, why) in batch.unread() {
-                    self.teller.not_done(key.clone(), why);
+            if let WriteResult::Refused = written {
+                for (key, why) in batch.unrecorded_actions() {
+                    self.teller.notify_not_executed(key.clone(), why);
                 }
             }
-            let written = matches!(written, Written::Yes);
+            let written = matches!(written, WriteResult::Yes);
             if written {
-                self.await_promises(&targets).await;
+                self.await_reset_guarantees(&targets).await;
             }
-            self.tell(batch.confirmations(written)).await;
+            self.notify_executor(batch.confirmations(written)).await;
         }
     }
 
     /// Delays migrations until their targets have promised to reset when they lose their lease.
     /// Without that promise a migration is still safe, but the loss of its target blocks recovery.
-    async fn await_promises(&self, targets: &[(String, String)]) {
+    async fn await_reset_guarantees(&self, targets: &[(String, String)]) {
         let has_promised = |(node_id, resource): &(String, String)| {
             ownership::find(&self.raft.local().cib, node_id, resource)
-                .is_some_and(ownership::Owner::resets_on_loss)
+                .is_some_and(ownership::OwnershipEntry::resets_on_loss)
         };
         let all = async {
             while !targets.iter().all(has_promised) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let _ = tokio::time::timeout(FOR_PROMISES, all).await;
+        let _ = tokio::time::timeout(RESET_GUARANTEE_TIMEOUT, all).await;
     }
 
-    async fn tell(&self, events: impl IntoIterator<Item = executor::Event>) {
+    async fn notify_executor(&self, events: impl IntoIterator<Item = executor::Event>) {
         for event in events {
             self.executor.send(event).await;
         }
@@ -179,20 +179,20 @@ impl Task {
 /// Retries a write until it has an outcome. A result is never dropped while this node has quorum,
 /// or the cluster would not know what runs where. Retries resend the same write, so it is applied
 /// once.
-pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> Written {
+pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteResult {
     loop {
         match raft.write(write.clone()).await {
             Ok(answer) => {
                 if let Some(message) = answer.outcome.message() {
                     tracing::error!("the CIB rejected an operation result: {message}");
-                    return Written::Refused;
+                    return WriteResult::Refused;
                 }
-                return Written::Yes;
+                return WriteResult::Yes;
             }
-            Err(crate::raft::Error::Stopped(_)) => return Written::No,
+            Err(crate::raft::Error::Stopped(_)) => return WriteResult::No,
             Err(e) => {
                 tracing::warn!("failed to write an operation result; retrying: {e}");
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

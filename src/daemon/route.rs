@@ -11,13 +11,13 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 
-use super::deliver::Teller;
-use super::event_metrics::Tally;
-use super::guard::{Feeder, Look, Renewals};
+use super::deliver::CoordinatorNotifier;
+use super::event_metrics::EventCounter;
+use super::guard::{CachedWatchdogStatus, GuardClient, RenewalSender};
 use super::notifications;
-use super::remote::Links;
+use super::remote::RemoteConnections;
 use super::result_writer;
-use super::shared::{Ask, Shared};
+use super::shared::{RouterRequest, SharedState};
 use crate::alerts;
 use crate::attributes;
 use crate::clock::{self, Mono, wall_s};
@@ -26,7 +26,7 @@ use crate::executor;
 use crate::fencer;
 use crate::node::{self, Event, Member};
 use crate::presence::{self, PeerState};
-use crate::raft::{Change, Changes, Level, Raft, Want};
+use crate::raft::{Change, ChangeStream, Level, Raft, TwoNodeRequest};
 use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
@@ -43,30 +43,30 @@ pub(super) struct Router {
     /// The cluster level last sent to the failure detector.
     pub(super) level_told: u32,
     /// The log position of the voter set last sent to the failure detector.
-    pub(super) roll_told: presence::Roll,
+    pub(super) roll_told: presence::VoterConfigId,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
     pub(super) attributes: attributes::driver::Handle,
     pub(super) alerts: alerts::driver::Handle,
     /// Connections to remote nodes.
-    pub(super) links: Links,
+    pub(super) links: RemoteConnections,
     /// Node membership as last reported to alert agents; `None` before the first check.
     pub(super) members_told: Option<BTreeMap<String, bool>>,
-    pub(super) reports: result_writer::Writer,
-    pub(super) teller: Teller,
-    pub(super) asks: mpsc::UnboundedSender<Ask>,
+    pub(super) reports: result_writer::ResultWriter,
+    pub(super) teller: CoordinatorNotifier,
+    pub(super) asks: mpsc::UnboundedSender<RouterRequest>,
     pub(super) newest: Arc<AtomicU64>,
-    pub(super) shared: Arc<Shared>,
-    pub(super) feeder: Arc<std::sync::Mutex<Feeder>>,
+    pub(super) shared: Arc<SharedState>,
+    pub(super) feeder: Arc<std::sync::Mutex<GuardClient>>,
     /// Rewrites the file from which clients read the member list.
-    pub(super) describe: notifications::Describe,
+    pub(super) describe: notifications::MemberListWriter,
     /// Starts a new guard. `new_guard_at` is when it was last called.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
     pub(super) guard_upgrade: GuardUpgrade,
     /// Handed to the lease thread once the cluster level ensures that the guard supports renewals.
-    pub(super) renewals: Option<Renewals>,
+    pub(super) renewals: Option<RenewalSender>,
     /// The file in which the guard publishes the expiry of the short lease.
     pub(super) lease_file: Option<std::path::PathBuf>,
     /// The fencing history last sent to the state machine.
@@ -76,9 +76,9 @@ pub(super) struct Router {
     /// When to check next for permanently lost voters.
     pub(super) spare_at: Mono,
     /// The watchdog of this node.
-    pub(super) watchdog: Look,
+    pub(super) watchdog: CachedWatchdogStatus,
     /// Metrics derived from the loop's events.
-    pub(super) tally: Tally,
+    pub(super) tally: EventCounter,
 }
 
 /// A guard outlives upgrades. It is replaced once, when the executor has probed all that it guards.
@@ -90,18 +90,18 @@ pub(super) struct GuardUpgrade {
 }
 
 /// How long a node must have been idle before its guard is replaced.
-const GUARD_UPGRADE_MS: u64 = 2_000;
+const GUARD_UPGRADE_IDLE_MS: u64 = 2_000;
 
 /// The channels on which the loop receives input.
 pub(super) struct Inbox {
-    pub(super) changes: Changes,
+    pub(super) changes: ChangeStream,
     pub(super) presence: mpsc::UnboundedReceiver<presence::Effect>,
     pub(super) coordinator: mpsc::UnboundedReceiver<coordinator::Effect>,
-    pub(super) executor: mpsc::UnboundedReceiver<executor::driver::Out>,
-    pub(super) fencer: mpsc::UnboundedReceiver<fencer::driver::Out>,
+    pub(super) executor: mpsc::UnboundedReceiver<executor::driver::ExecutorOutput>,
+    pub(super) fencer: mpsc::UnboundedReceiver<fencer::driver::FencerOutput>,
     pub(super) attributes: mpsc::UnboundedReceiver<attributes::Effect>,
-    pub(super) asks: mpsc::UnboundedReceiver<Ask>,
-    pub(super) wants: mpsc::UnboundedReceiver<Want>,
+    pub(super) asks: mpsc::UnboundedReceiver<RouterRequest>,
+    pub(super) wants: mpsc::UnboundedReceiver<TwoNodeRequest>,
 }
 
 /// One input to the loop.
@@ -110,16 +110,16 @@ enum Input {
     Leadership,
     Presence(presence::Effect),
     Coordinator(coordinator::Effect),
-    Executor(executor::driver::Out),
-    Fencer(fencer::driver::Out),
+    Executor(executor::driver::ExecutorOutput),
+    Fencer(fencer::driver::FencerOutput),
     Attributes(attributes::Effect),
-    Ask(Ask),
-    Want(Want),
+    Ask(RouterRequest),
+    Want(TwoNodeRequest),
     Tick,
 }
 
 /// Tick interval. Each tick sends the lease to the guard and re-evaluates this node's authority.
-const TICK: Duration = Duration::from_millis(100);
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Router {
     /// Routes events until a component exits, and returns a message that names it.
@@ -130,10 +130,10 @@ impl Router {
 
     async fn route(&mut self, mut inbox: Inbox) -> Result<std::convert::Infallible, &'static str> {
         let mut leadership = self.raft.leadership();
-        let mut tick = tokio::time::interval(TICK);
+        let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.members_changed().await;
-        self.look_at_watchdog().await;
+        self.poll_watchdog().await;
         self.step(Event::Began).await;
         loop {
             let input = tokio::select! {
@@ -167,8 +167,8 @@ impl Router {
                 Input::Leadership => self.leadership_changed().await,
                 Input::Presence(effect) => {
                     if let presence::Effect::Peer(id, state) = &effect {
-                        let name = name_of(&self.raft.local().members, *id);
-                        self.tally.peer(*id, &name, *state);
+                        let name = member_name(&self.raft.local().members, *id);
+                        self.tally.observe_peer(*id, &name, *state);
                     }
                     self.step(Event::Presence(effect)).await;
                 }
@@ -181,7 +181,7 @@ impl Router {
                     while let Some(Ok(Some(change))) = inbox.changes.next().now_or_never() {
                         self.on_change(&change).await;
                     }
-                    self.on_ask(ask).await;
+                    self.on_request(ask).await;
                 }
                 Input::Want(want) => self.step(Event::Want(want)).await,
                 Input::Tick => self.tick().await,
@@ -211,7 +211,7 @@ impl Router {
     }
 
     async fn on_change(&mut self, change: &Change) {
-        self.tally.changed(change);
+        self.tally.observe_change(change);
         if change.members_changed {
             self.members_changed().await;
         }
@@ -227,7 +227,9 @@ impl Router {
         };
         self.presence
             .set_addresses(members.values().map(addresses).collect());
-        self.attributes.send(notifications::members(&members)).await;
+        self.attributes
+            .send(notifications::members_event(&members))
+            .await;
         (self.describe)(&members);
         let members = members.values().map(|m| Member {
             id: m.id,
@@ -239,36 +241,40 @@ impl Router {
     }
 
     async fn leadership_changed(&mut self) {
-        self.tell_level().await;
+        self.announce_cluster_level().await;
         let now = *self.raft.leadership().borrow();
-        self.tally.leads(now.leader);
+        self.tally.observe_leader(now.leader);
         let (voters, (term, index)) = self.raft.voters_and_place();
         self.step(Event::Leadership(now, voters)).await;
         // Send this after the voter set. A node that advertised a newer set than it uses could keep
         // running on grants from former voters.
-        self.roll_told = presence::Roll { term, index };
+        self.roll_told = presence::VoterConfigId { term, index };
         let told = presence::Event::Roll(self.roll_told);
         self.presence.tell(told).await;
     }
 
-    async fn on_executor(&mut self, out: executor::driver::Out) {
+    async fn on_executor(&mut self, out: executor::driver::ExecutorOutput) {
         match out {
-            executor::driver::Out::Reports(reports) => {
+            executor::driver::ExecutorOutput::Reports(reports) => {
                 self.alert_results(&reports);
                 self.step(Event::Reports(reports)).await;
             }
-            executor::driver::Out::Device(run, task) => {
-                self.fencer.send(node::devices::call(run, &task)).await;
+            executor::driver::ExecutorOutput::Device(run, task) => {
+                self.fencer
+                    .send(node::devices::device_call_event(run, &task))
+                    .await;
             }
-            executor::driver::Out::Link(run, order) => self.links.task(run, order),
+            executor::driver::ExecutorOutput::Link(run, order) => {
+                self.links.run_operation(run, order)
+            }
         }
     }
 
-    async fn on_fencer(&mut self, out: fencer::driver::Out) {
-        use fencer::driver::Out;
+    async fn on_fencer(&mut self, out: fencer::driver::FencerOutput) {
+        use fencer::driver::FencerOutput;
         match out {
-            Out::Send(name, message) => self.tell_fencer(name, message),
-            Out::Done(request, _, outcome) => {
+            FencerOutput::Send(name, message) => self.send_to_fencer(name, message),
+            FencerOutput::Done(request, _, outcome) => {
                 let waiting = self
                     .shared
                     .waiting
@@ -281,19 +287,19 @@ impl Router {
                 }
                 self.step(Event::Fenced(request, outcome)).await;
             }
-            Out::DeviceDone { call, result } => {
+            FencerOutput::DeviceDone { call, result } => {
                 let executor = self.executor.clone();
-                let event = node::devices::ended(call, result);
+                let event = node::devices::device_result_event(call, result);
                 tokio::spawn(async move { executor.send(event).await });
             }
-            Out::Ended(record) => {
+            FencerOutput::Ended(record) => {
                 self.alert_fencing(&record);
                 let (target, how) = (&record.target, record.state.as_str());
                 tracing::info!("fencing of {target} ({}): {how}", record.action);
                 self.step(Event::FencingEnded(record)).await;
             }
-            Out::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
-            Out::Panic(why) => {
+            FencerOutput::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
+            FencerOutput::Panic(why) => {
                 tracing::error!("this node was requested to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
@@ -306,19 +312,19 @@ impl Router {
         }
     }
 
-    async fn on_ask(&mut self, ask: Ask) {
+    async fn on_request(&mut self, ask: RouterRequest) {
         match ask {
-            Ask::CaughtUp(term) => self.step(Event::CaughtUp(term)).await,
-            Ask::Written(id, result) => self.step(Event::Written(id, result)).await,
-            Ask::MayLeave => {
+            RouterRequest::CaughtUp(term) => self.step(Event::CaughtUp(term)).await,
+            RouterRequest::Written(id, result) => self.step(Event::Written(id, result)).await,
+            RouterRequest::MayLeave => {
                 self.shared.leave.send_replace(true);
             }
-            Ask::Remote(told) => self.on_remote(told),
-            Ask::LeaveAlone => self.step(Event::LeaveAlone).await,
+            RouterRequest::Remote(told) => self.on_remote(told),
+            RouterRequest::LeaveAlone => self.step(Event::LeaveAlone).await,
         }
     }
 
-    async fn tell_level(&mut self) {
+    async fn announce_cluster_level(&mut self) {
         let level = self.raft.local().level().0;
         if level > self.level_told {
             self.level_told = level;
@@ -342,26 +348,26 @@ impl Router {
         let (now, view) = (Mono::now(), self.presence.view());
         let life = Some(view.incarnation).filter(|_| view.held);
         let upgrade = &mut self.guard_upgrade;
-        if is_busy || !node::convert::belongs(self.node.cib(), self.me, life) {
+        if is_busy || !node::convert::has_joined(self.node.cib(), self.me, life) {
             upgrade.quiet_since = None;
-        } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_MS {
+        } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_IDLE_MS {
             upgrade.is_done = true;
             let mut feeder = self.feeder.lock().expect("lock is not poisoned");
             if feeder.is_outdated() {
                 tracing::info!("replacing the guard, which runs an earlier binary");
                 self.new_guard_at = now;
                 (self.new_guard)();
-                feeder.dismiss();
+                feeder.request_exit();
             }
         }
     }
 
     async fn tick(&mut self) {
-        self.note_who_is_heard();
-        self.tell_level().await;
+        self.record_peer_contact();
+        self.announce_cluster_level().await;
         // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_and_place();
-        if self.roll_told != (presence::Roll { term, index }) {
+        if self.roll_told != (presence::VoterConfigId { term, index }) {
             self.leadership_changed().await;
         }
         let executor = self.executor.picture();
@@ -369,7 +375,7 @@ impl Router {
         if !self.guard_upgrade.is_done {
             self.upgrade_guard(executor.running.iter().any(|op| op.interval_ms == 0));
         }
-        if let Some(local) = self.executor.local().take_change() {
+        if let Some(local) = self.executor.local_resources().take_change() {
             self.step(Event::LocalResources(local)).await;
         }
         let history = self.fencer.history();
@@ -382,13 +388,13 @@ impl Router {
         if self.raft.withdrawable_fencing().is_some() {
             self.step(Event::PeerReturned).await;
         }
-        self.look_for_spare(Mono::now());
-        self.look_at_watchdog().await;
+        self.check_voter_replacement(Mono::now());
+        self.poll_watchdog().await;
     }
 
     /// Records when each peer was last heard from: the leader hears all nodes, followers only the
     /// leader. If a node fails, this is when the outage of its resources began.
-    fn note_who_is_heard(&self) {
+    fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut heard = self.shared.heard.lock().expect("lock is not poisoned");
         if leadership.mine {
@@ -408,7 +414,7 @@ impl Router {
     }
 
     /// Polls the watchdog status, which is part of this node's lease-expiry policy.
-    async fn look_at_watchdog(&mut self) {
+    async fn poll_watchdog(&mut self) {
         if self.watchdog.look(Mono::now(), &self.feeder) {
             *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
             let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
@@ -421,7 +427,7 @@ impl Router {
 }
 
 /// Returns a member's name, for messages.
-pub(super) fn name_of(members: &BTreeMap<NodeId, crate::raft::Member>, id: NodeId) -> String {
+pub(super) fn member_name(members: &BTreeMap<NodeId, crate::raft::Member>, id: NodeId) -> String {
     members
         .get(&id)
         .map_or_else(|| format!("node {id}"), |m| m.name.to_string())

@@ -8,12 +8,12 @@ use std::path::PathBuf;
 use crate::rpc::Paths;
 
 /// Environment variable that names a tmpfs directory, for a node with non-default paths.
-const RUNTIME_DIR: &str = "SYSTOLE_RUNTIME_DIR";
+const RUNTIME_DIR_VARIABLE: &str = "SYSTOLE_RUNTIME_DIR";
 
 /// Creates a private subdirectory. Returns `None` if the node has no runtime directory.
-fn subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
+fn create_subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
     let usual = Paths::new(None);
-    let named = std::env::var_os(RUNTIME_DIR).filter(|dir| !dir.is_empty());
+    let named = std::env::var_os(RUNTIME_DIR_VARIABLE).filter(|dir| !dir.is_empty());
     let dir = match named {
         Some(dir) => PathBuf::from(dir),
         None if paths.data == usual.data => usual.socket.parent()?.to_owned(),
@@ -28,19 +28,19 @@ fn subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
 }
 
 /// Where running agents are registered.
-pub(super) fn agent_register(paths: &Paths) -> PathBuf {
-    subdirectory(paths, "agents").unwrap_or_else(|| paths.data.join("run/agents"))
+pub(super) fn agent_registry_path(paths: &Paths) -> PathBuf {
+    create_subdirectory(paths, "agents").unwrap_or_else(|| paths.data.join("run/agents"))
 }
 
 /// Where running alert agents are registered.
-pub(super) fn alert_register(paths: &Paths) -> PathBuf {
-    subdirectory(paths, "alerts").unwrap_or_else(|| paths.data.join("run/alerts"))
+pub(super) fn alert_registry_path(paths: &Paths) -> PathBuf {
+    create_subdirectory(paths, "alerts").unwrap_or_else(|| paths.data.join("run/alerts"))
 }
 
 /// Returns the directory of the guard's journal. There is no fallback on disk: the guard must never
 /// block on one.
 pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
-    subdirectory(paths, "guard")
+    create_subdirectory(paths, "guard")
 }
 
 /// Identifies this boot of the machine, or this run of the container; 0 if unknown.

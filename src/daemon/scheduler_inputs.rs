@@ -13,14 +13,14 @@ use std::sync::mpsc;
 use crate::cib::Cib;
 use crate::clock;
 use crate::graph::Graph;
-use systole_admin::analysis::explain::{self, Asked};
-use systole_admin::scheduler_inputs::{self, Name, Series};
+use systole_admin::analysis::explain::{self, ExplainContext};
+use systole_admin::scheduler_inputs::{self, InputName, Series};
 
 /// Queue capacity. Newer inputs are dropped when the queue is full.
-const WAITING: usize = 8;
+const QUEUE_CAPACITY: usize = 8;
 
 /// One run of the policy engine.
-pub(super) struct Decided {
+pub(super) struct SchedulerRun {
     /// The input CIB.
     pub(super) cib: Cib,
     /// The time of the run.
@@ -39,15 +39,15 @@ pub(super) struct Decided {
 
 /// Handle to the thread that saves scheduler inputs.
 #[derive(Clone)]
-pub(super) struct Keeper {
-    decisions: mpsc::SyncSender<Decided>,
+pub(super) struct InputArchiver {
+    decisions: mpsc::SyncSender<SchedulerRun>,
 }
 
-impl Keeper {
+impl InputArchiver {
     /// Starts the thread, which writes below the node directory.
     pub(super) fn start(data: &Path) -> io::Result<Self> {
-        let (decisions, waiting) = mpsc::sync_channel::<Decided>(WAITING);
-        let mut shelf = Shelf {
+        let (decisions, waiting) = mpsc::sync_channel::<SchedulerRun>(QUEUE_CAPACITY);
+        let mut shelf = InputArchive {
             data: data.to_owned(),
             last: None,
         };
@@ -58,9 +58,9 @@ impl Keeper {
                 while let Ok(decided) = waiting.recv() {
                     let number = decided.transition;
                     if told.replace(decided.outcome) != Some(decided.outcome) {
-                        tell(&decided);
+                        log_transition(&decided);
                     }
-                    match shelf.keep(decided) {
+                    match shelf.save(decided) {
                         Ok(Some(name)) => {
                             tracing::info!(
                                 "transition {number}: saved scheduler input as {name}.bz2"
@@ -78,7 +78,7 @@ impl Keeper {
     }
 
     /// Queues an input for saving. Never blocks.
-    pub(super) fn keep(&self, decided: Decided) {
+    pub(super) fn enqueue(&self, decided: SchedulerRun) {
         let number = decided.transition;
         if self.decisions.try_send(decided).is_err() {
             tracing::warn!(
@@ -89,15 +89,15 @@ impl Keeper {
 }
 
 /// Maximum number of resources explained in the log per transition.
-const TOLD: usize = 8;
+const MAX_EXPLAINED_RESOURCES: usize = 8;
 
 /// Logs what a transition does and why, as `crm explain` would.
-fn tell(decided: &Decided) {
+fn log_transition(decided: &SchedulerRun) {
     if !decided.is_explained {
         return;
     }
-    let asked = Asked::at(decided.cib.clone(), clock::input_at(decided.now_s));
-    for sentence in explain::news(&asked.outcome, TOLD) {
+    let asked = ExplainContext::with_input(decided.cib.clone(), clock::input_at(decided.now_s));
+    for sentence in explain::summarize_changes(&asked.outcome, MAX_EXPLAINED_RESOURCES) {
         tracing::info!("transition {}: {sentence}", decided.transition);
     }
 }
@@ -115,15 +115,15 @@ pub(super) fn fingerprint(graph: &Graph) -> u64 {
 }
 
 /// The on-disk store of scheduler inputs.
-struct Shelf {
+struct InputArchive {
     data: PathBuf,
     /// CIB digest, graph fingerprint and file name of the previous input.
-    last: Option<(String, u64, Name)>,
+    last: Option<(String, u64, InputName)>,
 }
 
-impl Shelf {
+impl InputArchive {
     /// Writes one file, unless the input and its outcome equal the previous ones.
-    fn keep(&mut self, decided: Decided) -> io::Result<Option<Name>> {
+    fn save(&mut self, decided: SchedulerRun) -> io::Result<Option<InputName>> {
         if decided.keep == 0 {
             return Ok(None);
         }
@@ -144,14 +144,14 @@ impl Shelf {
         let counter = folder.join(format!("{}.last", series.prefix()));
         let full = |number: u32| decided.keep > 0 && i64::from(number) >= decided.keep;
         let number = Some(next_number(&counter)).filter(|number| !full(*number));
-        let name = Name {
+        let name = InputName {
             series,
             number: number.unwrap_or(0),
         };
         let packed = scheduler_inputs::pack(decided.cib.root(), decided.transition, decided.now_s)?;
-        put(&scheduler_inputs::file(&self.data, name), &packed)?;
+        write_atomically(&scheduler_inputs::file(&self.data, name), &packed)?;
         let next = name.number.checked_add(1).filter(|next| !full(*next));
-        put(&counter, format!("{}\n", next.unwrap_or(0)).as_bytes())?;
+        write_atomically(&counter, format!("{}\n", next.unwrap_or(0)).as_bytes())?;
         self.last = Some((digest, decided.outcome, name));
         Ok(Some(name))
     }
@@ -164,7 +164,7 @@ fn next_number(counter: &Path) -> u32 {
 }
 
 /// Writes a file atomically, without fsync: losing the last one in a crash is harmless.
-fn put(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let beside = path.with_extension("new");
     let mut file = std::fs::OpenOptions::new()
         .write(true)
@@ -183,9 +183,9 @@ mod tests {
     use super::*;
     use crate::xml::Element;
 
-    fn decided(epoch: u32, keep: i64) -> Decided {
+    fn decided(epoch: u32, keep: i64) -> SchedulerRun {
         let root = Element::new("cib").with("epoch", epoch.to_string());
-        Decided {
+        SchedulerRun {
             cib: Cib::new(root),
             now_s: 1_000,
             transition: i64::from(epoch),
@@ -214,18 +214,18 @@ mod tests {
     #[test]
     fn full_series_wraps_and_overwrites_the_oldest() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let shelf = || Shelf {
+        let shelf = || InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
         let mut one = shelf();
         for epoch in 1..=2 {
-            one.keep(decided(epoch, 3)).expect("it is written");
+            one.save(decided(epoch, 3)).expect("it is written");
         }
         // A restarted daemon continues the sequence.
         let mut two = shelf();
         for epoch in 3..=4 {
-            two.keep(decided(epoch, 3)).expect("it is written");
+            two.save(decided(epoch, 3)).expect("it is written");
         }
         let all = [
             "pe-input-0.bz2",
@@ -235,7 +235,7 @@ mod tests {
         ];
         assert_eq!(names(data.path()), all);
         let epochs = (0..3).map(|number| {
-            let name = Name {
+            let name = InputName {
                 series: Series::Input,
                 number,
             };
@@ -258,35 +258,35 @@ mod tests {
     #[test]
     fn identical_input_is_saved_once_and_limit_zero_saves_none() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let mut shelf = Shelf {
+        let mut shelf = InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
-        assert_eq!(shelf.keep(decided(1, 0)).expect("nothing fails"), None);
+        assert_eq!(shelf.save(decided(1, 0)).expect("nothing fails"), None);
         assert!(!scheduler_inputs::folder(data.path()).exists());
-        let first = shelf.keep(decided(1, -1)).expect("it is written");
-        let again = shelf.keep(decided(1, -1)).expect("nothing fails");
+        let first = shelf.save(decided(1, -1)).expect("it is written");
+        let again = shelf.save(decided(1, -1)).expect("nothing fails");
         assert_eq!(first, again);
         assert_eq!(names(data.path()), ["pe-input-0.bz2", "pe-input.last"]);
-        let other = shelf.keep(decided(2, -1)).expect("it is written");
+        let other = shelf.save(decided(2, -1)).expect("it is written");
         assert_ne!(first, other);
         // The same CIB may give a different outcome at another time.
         let mut later = decided(2, -1);
         later.outcome = 1;
-        assert_ne!(shelf.keep(later).expect("it is written"), other);
+        assert_ne!(shelf.save(later).expect("it is written"), other);
     }
 
     #[test]
     fn shortened_series_restarts_at_zero() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let mut shelf = Shelf {
+        let mut shelf = InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
         for epoch in 1..=5 {
-            shelf.keep(decided(epoch, -1)).expect("it is written");
+            shelf.save(decided(epoch, -1)).expect("it is written");
         }
-        let name = shelf.keep(decided(6, 2)).expect("it is written");
+        let name = shelf.save(decided(6, 2)).expect("it is written");
         assert_eq!(name.map(|name| name.number), Some(0));
     }
 
@@ -313,7 +313,7 @@ mod tests {
             let data = tempfile::tempdir().expect("a temporary folder");
             let outcome = crate::policy::schedule(cib.root(), &crate::policy::Input::at(now_s));
             assert!(!outcome.graph.is_empty());
-            let mut shelf = Shelf {
+            let mut shelf = InputArchive {
                 data: data.path().to_owned(),
                 last: None,
             };
@@ -321,7 +321,7 @@ mod tests {
             decided.cib = cib.clone();
             decided.now_s = now_s;
             let name = shelf
-                .keep(decided)
+                .save(decided)
                 .expect("it is written")
                 .expect("and kept");
             let graph = data.path().join("graph.xml");

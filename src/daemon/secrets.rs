@@ -13,63 +13,64 @@ use crate::clock::wall_ms;
 use crate::process::secrets::{self, Secret};
 use crate::raft::Raft;
 use crate::rpc::{
-    Book, KnownSecret, OWNER, PeerAnswer, PeerCall, PeerRequest, Peers, SecretAsk, SecretTold,
+    OWNER, PeerCall, PeerRequest, PeerResponse, Peers, SecretRequest, SecretResponse,
+    SecretVersionInfo, TokenRegistry,
 };
 use crate::terms::NodeId;
 
 /// Timeout for a request to a member.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between configuration checks.
-const PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks between two syncs with peers.
-const PAUSES: u32 = 10;
+const CHECKS_PER_SYNC: u32 = 10;
 /// While a secret is missing, sync on every check up to this many times, since it may be needed
 /// soon.
-const HURRIED: u32 = 30;
+const MAX_URGENT_SYNCS: u32 = 30;
 
 /// Handles a secrets request from another member or from this one.
-pub(super) async fn answer(folder: PathBuf, ask: SecretAsk) -> PeerAnswer {
+pub(super) async fn handle_request(folder: PathBuf, ask: SecretRequest) -> PeerResponse {
     // Writes block on fsync.
     let done = tokio::task::spawn_blocking(move || {
         // A secret consists of several files, and several members may send it concurrently.
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        kept(&folder, ask)
+        let _turn = STORE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        apply_request(&folder, ask)
     });
     match done.await {
-        Ok(Ok(told)) => PeerAnswer::to::<SecretAsk>(&told),
-        Ok(Err(why)) => PeerAnswer::Refused(why.to_string()),
-        Err(why) => PeerAnswer::Refused(why.to_string()),
+        Ok(Ok(told)) => PeerResponse::to::<SecretRequest>(&told),
+        Ok(Err(why)) => PeerResponse::Refused(why.to_string()),
+        Err(why) => PeerResponse::Refused(why.to_string()),
     }
 }
 
-static TURN: Mutex<()> = Mutex::new(());
+static STORE_LOCK: Mutex<()> = Mutex::new(());
 
-fn kept(folder: &Path, ask: SecretAsk) -> std::io::Result<Vec<Secret>> {
+fn apply_request(folder: &Path, ask: SecretRequest) -> std::io::Result<Vec<Secret>> {
     match ask {
         // Two updates in quick succession may arrive out of order.
-        SecretAsk::Keep(secret) if is_late(folder, &secret) => Ok(Vec::new()),
-        SecretAsk::Keep(secret) => secret.write(folder).map(|()| Vec::new()),
-        SecretAsk::Forget { rsc, param } => {
+        SecretRequest::Keep(secret) if is_outdated(folder, &secret) => Ok(Vec::new()),
+        SecretRequest::Keep(secret) => secret.write(folder).map(|()| Vec::new()),
+        SecretRequest::Forget { rsc, param } => {
             secrets::remove(folder, &rsc, &param).map(|()| Vec::new())
         }
-        SecretAsk::Newer(known) => Ok(newer(folder, &known)),
+        SecretRequest::Newer(known) => Ok(newer_secrets(folder, &known)),
     }
 }
 
 /// Whether this is web authentication data of which this node has a newer version.
-fn is_late(folder: &Path, secret: &Secret) -> bool {
+fn is_outdated(folder: &Path, secret: &Secret) -> bool {
     secret.rsc == OWNER && secrets::since_ms(folder, &secret.rsc, &secret.param) > secret.since_ms
 }
 
 /// Timestamps a client's secret as the newest version, even if the previous one was set by a clock
 /// that runs ahead.
-pub(super) fn dated(ask: SecretAsk, folder: &Path) -> SecretAsk {
+pub(super) fn stamp_as_newest(ask: SecretRequest, folder: &Path) -> SecretRequest {
     match ask {
-        SecretAsk::Keep(secret) => {
+        SecretRequest::Keep(secret) => {
             let before_ms = secrets::since_ms(folder, &secret.rsc, &secret.param);
             let after_ms = before_ms.map_or(0, |before_ms| before_ms.saturating_add(1));
             let since_ms = Some(wall_ms().max(after_ms));
-            SecretAsk::Keep(Secret { since_ms, ..secret })
+            SecretRequest::Keep(Secret { since_ms, ..secret })
         }
         other => other,
     }
@@ -77,8 +78,8 @@ pub(super) fn dated(ask: SecretAsk, folder: &Path) -> SecretAsk {
 
 /// Returns those of the listed secrets that are newer on this node. A manually created secret never
 /// replaces another.
-fn newer(folder: &Path, known: &[KnownSecret]) -> Vec<Secret> {
-    let here = |it: &KnownSecret| {
+fn newer_secrets(folder: &Path, known: &[SecretVersionInfo]) -> Vec<Secret> {
+    let here = |it: &SecretVersionInfo| {
         let secret = Secret::read(folder, &it.rsc, &it.param)?;
         let wanted = match it.since_ms {
             None => true,
@@ -91,7 +92,7 @@ fn newer(folder: &Path, known: &[KnownSecret]) -> Vec<Secret> {
 
 impl Service {
     /// Sends the request to all members that run resources and returns their results.
-    pub(super) async fn on_all(&self, ask: SecretAsk) -> Vec<SecretTold> {
+    pub(super) async fn broadcast_secret_request(&self, ask: SecretRequest) -> Vec<SecretResponse> {
         let members = self.raft.local().members.clone();
         let runs = members.values().filter(|it| it.role.runs_resources());
         let asked = runs.map(|member| {
@@ -100,10 +101,10 @@ impl Service {
             let folder = self.executor.place().secrets.clone();
             tokio::spawn(async move {
                 let answer = match own {
-                    true => Ok(answer(folder, ask).await),
-                    false => ask_member(&peers, id, ask).await,
+                    true => Ok(handle_request(folder, ask).await),
+                    false => request_from_member(&peers, id, ask).await,
                 };
-                told(name, answer)
+                member_result(name, answer)
             })
         });
         let asked: Vec<_> = asked.collect();
@@ -115,29 +116,32 @@ impl Service {
     }
 }
 
-fn told(node: String, answer: Result<PeerAnswer, String>) -> SecretTold {
+fn member_result(node: String, answer: Result<PeerResponse, String>) -> SecretResponse {
     let (away, why) = match answer {
-        Ok(answer) => (false, answer.read::<SecretAsk>().err()),
+        Ok(answer) => (false, answer.read::<SecretRequest>().err()),
         Err(why) => (true, Some(why)),
     };
-    SecretTold { node, away, why }
+    SecretResponse { node, away, why }
 }
 
-pub(super) async fn ask_member(
+pub(super) async fn request_from_member(
     peers: &Peers,
     id: NodeId,
-    ask: SecretAsk,
-) -> Result<PeerAnswer, String> {
+    ask: SecretRequest,
+) -> Result<PeerResponse, String> {
     let call = PeerRequest::from(PeerCall::Secrets(ask));
-    match tokio::time::timeout(PATIENCE, peers.call(id, &call)).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, peers.call(id, &call)).await {
         Ok(answer) => answer.map_err(|why| why.to_string()),
-        Err(_) => Err(format!("no response within {} s", PATIENCE.as_secs())),
+        Err(_) => Err(format!(
+            "no response within {} s",
+            REQUEST_TIMEOUT.as_secs()
+        )),
     }
 }
 
 /// Runs the sync loop. It syncs immediately when the configuration changes, as it does for a node
 /// that rejoins.
-pub(super) async fn keep(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) {
+pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) {
     let (mut seen, mut speaks_of) = (None, Vec::new());
     // Checks since the last change, and consecutive syncs that left a secret missing.
     let (mut pauses, mut in_vain) = (0, 0);
@@ -146,8 +150,8 @@ pub(super) async fn keep(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) 
         let version = state.cib.version();
         let version = Some((version.admin_epoch, version.epoch));
         if seen != version {
-            speaks_of = wanted(&state.cib);
-            speaks_of.extend(Book::names(state.next_id.0));
+            speaks_of = referenced_secrets(&state.cib);
+            speaks_of.extend(TokenRegistry::names(state.next_id.0));
             (seen, pauses, in_vain) = (version, 0, 0);
         }
         let others: Vec<NodeId> = state
@@ -156,19 +160,19 @@ pub(super) async fn keep(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) 
             .filter(|it| it.id != me && it.role.runs_resources())
             .map(|it| it.id)
             .collect();
-        let hurry = (1..=HURRIED).contains(&in_vain);
-        let due = pauses % PAUSES == 0 || hurry;
+        let hurry = (1..=MAX_URGENT_SYNCS).contains(&in_vain);
+        let due = pauses % CHECKS_PER_SYNC == 0 || hurry;
         if due && !speaks_of.is_empty() && !others.is_empty() {
-            let missing = look(&peers, &others, &folder, speaks_of.clone()).await;
+            let missing = fetch_from_peers(&peers, &others, &folder, speaks_of.clone()).await;
             in_vain = if missing { in_vain + 1 } else { 0 };
         }
         pauses += 1;
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Returns the resource and parameter names of all secrets that the configuration references.
-fn wanted(cib: &Cib) -> Vec<(String, String)> {
+fn referenced_secrets(cib: &Cib) -> Vec<(String, String)> {
     let resources = cib.section("resources").into_iter();
     let primitives = resources
         .flat_map(|it| it.descendants())
@@ -183,7 +187,7 @@ fn wanted(cib: &Cib) -> Vec<(String, String)> {
 }
 
 /// Fetches missing and newer secrets from peers. Returns whether any is still missing.
-pub(super) async fn look(
+pub(super) async fn fetch_from_peers(
     peers: &Peers,
     others: &[NodeId],
     folder: &Path,
@@ -191,7 +195,7 @@ pub(super) async fn look(
 ) -> bool {
     let place = folder.to_owned();
     let known = tokio::task::spawn_blocking(move || {
-        let known = wanted.into_iter().map(|(rsc, param)| KnownSecret {
+        let known = wanted.into_iter().map(|(rsc, param)| SecretVersionInfo {
             since_ms: secrets::since_ms(&place, &rsc, &param),
             rsc,
             param,
@@ -204,8 +208,8 @@ pub(super) async fn look(
     let asked: Vec<_> = others
         .iter()
         .map(|id| {
-            let (peers, id, ask) = (peers.clone(), *id, SecretAsk::Newer(known.clone()));
-            tokio::spawn(async move { ask_member(&peers, id, ask).await })
+            let (peers, id, ask) = (peers.clone(), *id, SecretRequest::Newer(known.clone()));
+            tokio::spawn(async move { request_from_member(&peers, id, ask).await })
         })
         .collect();
     let mut newest: BTreeMap<(String, String), Secret> = BTreeMap::new();
@@ -214,7 +218,7 @@ pub(super) async fn look(
         let Ok(Ok(answer)) = answer.await else {
             continue;
         };
-        for secret in answer.read::<SecretAsk>().unwrap_or_default() {
+        for secret in answer.read::<SecretRequest>().unwrap_or_default() {
             let key = (secret.rsc.clone(), secret.param.clone());
             let older = newest
                 .get(&key)
@@ -225,7 +229,7 @@ pub(super) async fn look(
         }
     }
     // Web authentication data never counts as missing: it may not exist.
-    let lacks = |it: &&KnownSecret| it.since_ms.is_none() && it.rsc != OWNER;
+    let lacks = |it: &&SecretVersionInfo| it.since_ms.is_none() && it.rsc != OWNER;
     let mut missing = known.iter().filter(lacks).count();
     for (key, secret) in newest {
         let was_missing = known
@@ -233,8 +237,8 @@ pub(super) async fn look(
             .filter(lacks)
             .any(|it| (&it.rsc, &it.param) == (&key.0, &key.1));
         let what = format!("the secret {} of {}", key.1, key.0);
-        match answer(folder.to_owned(), SecretAsk::Keep(secret)).await {
-            PeerAnswer::Refused(why) => tracing::warn!("failed to store {what}: {why}"),
+        match handle_request(folder.to_owned(), SecretRequest::Keep(secret)).await {
+            PeerResponse::Refused(why) => tracing::warn!("failed to store {what}: {why}"),
             _ if key.0 == OWNER => tracing::debug!("received {what} from another node"),
             _ => {
                 tracing::info!("received {what} from another node");
@@ -263,12 +267,12 @@ mod tests {
             secret.write(folder.path()).expect("writable");
         }
         let of = |param: &str, since_ms| {
-            let known = KnownSecret {
+            let known = SecretVersionInfo {
                 rsc: "db".into(),
                 param: param.into(),
                 since_ms,
             };
-            newer(folder.path(), &[known]).len()
+            newer_secrets(folder.path(), &[known]).len()
         };
         assert_eq!((of("set", None), of("by_hand", None)), (1, 1));
         assert_eq!((of("set", Some(10)), of("set", Some(20))), (1, 0));
@@ -282,6 +286,9 @@ mod tests {
             <nvpair id='a1' name='pw' value='lrm://'/><nvpair id='a2' name='user' value='me'/></instance_attributes></primitive>\
             </group></resources><constraints/></configuration><status/></cib>";
         let cib = Cib::parse(text, &Limits::CIB).expect("well-formed");
-        assert_eq!(wanted(&cib), [("db".to_owned(), "pw".to_owned())]);
+        assert_eq!(
+            referenced_secrets(&cib),
+            [("db".to_owned(), "pw".to_owned())]
+        );
     }
 }

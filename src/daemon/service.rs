@@ -19,23 +19,23 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::deliver::{self, Teller};
+use super::deliver::{self, CoordinatorNotifier};
 use super::outcome::Failure;
 use super::report_part;
-use super::shared::{Ask, Shared};
+use super::shared::{RouterRequest, SharedState};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command};
 use crate::node::devices;
 use crate::raft::Raft;
 use crate::rpc::{
-    AdminAnswer, AdminCall, AdminRequest, AdminService, Caller, ChangeNotice, Grant, PeerAnswer,
-    PeerCall, PeerRequest, PeerService, Peers,
+    AccessGrant, AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ChangeNotice,
+    PeerCall, PeerRequest, PeerResponse, PeerService, Peers,
 };
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::{attributes, coordinator, executor, fencer, presence, rpc};
 
 /// Maximum number of changes queued for a slow subscriber.
-const SUBSCRIBED: usize = 256;
+const SUBSCRIBER_QUEUE_CAPACITY: usize = 256;
 
 /// The handles that requests need.
 pub(super) struct Service {
@@ -43,23 +43,23 @@ pub(super) struct Service {
     pub(super) name: NodeName,
     pub(super) raft: Raft,
     pub(super) peers: Peers,
-    pub(super) teller: Teller,
-    pub(super) common: rpc::Common,
+    pub(super) teller: CoordinatorNotifier,
+    pub(super) common: rpc::CommonAdminHandler,
     pub(super) presence: presence::Handle,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
     pub(super) attributes: attributes::driver::Handle,
-    pub(super) links: super::remote::Links,
-    pub(super) asks: mpsc::UnboundedSender<Ask>,
+    pub(super) links: super::remote::RemoteConnections,
+    pub(super) asks: mpsc::UnboundedSender<RouterRequest>,
     pub(super) newest: Arc<AtomicU64>,
-    pub(super) shared: Arc<Shared>,
-    pub(super) stopper: super::stop::Stopper,
-    pub(super) feeder: Arc<std::sync::Mutex<super::guard::Feeder>>,
-    pub(super) addresses: Arc<super::addresses::Addresses>,
-    pub(super) certificates: Arc<super::certificates::Certificates>,
-    pub(super) parts: report_part::Parts,
-    pub(super) guests: web_auth::Guests,
+    pub(super) shared: Arc<SharedState>,
+    pub(super) stopper: super::stop::ShutdownHandle,
+    pub(super) feeder: Arc<std::sync::Mutex<super::guard::GuardClient>>,
+    pub(super) addresses: Arc<super::addresses::ListenAddresses>,
+    pub(super) certificates: Arc<super::certificates::CertificateManager>,
+    pub(super) parts: report_part::ReportParts,
+    pub(super) guests: web_auth::WebAuthState,
     /// Shared disks by which this node is fenced.
     pub(super) disks: crate::sbd::Health,
     /// The durations of this node's timing profile.
@@ -68,7 +68,7 @@ pub(super) struct Service {
 
 #[async_trait::async_trait]
 impl PeerService for Service {
-    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerAnswer {
+    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Execute {
                 life,
@@ -78,56 +78,56 @@ impl PeerService for Service {
                 let mut me = self.presence.view();
                 // The main loop must also have seen the lease; until then it stops local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
-                if let Err(why) = deliver::taken(&me, life) {
-                    return PeerAnswer::Refused(why.into());
+                if let Err(why) = deliver::check_can_accept(&me, life) {
+                    return PeerResponse::Refused(why.into());
                 }
                 if let Some(remote) = remote {
-                    return match self.links.command(&remote, command).await {
-                        true => PeerAnswer::Done,
-                        false => PeerAnswer::Refused(format!("it has no connection to {remote}")),
+                    return match self.links.send_command(&remote, command).await {
+                        true => PeerResponse::Done,
+                        false => PeerResponse::Refused(format!("it has no connection to {remote}")),
                     };
                 }
                 self.executor
                     .send(executor::Event::Command(Box::new(command)))
                     .await;
-                PeerAnswer::Done
+                PeerResponse::Done
             }
             PeerRequest::NotDone { key, why } => {
                 if !self.raft.leadership().borrow().mine {
-                    return PeerAnswer::Refused("this node is not the leader".into());
+                    return PeerResponse::Refused("this node is not the leader".into());
                 }
                 self.coordinator
                     .tell(coordinator::Event::NotDone { key, why });
-                PeerAnswer::Done
+                PeerResponse::Done
             }
             PeerRequest::Fencer(message) => {
                 let members = self.raft.local().members.clone();
-                let name = NodeName::from(super::route::name_of(&members, from));
+                let name = NodeName::from(super::route::member_name(&members, from));
                 self.fencer
                     .send(fencer::Event::Message(name, message))
                     .await;
-                PeerAnswer::Done
+                PeerResponse::Done
             }
             PeerRequest::Fence(request) => match self.fence(request).await {
-                Ok(()) => PeerAnswer::Done,
-                Err(why) => PeerAnswer::Refused(why.to_string()),
+                Ok(()) => PeerResponse::Done,
+                Err(why) => PeerResponse::Refused(why.to_string()),
             },
             PeerRequest::StepDown(to) => match self.raft.step_down(to).await {
-                Ok(()) => PeerAnswer::Done,
-                Err(e) => PeerAnswer::Refused(e.to_string()),
+                Ok(()) => PeerResponse::Done,
+                Err(e) => PeerResponse::Refused(e.to_string()),
             },
             PeerRequest::Shutdown { term } => {
                 if term < Term(self.newest.load(Ordering::Acquire)) {
-                    return PeerAnswer::Refused(format!(
+                    return PeerResponse::Refused(format!(
                         "command from the deposed leader of term {term}"
                     ));
                 }
-                let _ = self.asks.send(Ask::MayLeave);
-                PeerAnswer::Done
+                let _ = self.asks.send(RouterRequest::MayLeave);
+                PeerResponse::Done
             }
             PeerRequest::Call(name, body) => match PeerCall::read(&name, body) {
-                Ok(call) => self.called(from, call).await,
-                Err(unread) => PeerAnswer::Refused(unread.to_string()),
+                Ok(call) => self.handle_peer_call(from, call).await,
+                Err(unread) => PeerResponse::Refused(unread.to_string()),
             },
         }
     }
@@ -136,7 +136,7 @@ impl PeerService for Service {
 #[async_trait::async_trait]
 impl AdminService for Service {
     fn cib(&self) -> Cib {
-        self.view()
+        self.local_cib()
     }
 
     fn guest(
@@ -148,15 +148,20 @@ impl AdminService for Service {
         self.guests.book.admit(shown, admin_group, request)
     }
 
-    async fn admin(&self, caller: Caller, grant: Grant, request: AdminRequest) -> AdminAnswer {
-        match self.answer(caller, grant, request).await {
+    async fn admin(
+        &self,
+        caller: Caller,
+        grant: AccessGrant,
+        request: AdminRequest,
+    ) -> AdminResponse {
+        match self.handle_request(caller, grant, request).await {
             Ok(answer) => answer,
-            Err((exit, message)) => AdminAnswer::failed(exit, message),
+            Err((exit, message)) => AdminResponse::failed(exit, message),
         }
     }
 
-    async fn subscribe(&self, caller: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
-        let (sender, receiver) = mpsc::channel(SUBSCRIBED);
+    async fn subscribe(&self, caller: Caller, _: AccessGrant) -> mpsc::Receiver<ChangeNotice> {
+        let (sender, receiver) = mpsc::channel(SUBSCRIBER_QUEUE_CAPACITY);
         let mut changes = self.raft.subscribe();
         let admin_group = self.common.config.admin_group.clone();
         // A change to the ACLs may revoke the subscriber's permission.
@@ -176,7 +181,7 @@ impl AdminService for Service {
                             // A patch could reveal data that the client may not read, so it rereads
                             // the CIB instead.
                             patch: match (&change.patch, grant) {
-                                (Some(patch), Grant::All) => {
+                                (Some(patch), AccessGrant::All) => {
                                     Some(crate::xml::write::compact(&patch.to_element()))
                                 }
                                 _ => None,
@@ -201,7 +206,7 @@ impl AdminService for Service {
 
 impl Service {
     /// The CIB as this node sees it.
-    fn view(&self) -> Cib {
+    fn local_cib(&self) -> Cib {
         let overlay = self
             .shared
             .overlay
@@ -211,7 +216,7 @@ impl Service {
         overlay.unwrap_or_else(|| self.raft.local().cib.clone())
     }
 
-    fn is_alone(&self) -> bool {
+    fn is_isolated(&self) -> bool {
         self.shared
             .overlay
             .lock()
@@ -219,13 +224,13 @@ impl Service {
             .is_some()
     }
 
-    async fn answer(
+    async fn handle_request(
         &self,
         caller: Caller,
-        grant: Grant,
+        grant: AccessGrant,
         request: AdminRequest,
-    ) -> Result<AdminAnswer, Failure> {
-        if self.is_alone() || self.is_undecided() {
+    ) -> Result<AdminResponse, Failure> {
+        if self.is_isolated() || self.is_undecided() {
             match &request {
                 // The cluster is unreachable, so serve queries from the local view.
                 AdminRequest::Query { command, .. } => return self.query(&caller, command),
@@ -237,7 +242,7 @@ impl Service {
                 | AdminRequest::TwoNode { .. }
                 | AdminRequest::SetAddresses { .. }
                 | AdminRequest::Rotate { .. }
-                | AdminRequest::SetRole { .. } => self.need_majority()?,
+                | AdminRequest::SetRole { .. } => self.require_majority()?,
                 AdminRequest::Status
                 | AdminRequest::Subscribe
                 | AdminRequest::Shutdown
@@ -263,7 +268,7 @@ impl Service {
         } = &request
         {
             let text = self.set_addresses(node, addresses, *force).await?;
-            return Ok(AdminAnswer::Text(text));
+            return Ok(AdminResponse::Text(text));
         }
         if let AdminRequest::Rotate {
             node,
@@ -271,19 +276,21 @@ impl Service {
             authority,
         } = &request
         {
-            let text = self.rotate(node.as_deref(), *all, *authority).await?;
-            return Ok(AdminAnswer::Text(text));
+            let text = self
+                .rotate_certificate(node.as_deref(), *all, *authority)
+                .await?;
+            return Ok(AdminResponse::Text(text));
         }
         let common = self.common.answer(&caller, grant, &request).await;
         match (common, request) {
-            (Some(AdminAnswer::Status(mut status)), _) => {
+            (Some(AdminResponse::Status(mut status)), _) => {
                 self.add_to_status(&mut status);
-                Ok(AdminAnswer::Status(status))
+                Ok(AdminResponse::Status(status))
             }
             (Some(answer), _) => Ok(answer),
             (None, AdminRequest::Shutdown) => {
                 self.stopper.stop();
-                Ok(AdminAnswer::Done)
+                Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Cleanup { rsc, node, refresh }) => {
                 self.cleanup(rsc.as_deref(), node.as_deref(), refresh).await
@@ -298,10 +305,10 @@ impl Service {
             ) => {
                 let request = fencer::Request {
                     term: None,
-                    target: self.target(&node)?,
+                    target: self.resolve_fence_target(&node)?,
                     action,
                     timeout_ms,
-                    delay: fencer::Delay::Disabled,
+                    delay: fencer::PriorityDelay::Disabled,
                     client: caller.user,
                     allow_self: false,
                     tag: String::new(),
@@ -310,10 +317,10 @@ impl Service {
                 self.fence(request)
                     .await
                     .map_err(|why| (CrmExit::ERROR, why.to_string()))?;
-                Ok(AdminAnswer::Done)
+                Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Confirm { node }) => {
-                let remote = self.lost_remote(&node)?;
+                let remote = self.find_lost_remote(&node)?;
                 if let Some(target) = remote {
                     let command = fencer::Command::Confirm {
                         target,
@@ -321,16 +328,16 @@ impl Service {
                     };
                     let command = fencer::Event::Command(Box::new(command));
                     self.fencer.send(command).await;
-                    return Ok(AdminAnswer::Done);
+                    return Ok(AdminResponse::Done);
                 }
-                let id = self.member(&node)?;
+                let id = self.resolve_member(&node)?;
                 if self.raft.two_node().is_some_and(|now| now.peer == id) {
                     let done = self.raft.peer_is_off(id, &caller.user);
                     done.map_err(|why| (CrmExit::UNSAFE, format!("`{node}`: {why}")))?;
                 } else {
-                    self.may_vouch(&node, id).await?;
+                    self.check_manual_confirmation(&node, id).await?;
                 }
-                let target = self.name_of(id);
+                let target = self.member_name(id);
                 let command = fencer::Command::Confirm {
                     target,
                     client: caller.user,
@@ -338,7 +345,7 @@ impl Service {
                 self.fencer
                     .send(fencer::Event::Command(Box::new(command)))
                     .await;
-                Ok(AdminAnswer::Done)
+                Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Explain { object, .. }) => Err((
                 CrmExit::USAGE,
@@ -348,7 +355,7 @@ impl Service {
             (None, AdminRequest::Call(name, body)) => {
                 let call = AdminCall::read(&name, body);
                 let call = call.map_err(|unread| (CrmExit::USAGE, unread.to_string()))?;
-                self.called_by_tool(caller, grant, call).await
+                self.handle_client_call(caller, grant, call).await
             }
             (
                 None,
@@ -373,13 +380,13 @@ impl Service {
         }
     }
 
-    fn query(&self, caller: &Caller, command: &Command) -> Result<AdminAnswer, Failure> {
+    fn query(&self, caller: &Caller, command: &Command) -> Result<AdminResponse, Failure> {
         let mut command = command.clone();
-        let cib = self.view();
+        let cib = self.local_cib();
         caller.sign(&mut command.origin, &cib);
         match cib::query(&cib, &command) {
-            Ok(Some(element)) => Ok(AdminAnswer::Xml(crate::xml::write::compact(&element))),
-            Ok(None) => Ok(AdminAnswer::Done),
+            Ok(Some(element)) => Ok(AdminResponse::Xml(crate::xml::write::compact(&element))),
+            Ok(None) => Ok(AdminResponse::Done),
             Err(e) => Err((e.exit(), e.to_string())),
         }
     }
@@ -395,10 +402,10 @@ impl Service {
         !led && stuck
     }
 
-    fn need_majority(&self) -> Result<(), Failure> {
+    fn require_majority(&self) -> Result<(), Failure> {
         if self.is_undecided() {
             let picture = self.raft.two_node();
-            let text = picture.map(|now| now.text(self.name_of(now.peer).as_str()));
+            let text = picture.map(|now| now.text(self.member_name(now.peer).as_str()));
             return Err((
                 CrmExit::QUORUM,
                 format!(
@@ -408,7 +415,7 @@ impl Service {
                 ),
             ));
         }
-        if self.is_alone() {
+        if self.is_isolated() {
             return Err((
                 CrmExit::QUORUM,
                 format!(
@@ -421,7 +428,7 @@ impl Service {
         Ok(())
     }
 
-    pub(super) fn member(&self, name: &str) -> Result<NodeId, Failure> {
+    pub(super) fn resolve_member(&self, name: &str) -> Result<NodeId, Failure> {
         let state = self.raft.local();
         let by_id = || {
             name.parse()
@@ -447,24 +454,24 @@ impl Service {
     }
 
     /// Resolves a fencing target: a member, or a remote node that has been connected before.
-    fn target(&self, name: &str) -> Result<NodeName, Failure> {
-        let remotes = super::remote::hosted(&self.view());
+    fn resolve_fence_target(&self, name: &str) -> Result<NodeName, Failure> {
+        let remotes = super::remote::remote_node_hosts(&self.local_cib());
         let remote = remotes.into_iter().find(|(node, _)| node.as_str() == name);
         match remote {
             Some((node, _)) => Ok(node),
-            None => Ok(self.name_of(self.member(name)?)),
+            None => Ok(self.member_name(self.resolve_member(name)?)),
         }
     }
 
-    pub(super) fn name_of(&self, id: NodeId) -> NodeName {
-        NodeName::from(super::route::name_of(&self.raft.local().members, id))
+    pub(super) fn member_name(&self, id: NodeId) -> NodeName {
+        NodeName::from(super::route::member_name(&self.raft.local().members, id))
     }
 
     /// Returns the remote node with this name, if any. Fails if it is connected, since its fencing
     /// cannot be confirmed manually then.
-    fn lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
-        let cib = self.view();
-        let remotes = super::remote::hosted(&cib);
+    fn find_lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
+        let cib = self.local_cib();
+        let remotes = super::remote::remote_node_hosts(&cib);
         let Some((node, host)) = remotes.into_iter().find(|(node, _)| node.as_str() == name) else {
             return Ok(None);
         };
@@ -487,8 +494,8 @@ impl Service {
 
     /// Rejects a manual fencing confirmation for a node that is up: its resources would be started
     /// a second time.
-    async fn may_vouch(&self, node: &str, id: NodeId) -> Result<(), Failure> {
-        let cib = self.view();
+    async fn check_manual_confirmation(&self, node: &str, id: NodeId) -> Result<(), Failure> {
+        let cib = self.local_cib();
         let states = NodeState::all(&cib);
         let active = states
             .iter()

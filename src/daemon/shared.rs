@@ -9,7 +9,7 @@ use tokio::sync::{oneshot, watch};
 use super::deliver;
 use super::guard;
 use super::remote;
-use super::service::metrics::Heard;
+use super::service::metrics::LastPeerContact;
 use crate::cib::Cib;
 use crate::coordinator;
 use crate::fencer;
@@ -17,7 +17,7 @@ use crate::terms::Term;
 
 /// A message to the main loop.
 #[derive(Debug)]
-pub(super) enum Ask {
+pub(super) enum RouterRequest {
     /// All entries from before this term have been applied on this node.
     CaughtUp(Term),
     /// A coordinator write completed.
@@ -25,7 +25,7 @@ pub(super) enum Ask {
     /// The coordinator allows this node to shut down: all its resources have stopped.
     MayLeave,
     /// Reports from a remote node.
-    Remote(remote::Told),
+    Remote(remote::RemoteReports),
     /// The cluster does not respond to the shutdown request, so this node stops its resources
     /// itself.
     LeaveAlone,
@@ -33,17 +33,17 @@ pub(super) enum Ask {
 
 /// State that request handlers read without going through the main loop.
 #[derive(Default)]
-pub(super) struct Shared {
+pub(super) struct SharedState {
     /// Whether this node holds its lease and accepts commands.
     pub(super) held: AtomicBool,
     /// The local CIB of an isolated node.
     pub(super) overlay: std::sync::Mutex<Option<Cib>>,
     /// The incarnations to which commands for other nodes are bound.
-    pub(super) lives: deliver::Lives,
+    pub(super) lives: deliver::NodeIncarnations,
     /// When this node last heard from each peer that it expects to hear from.
-    pub(super) heard: std::sync::Mutex<Heard>,
+    pub(super) heard: std::sync::Mutex<LastPeerContact>,
     /// The watchdog of this node, if it has one.
-    pub(super) watchdog: std::sync::Mutex<Option<guard::Dog>>,
+    pub(super) watchdog: std::sync::Mutex<Option<guard::WatchdogStatus>>,
     /// Whether the daemon may exit.
     pub(super) leave: watch::Sender<bool>,
     /// Clients waiting for a fencing result, by request tag.

@@ -13,32 +13,32 @@ use anyhow::Context as _;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-use super::addresses::Addresses;
-pub(super) use super::agent_env::place;
+use super::addresses::ListenAddresses;
+pub(super) use super::agent_env::agent_environment;
 use super::agent_env::{alert_config, fencer_config};
-use super::certificates::Certificates;
-use super::containers::Containers;
-use super::deliver::Teller;
-use super::event_metrics::Tally;
-use super::guard::{self, Feeder, Journal, Look, Renewals};
-use super::remote::{self, Links};
+use super::certificates::CertificateManager;
+use super::containers::ContainerEnrollment;
+use super::deliver::CoordinatorNotifier;
+use super::event_metrics::EventCounter;
+use super::guard::{self, CachedWatchdogStatus, GuardClient, Journal, RenewalSender};
+use super::remote::{self, RemoteConnections};
 use super::result_writer;
 use super::route::{GuardUpgrade, Inbox, Router};
 use super::runtime;
-use super::scheduler_inputs::{self, Decided, Keeper};
+use super::scheduler_inputs::{self, InputArchiver, SchedulerRun};
 use super::service::Service;
-use super::shared::Shared;
-use super::stop::{self, Stopper};
-use super::supervisor::{Supervisor, Watched};
+use super::shared::SharedState;
+use super::stop::{self, ShutdownHandle};
+use super::supervisor::{Supervisor, WatchedTasks};
 use crate::clock::{Mono, boot_us, wall_s};
 use crate::coordinator;
 use crate::counts;
 use crate::executor;
 use crate::graph::{self, Graph};
 use crate::node;
-use crate::policy::{self, Kept};
+use crate::policy::{self, SchedulerCache};
 use crate::raft::{self, MemberRole, Raft};
-use crate::rpc::{self, Doorkeeper, NodeConfig, Paths, Peers, Profile};
+use crate::rpc::{self, JoinHandler, NodeConfig, Paths, Peers, Profile};
 use crate::terms::CrmExit;
 use crate::{fencer, presence};
 use systole_admin::scheduler_inputs::Series;
@@ -56,11 +56,11 @@ pub struct Options {
 
 /// Runs one node until it is shut down.
 pub fn run(options: &Options) -> ExitCode {
-    ExitCode::from(serve(options.die_with_parent, node(options)))
+    ExitCode::from(serve(options.die_with_parent, run_node(options)))
 }
 
 /// An error within this time counts as a startup failure.
-const SOON_MS: u64 = 3_000;
+const STARTUP_WINDOW_MS: u64 = 3_000;
 
 /// Runs a daemon to completion and returns its exit status.
 pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result<()>>) -> u8 {
@@ -78,7 +78,7 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
         .build();
     let result = match runtime {
         Ok(runtime) => {
-            runtime.spawn(outlive_hangups());
+            runtime.spawn(ignore_sighup());
             let result = runtime.block_on(node);
             runtime.shutdown_timeout(Duration::from_millis(200));
             result
@@ -91,7 +91,9 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
             tracing::error!("{e:#}");
             // A crashed daemon is restarted immediately, because its resources depend on it.
             // Startup failures are throttled.
-            if Mono::now().since(began) < SOON_MS && std::env::var_os("INVOCATION_ID").is_some() {
+            if Mono::now().since(began) < STARTUP_WINDOW_MS
+                && std::env::var_os("INVOCATION_ID").is_some()
+            {
                 std::thread::sleep(Duration::from_secs(1));
             }
             u8::try_from(CrmExit::FATAL.0).unwrap_or(1)
@@ -101,7 +103,7 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
 
 /// Logs and ignores SIGHUP, which operators send to reload a configuration and terminals send when
 /// they close.
-async fn outlive_hangups() {
+async fn ignore_sighup() {
     let Ok(mut hangups) = signal(SignalKind::hangup()) else {
         return;
     };
@@ -121,15 +123,15 @@ pub(super) fn die_with_parent() {
     }
 }
 
-async fn node(options: &Options) -> anyhow::Result<()> {
+async fn run_node(options: &Options) -> anyhow::Result<()> {
     let paths = Paths::of(options.dir.as_deref());
     let config = Arc::new(NodeConfig::load(&paths)?);
-    let timing = timing(&config, options.profile.as_deref())?;
+    let timing = resolve_timing(&config, options.profile.as_deref())?;
     let (me, name) = (config.node, config.name.clone());
     let program = std::env::current_exe().context("failed to find the path of this binary")?;
-    prepare(&paths, &program)?;
+    prepare_directories(&paths, &program)?;
 
-    let keys = keyring(&paths, &config)?;
+    let keys = load_keyring(&paths, &config)?;
     let lease_tls = lease_tls(&keys, config.cluster);
     let peers = Peers::new(keys.clone());
     let raft_config = raft::Config {
@@ -140,13 +142,13 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let changes = raft.subscribe();
     let newest = raft.highest_term();
 
-    let addresses = Addresses::new(&config, paths.clone(), &raft);
+    let addresses = ListenAddresses::new(&config, paths.clone(), &raft);
     let (presence, presence_out) = presence::spawn(presence::Settings {
         node: me,
         incarnation: rand::random::<u64>().max(1),
-        notebook: presence::Notebook::new(&paths.data, config.incarnation),
+        notebook: presence::VoterRecordStore::new(&paths.data, config.incarnation),
         timing: timing.presence,
-        listen: addresses.leases(),
+        listen: addresses.subscribe_lease_addresses(),
         tls: lease_tls,
         highest_term: Arc::clone(&newest),
         newest_voters: raft.newest_voters(),
@@ -154,18 +156,19 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let guard_dir = runtime::guard_dir(&paths);
     let startup = presence::Startup {
         boot: runtime::boot_id(),
-        resumed: guard::is_there(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
+        resumed: guard::is_alive(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
     };
     presence.tell(presence::Event::Startup(startup)).await;
     let (supervisor, mut failures) = Supervisor::new();
-    let feeder = Arc::new(Mutex::new(Feeder::new(&paths.data)));
+    let feeder = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
     let certificates =
-        Certificates::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
-    let containers = Containers::new(Arc::clone(&certificates), keys.clone(), raft.clone());
-    let (executor, executor_out) = executor::driver::start_with_register(
+        CertificateManager::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
+    let containers =
+        ContainerEnrollment::new(Arc::clone(&certificates), keys.clone(), raft.clone());
+    let (executor, executor_out) = executor::driver::start_with_agent_registry(
         executor_config(&paths, &config, &raft, &feeder, &containers),
         Arc::clone(&newest),
-        runtime::agent_register(&paths),
+        runtime::agent_registry_path(&paths),
     );
     let (fencer, fencer_out) =
         fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&newest));
@@ -177,20 +180,22 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         actions_per_node: 2 * std::thread::available_parallelism().map_or(2, usize::from),
         startup_grace_ms: timing.startup_grace_ms,
     };
-    let keeper = Keeper::start(&paths.data)
+    let keeper = InputArchiver::start(&paths.data)
         .context("failed to start the thread that saves scheduler inputs")?;
-    let kept = Mutex::new(Kept::default());
+    let kept = Mutex::new(SchedulerCache::default());
     let planner = move |cib: &crate::cib::Cib, before: i64| {
         let mut kept = kept.lock().unwrap_or_else(|poisoned| {
             // A run that panicked may have left the cache inconsistent.
             kept.clear_poison();
             let mut kept = poisoned.into_inner();
-            *kept = Kept::default();
+            *kept = SchedulerCache::default();
             kept
         });
-        let planned = catch_unwind(AssertUnwindSafe(|| plan(cib, before, &mut kept, &keeper)));
+        let planned = catch_unwind(AssertUnwindSafe(|| {
+            run_policy_engine(cib, before, &mut kept, &keeper)
+        }));
         planned.unwrap_or_else(|panic| {
-            keeper.keep(Decided {
+            keeper.enqueue(SchedulerRun {
                 cib: cib.clone(),
                 now_s: wall_s(),
                 transition: before + 1,
@@ -204,12 +209,12 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     };
     let (coordinator, coordinator_out) = coordinator::spawn(settings, Arc::new(planner));
 
-    let shared = Arc::new(Shared::default());
-    let stopper = Stopper::new();
+    let shared = Arc::new(SharedState::default());
+    let stopper = ShutdownHandle::new();
     let (asks, asks_in) = mpsc::unbounded_channel();
-    let teller = Teller::new(raft.clone(), peers.clone(), coordinator.clone());
+    let teller = CoordinatorNotifier::new(raft.clone(), peers.clone(), coordinator.clone());
     let (asked, asked_in) = mpsc::unbounded_channel();
-    let links = Links::start(remote::Settings {
+    let links = RemoteConnections::start(remote::Settings {
         name: name.clone(),
         raft: raft.clone(),
         keys: keys.clone(),
@@ -229,7 +234,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         name: name.clone(),
         raft: raft.clone(),
         peers: peers.clone(),
-        common: rpc::Common::new(
+        common: rpc::CommonAdminHandler::new(
             raft.clone(),
             peers.clone(),
             Arc::clone(&config),
@@ -247,8 +252,8 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         feeder: Arc::clone(&feeder),
         addresses: Arc::clone(&addresses),
         certificates,
-        parts: super::report_part::Parts::new(paths.clone()),
-        guests: super::service::web_auth::Guests::new(
+        parts: super::report_part::ReportParts::new(paths.clone()),
+        guests: super::service::web_auth::WebAuthState::new(
             paths.clone(),
             executor.place().secrets.clone(),
         ),
@@ -258,10 +263,10 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let for_remotes =
         remote::serve_tools(Arc::clone(&service), config.admin_group.clone(), asked_in);
     supervisor.spawn("the service for remote nodes", for_remotes);
-    let doorkeeper = Doorkeeper::load(&paths, config.cluster)?;
+    let doorkeeper = JoinHandler::load(&paths, config.cluster)?;
     let for_peers = Arc::clone(&service) as Arc<dyn rpc::PeerService>;
     let _peers_door = rpc::serve_peers(
-        addresses.peers(),
+        addresses.subscribe_peer_addresses(),
         &keys,
         raft.clone(),
         doorkeeper,
@@ -269,9 +274,9 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     )
     .await?;
     let _tools_door = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    guard::process::start(&paths, &program, &feeder).await;
+    guard::process::connect_or_spawn(&paths, &program, &feeder).await;
     let router_steps = Arc::default();
-    Watched {
+    WatchedTasks {
         router_steps: Arc::clone(&router_steps),
         coordinator: coordinator.clone(),
         executor: executor.clone(),
@@ -304,7 +309,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         peers,
         presence,
         level_told: 0,
-        roll_told: presence::Roll::default(),
+        roll_told: presence::VoterConfigId::default(),
         coordinator,
         executor: executor.clone(),
         fencer,
@@ -312,7 +317,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         alerts: alerts.clone(),
         links,
         members_told: None,
-        reports: result_writer::Writer::start(
+        reports: result_writer::ResultWriter::start(
             raft.clone(),
             executor.clone(),
             (me, name.clone()),
@@ -324,20 +329,20 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         newest,
         shared: Arc::clone(&shared),
         feeder: Arc::clone(&feeder),
-        describe: super::notifications::describe(&paths.data, &config),
+        describe: super::notifications::corosync_conf_writer(&paths.data, &config),
         new_guard: {
             let data = paths.data.clone();
             Box::new(move || guard::process::spawn(&data, &program))
         },
         new_guard_at: Mono::now(),
         guard_upgrade: GuardUpgrade::default(),
-        renewals: Some(Renewals::new(&paths.data)),
+        renewals: Some(RenewalSender::new(&paths.data)),
         lease_file: guard_dir.as_deref().map(Journal::lease_file),
         fencing_history: Arc::default(),
         steps: router_steps,
         spare_at: Mono::now(),
-        watchdog: Look::new(config.watchdog.is_some()),
-        tally: Tally::default(),
+        watchdog: CachedWatchdogStatus::new(config.watchdog.is_some()),
+        tally: EventCounter::default(),
     };
     let inbox = Inbox {
         changes,
@@ -352,24 +357,27 @@ async fn node(options: &Options) -> anyhow::Result<()> {
             .context("the Raft request channel is already in use")?,
     };
     let routing = tokio::spawn(router.run(inbox));
-    supervisor.spawn("the address watcher", addresses.follow(raft.clone()));
+    supervisor.spawn(
+        "the address watcher",
+        addresses.sync_listeners(raft.clone()),
+    );
     supervisor.spawn(
         "the reload handler",
-        super::reload::when_asked(executor.clone(), Some(raft.clone())),
+        super::reload::exit_on_signal(executor.clone(), Some(raft.clone())),
     );
     supervisor.spawn(
         "housekeeping",
-        super::housekeeping::keep(raft.clone(), name.clone()),
+        super::housekeeping::run_loop(raft.clone(), name.clone()),
     );
     if role.runs_resources() {
         let folder = executor.place().secrets.clone();
         supervisor.spawn(
             "the replication of secrets",
-            super::secrets::keep(raft.clone(), secrets_from, me, folder),
+            super::secrets::run_sync_loop(raft.clone(), secrets_from, me, folder),
         );
     }
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
-        tokio::spawn(super::housekeeping::follow_clock(file.into()));
+        tokio::spawn(super::housekeeping::follow_clock_offset(file.into()));
     }
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
@@ -380,7 +388,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let broken = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
-        () = stopper.wanted() => None,
+        () = stopper.requested() => None,
         why = raft.stopped() => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
@@ -390,11 +398,11 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         anyhow::bail!("{why}");
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
-    let mut end = stop::End::InOrder;
+    let mut end = stop::ShutdownOutcome::InOrder;
     if role == MemberRole::Witness {
         tracing::info!("{name} is shutting down");
     } else {
-        let leave = stop::Leave {
+        let leave = stop::GracefulShutdown {
             raft: &raft,
             me,
             name: &name,
@@ -404,7 +412,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
             stopper: &stopper,
             patience: timing.leave,
         };
-        end = leave.go().await;
+        end = leave.run().await;
     }
     executor.send(executor::Event::Leaving).await;
     if raft.leadership().borrow().mine
@@ -417,7 +425,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         raft.leave().await;
     }
     raft.shutdown().await;
-    if end == stop::End::InOrder {
+    if end == stop::ShutdownOutcome::InOrder {
         feeder.lock().expect("lock is not poisoned").bye();
     }
     alerts.finish().await;
@@ -426,7 +434,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
 }
 
 /// Loads the keyring. An expired certificate is renewed first, if this node can sign it itself.
-fn keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyring> {
+fn load_keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyring> {
     let until_s = rpc::good_until(&crate::cib::Cib::default(), wall_s());
     if let Err(e) = rpc::renew_if_ended(paths, config, wall_s(), until_s) {
         tracing::error!("{e}");
@@ -456,7 +464,7 @@ struct Timing {
     leave: Duration,
 }
 
-fn timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<Timing> {
+fn resolve_timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<Timing> {
     let profile = match profile {
         None => config.profile,
         Some("fast") => Profile::Fast,
@@ -482,11 +490,11 @@ fn timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<Timing> 
 
 /// Entries of the data directory that stay accessible to other users: agents that switch user, and
 /// pcs.
-const OPEN: &[&str] = &["agents", "tools", "run", "corosync.conf"];
+const PUBLIC_ENTRIES: &[&str] = &["agents", "tools", "run", "corosync.conf"];
 
 /// Sets permissions so that other users can traverse the data directory to reach what agents need,
 /// but read nothing else.
-fn close_to_others(data: &Path) -> std::io::Result<()> {
+fn restrict_permissions(data: &Path) -> std::io::Result<()> {
     // Avoid needless writes: the disk may hang, and running resources are waiting for this daemon.
     let set = |path: &Path, mode| {
         let done =
@@ -503,7 +511,7 @@ fn close_to_others(data: &Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(data)? {
         let entry = entry?;
         let kind = entry.file_type()?;
-        if OPEN.iter().any(|name| entry.file_name() == *name) {
+        if PUBLIC_ENTRIES.iter().any(|name| entry.file_name() == *name) {
             continue;
         }
         if kind.is_dir() {
@@ -516,8 +524,8 @@ fn close_to_others(data: &Path) -> std::io::Result<()> {
 }
 
 /// Sets up the directories, the built-in agents, and the tool symlinks for agents.
-pub(super) fn prepare(paths: &Paths, program: &Path) -> anyhow::Result<()> {
-    let closed = close_to_others(&paths.data);
+pub(super) fn prepare_directories(paths: &Paths, program: &Path) -> anyhow::Result<()> {
+    let closed = restrict_permissions(&paths.data);
     closed.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
     let made = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
@@ -534,8 +542,8 @@ fn executor_config(
     paths: &Paths,
     config: &NodeConfig,
     raft: &Raft,
-    feeder: &Arc<Mutex<Feeder>>,
-    containers: &Arc<Containers>,
+    feeder: &Arc<Mutex<GuardClient>>,
+    containers: &Arc<ContainerEnrollment>,
 ) -> executor::driver::Config {
     let containers = Arc::clone(containers);
     let feeder = Arc::clone(feeder);
@@ -544,20 +552,20 @@ fn executor_config(
         feeder.resource(rsc, stop)
     };
     executor::driver::Config {
-        place: place(paths, &config.name),
+        place: agent_environment(paths, &config.name),
         limit: executor::driver::Config::usual_limit(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
-        last_call: last_call(raft, config),
-        guard: Some(executor::driver::Guard(Arc::new(tell))),
-        ready: Some(executor::driver::Ready(Arc::new(move |call| {
-            containers.prepare(call)
+        last_call: last_call_id(raft, config),
+        guard: Some(executor::driver::GuardNotifier(Arc::new(tell))),
+        ready: Some(executor::driver::PreStartHook(Arc::new(move |call| {
+            containers.write_authkey(call)
         }))),
     }
 }
 
 /// Returns this node's highest call ID in the CIB.
-fn last_call(raft: &Raft, config: &NodeConfig) -> i64 {
+fn last_call_id(raft: &Raft, config: &NodeConfig) -> i64 {
     let state = raft.local();
     let entries = crate::cib::status::history::of_node(&state.cib, &config.node.to_string());
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0)
@@ -565,11 +573,16 @@ fn last_call(raft: &Raft, config: &NodeConfig) -> i64 {
 
 /// Size limit (resources times nodes) for logging explanations. In larger clusters, computing them
 /// would slow down failover.
-const EXPLAINED: usize = 100_000;
+const MAX_EXPLAINED_SIZE: usize = 100_000;
 
 /// Runs the policy engine for the coordinator on this CIB, at the current time, with the previous
 /// run's cache. Inputs that lead to a transition are saved for later explanation.
-fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) -> Graph {
+fn run_policy_engine(
+    cib: &crate::cib::Cib,
+    before: i64,
+    kept: &mut SchedulerCache,
+    keeper: &InputArchiver,
+) -> Graph {
     let now_s = wall_s();
     let input = policy::Input {
         causes: false,
@@ -591,12 +604,12 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
         Series::Input
     };
     if !outcome.graph.is_empty() {
-        keeper.keep(Decided {
+        keeper.enqueue(SchedulerRun {
             cib: cib.clone(),
             now_s,
             transition: before + 1,
             series,
-            is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < EXPLAINED,
+            is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < MAX_EXPLAINED_SIZE,
             keep: crate::cib::config::options::integer(cib, series.option()),
             outcome: scheduler_inputs::fingerprint(&outcome.graph),
         });

@@ -12,11 +12,11 @@ use crate::terms::CrmExit;
 use crate::{coordinator, executor, fencer};
 
 /// Check interval. Hangs are counted in checks, so suspending the process causes no false alarm.
-const CHECK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks without an event after which a loop counts as hung.
-const LOOP_CHECKS: u32 = 30;
+const LOOP_HANG_CHECKS: u32 = 30;
 /// Number of checks after which a policy engine run counts as hung.
-const POLICY_CHECKS: u32 = 120;
+const POLICY_HANG_CHECKS: u32 = 120;
 
 /// Starts tasks whose panic ends the daemon.
 #[derive(Debug, Clone)]
@@ -49,14 +49,14 @@ impl Supervisor {
 
 /// Detects a hang from a progress counter that stops changing.
 #[derive(Debug)]
-struct Stall {
+struct HangDetector {
     name: &'static str,
     limit: u32,
     last: Option<u64>,
     checks: u32,
 }
 
-impl Stall {
+impl HangDetector {
     fn new(name: &'static str, limit: u32) -> Self {
         Self {
             name,
@@ -67,7 +67,7 @@ impl Stall {
     }
 
     /// Performs one check; `progress` is `None` for an idle task. Returns true if the task is hung.
-    fn hangs(&mut self, progress: Option<u64>) -> bool {
+    fn check_hung(&mut self, progress: Option<u64>) -> bool {
         let is_stalled = progress.is_some() && progress == self.last;
         self.checks = if is_stalled { self.checks + 1 } else { 0 };
         self.last = progress;
@@ -76,7 +76,7 @@ impl Stall {
 }
 
 /// The tasks that are watched for hangs.
-pub(super) struct Watched {
+pub(super) struct WatchedTasks {
     pub(super) router_steps: Arc<AtomicU64>,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
@@ -84,21 +84,25 @@ pub(super) struct Watched {
     pub(super) raft: Raft,
 }
 
-impl Watched {
+impl WatchedTasks {
     /// Watches from a thread of its own: a hung task may block the whole runtime.
     pub(super) fn start(self) -> std::io::Result<()> {
         let fencer_steps = Arc::<AtomicU64>::default();
         let (fencer, steps) = (self.fencer.clone(), Arc::clone(&fencer_steps));
         tokio::spawn(async move {
-            while fencer.ask(fencer::Question::Registered).await.is_some() {
+            while fencer
+                .ask(fencer::FencerToolRequest::Registered)
+                .await
+                .is_some()
+            {
                 steps.fetch_add(1, Ordering::Relaxed);
-                tokio::time::sleep(5 * CHECK).await;
+                tokio::time::sleep(5 * CHECK_INTERVAL).await;
             }
         });
         let (coordinator, executor) = (self.coordinator.clone(), self.executor.clone());
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(5 * CHECK).await;
+                tokio::time::sleep(5 * CHECK_INTERVAL).await;
                 coordinator.tell(coordinator::Event::Tick);
                 executor.send(executor::Event::Tick).await;
             }
@@ -109,27 +113,27 @@ impl Watched {
 
     fn watch(&self, fencer_steps: &AtomicU64) {
         let mut stalls = [
-            Stall::new("the coordinator", LOOP_CHECKS),
-            Stall::new("the executor", LOOP_CHECKS),
-            Stall::new("the fencer", LOOP_CHECKS),
-            Stall::new("the daemon's main loop", LOOP_CHECKS),
-            Stall::new("the policy engine", POLICY_CHECKS),
+            HangDetector::new("the coordinator", LOOP_HANG_CHECKS),
+            HangDetector::new("the executor", LOOP_HANG_CHECKS),
+            HangDetector::new("the fencer", LOOP_HANG_CHECKS),
+            HangDetector::new("the daemon's main loop", LOOP_HANG_CHECKS),
+            HangDetector::new("the policy engine", POLICY_HANG_CHECKS),
         ];
         loop {
-            std::thread::sleep(CHECK);
+            std::thread::sleep(CHECK_INTERVAL);
             // A new daemon could not start on that disk, and would lose the lease.
             if self.raft.disk_busy_ms() > 1_000 {
                 continue;
             }
             let progress = [
-                Some(self.coordinator.steps()),
-                Some(self.executor.steps()),
+                Some(self.coordinator.events_handled()),
+                Some(self.executor.events_handled()),
                 Some(fencer_steps.load(Ordering::Relaxed)),
                 Some(self.router_steps.load(Ordering::Relaxed)),
-                self.coordinator.planning(),
+                self.coordinator.plan_in_progress(),
             ];
             for (stall, progress) in stalls.iter_mut().zip(progress) {
-                if stall.hangs(progress) {
+                if stall.check_hung(progress) {
                     let (name, seconds) = (stall.name, stall.limit);
                     tracing::error!(
                         "{name} has made no progress for {seconds} s: restarting the daemon"
@@ -159,7 +163,7 @@ mod tests {
 
     #[test]
     fn only_a_task_with_work_and_without_progress_hangs() {
-        let mut stall = Stall::new("task", 2);
+        let mut stall = HangDetector::new("task", 2);
         let seen = [
             None,
             None,
@@ -170,7 +174,7 @@ mod tests {
             Some(2),
             Some(2),
         ];
-        let hangs = seen.map(|progress| stall.hangs(progress));
+        let hangs = seen.map(|progress| stall.check_hung(progress));
         assert_eq!(hangs.iter().position(|it| *it), Some(7));
     }
 }

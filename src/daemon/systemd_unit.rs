@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::command::runtime;
+use super::command::build_runtime;
 use super::outcome::Failure;
-use crate::process::{How, Spec, run};
+use crate::process::{ProcessExit, ProcessSpec, run};
 use crate::terms::CrmExit;
 
 /// Unit search directories. Packages install into one of the last two.
-const UNITS: &[&str] = &[
+const UNIT_DIRS: &[&str] = &[
     "/etc/systemd/system",
     "/run/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -18,7 +18,7 @@ const UNITS: &[&str] = &[
 ];
 /// Timeout for starting the unit, which waits for the cluster while the operator waits at a
 /// terminal.
-const PATIENCE: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Enables a unit and starts it.
 ///
@@ -35,13 +35,13 @@ pub(super) fn start(unit: &str) -> Result<(), Failure> {
     let program = ["/usr/bin/systemctl", "/bin/systemctl"].map(PathBuf::from);
     let program = program.into_iter().find(|path| path.exists());
     let program = program.ok_or_else(|| failed("`systemctl` was not found".into()))?;
-    let spec = Spec::new(program).timeout(PATIENCE);
+    let spec = ProcessSpec::new(program).timeout(START_TIMEOUT);
     let spec = ["enable", "--now", unit]
         .iter()
         .fold(spec, |spec, arg| spec.arg(*arg));
-    let ended = runtime()?.block_on(run(spec, std::future::pending()));
+    let ended = build_runtime()?.block_on(run(spec, std::future::pending()));
     match ended.how {
-        How::Exited(0) => Ok(()),
+        ProcessExit::Exited(0) => Ok(()),
         _ => Err(failed(ended.stderr.text().trim().replace('\n', "; "))),
     }
 }
@@ -49,7 +49,11 @@ pub(super) fn start(unit: &str) -> Result<(), Failure> {
 /// Whether systemd is running, the unit is installed, and the node uses the unit's default
 /// directory.
 pub(super) fn can_start(unit: &str, dir: Option<&Path>) -> bool {
-    let is_known = || UNITS.iter().any(|dir| Path::new(dir).join(unit).exists());
+    let is_known = || {
+        UNIT_DIRS
+            .iter()
+            .any(|dir| Path::new(dir).join(unit).exists())
+    };
     dir.is_none()
         && rustix::process::geteuid().is_root()
         && Path::new("/run/systemd/system").is_dir()

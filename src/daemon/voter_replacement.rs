@@ -5,27 +5,27 @@ use std::collections::BTreeSet;
 use super::route::Router;
 use crate::cib::Cib;
 use crate::clock::Mono;
-use crate::coordinator::Authority;
+use crate::coordinator::CommandAuthority;
 use crate::node::devices;
 use crate::presence::PeerState;
-use crate::raft::{ClusterChange, Seen, spare};
+use crate::raft::{ClusterChange, ObservedMember, spare};
 use crate::terms::{NodeId, span};
 use crate::xml::Element;
 
 /// Check interval, in milliseconds. A role change completes within it.
-const LOOK_MS: u64 = 5_000;
+const CHECK_INTERVAL_MS: u64 = 5_000;
 /// The cluster option for the delay, and the node attribute that names a failure domain.
-const OPTION: &str = "voter-replace-after";
-const DOMAIN: &str = "fault-domain";
+const DELAY_OPTION: &str = "voter-replace-after";
+const FAULT_DOMAIN_ATTRIBUTE: &str = "fault-domain";
 
 impl Router {
     /// Changes at most one member's role, if a voter needs replacing.
-    pub(super) fn look_for_spare(&mut self, now: Mono) {
-        if now < self.spare_at || !matches!(self.node.authority(), Authority::Leader(_)) {
+    pub(super) fn check_voter_replacement(&mut self, now: Mono) {
+        if now < self.spare_at || !matches!(self.node.authority(), CommandAuthority::Leader(_)) {
             return;
         }
-        self.spare_at = now.plus(LOOK_MS);
-        let patience = devices::option(self.node.cib(), &[OPTION]);
+        self.spare_at = now.plus(CHECK_INTERVAL_MS);
+        let patience = devices::read_cluster_option(self.node.cib(), &[DELAY_OPTION]);
         let patience_ms = span::ms_or_zero(Some(patience.as_deref().unwrap_or("10min")));
         let state = self.raft.local();
         let wanted: BTreeSet<NodeId> = state
@@ -50,23 +50,23 @@ impl Router {
             })
         };
         let seen = state.members.values().filter_map(|m| {
-            Some(Seen {
+            Some(ObservedMember {
                 id: m.id,
                 role: m.role,
-                domain: domain(self.node.cib(), m.id),
+                domain: fault_domain_of(self.node.cib(), m.id),
                 silent_ms: silent_ms(m.id)?,
             })
         });
-        let seen: Vec<Seen> = seen.collect();
+        let seen: Vec<ObservedMember> = seen.collect();
         if seen.len() < state.members.len() {
             return; // The failure detector has no state for some members yet.
         }
         let Some((id, role)) = spare(&seen, patience_ms) else {
             return;
         };
-        let name = super::route::name_of(&state.members, id);
+        let name = super::route::member_name(&state.members, id);
         tracing::warn!(
-            "a voter has been offline for longer than {OPTION}: changing the role of {name} to \
+            "a voter has been offline for longer than {DELAY_OPTION}: changing the role of {name} to \
              {role}"
         );
         let raft = self.raft.clone();
@@ -79,13 +79,13 @@ impl Router {
 }
 
 /// Returns the node's `fault-domain` attribute.
-fn domain(cib: &Cib, id: NodeId) -> Option<String> {
+fn fault_domain_of(cib: &Cib, id: NodeId) -> Option<String> {
     let id = id.to_string();
     cib.section("nodes")?
         .children_named("node")
         .find(|node| node.id() == Some(id.as_str()))?
         .children_named("instance_attributes")
         .flat_map(Element::children)
-        .find(|pair| pair.get("name") == Some(DOMAIN))
+        .find(|pair| pair.get("name") == Some(FAULT_DOMAIN_ATTRIBUTE))
         .and_then(|pair| pair.get("value").map(str::to_owned))
 }

@@ -7,20 +7,21 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::outcome::{Failure, failure};
+use super::outcome::{Failure, rpc_failure};
 use crate::rpc::{
-    self, AdminAnswer, AdminCall, Entry, GuestAsk, GuestTold, Paths, Scope, WEB_PORT, WebSettings,
+    self, AdminCall, AdminResponse, ApiTokenInfo, Paths, Scope, WEB_PORT, WebAuthRequest,
+    WebAuthResponse, WebSettings,
 };
 use crate::terms::{CrmExit, DateTime, span};
 
 /// Request timeout, long enough to wait for offline members.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the TCP probe of the local web server.
-const KNOCK: Duration = Duration::from_millis(500);
+const TCP_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Options of `systole token --web`.
 #[derive(Debug, Args)]
-pub(super) struct Invited {
+pub(super) struct WebTokenArgs {
     /// Create a web UI login link with your permissions instead of a join token. It is valid once,
     /// for 5 minutes
     #[arg(long, conflicts_with_all = ["role", "remote", "short"])]
@@ -43,31 +44,28 @@ pub(super) struct Invited {
     authority: bool,
 }
 
-impl Invited {
+impl WebTokenArgs {
     /// Sends the request to the daemon and returns the text to print.
-    pub(super) fn invite(
-        &self,
-        dir: Option<&Path>,
-        valid: Option<&str>,
-    ) -> Result<String, Failure> {
+    pub(super) fn run(&self, dir: Option<&Path>, valid: Option<&str>) -> Result<String, Failure> {
         let paths = Paths::of(dir);
-        let question = self.question(valid)?;
+        let question = self.build_request(valid)?;
         let request = AdminCall::Guests(question).into();
-        let answer = rpc::call_blocking(&paths.socket, &request, PATIENCE).map_err(failure)?;
+        let answer =
+            rpc::call_blocking(&paths.socket, &request, REQUEST_TIMEOUT).map_err(rpc_failure)?;
         let told = match answer {
-            AdminAnswer::Json(told) => serde_json::from_value(told).map_err(|e| {
+            AdminResponse::Json(told) => serde_json::from_value(told).map_err(|e| {
                 (
                     CrmExit::PROTOCOL,
                     format!("failed to parse the daemon's response: {e}"),
                 )
             })?,
-            AdminAnswer::Failed { exit, message } if message.starts_with("nothing is called") => {
+            AdminResponse::Failed { exit, message } if message.starts_with("nothing is called") => {
                 let why = "the daemon on this machine is from an earlier release that does not support \
                      web access over the network: run `systemctl restart systole` to start the \
                      installed version";
                 return Err((exit, why.to_owned()));
             }
-            AdminAnswer::Failed { exit, message } => return Err((exit, message)),
+            AdminResponse::Failed { exit, message } => return Err((exit, message)),
             _ => {
                 return Err((
                     CrmExit::PROTOCOL,
@@ -76,23 +74,23 @@ impl Invited {
             }
         };
         Ok(match told {
-            GuestTold::Note {
+            WebAuthResponse::Note {
                 link,
                 code,
                 fingerprint,
-            } => note(&link, &code, &fingerprint) + &nobody_there(&paths),
-            GuestTold::Tokens(tokens) => table(&tokens),
-            GuestTold::Text(text) => text.trim_end().to_owned(),
-            GuestTold::Guest(_) | GuestTold::Site(_) => String::new(),
+            } => format_login_code(&link, &code, &fingerprint) + &server_down_hint(&paths),
+            WebAuthResponse::Tokens(tokens) => format_token_table(&tokens),
+            WebAuthResponse::Text(text) => text.trim_end().to_owned(),
+            WebAuthResponse::Guest(_) | WebAuthResponse::Site(_) => String::new(),
         })
     }
 
-    fn question(&self, valid: Option<&str>) -> Result<GuestAsk, Failure> {
+    fn build_request(&self, valid: Option<&str>) -> Result<WebAuthRequest, Failure> {
         if let Some(name) = &self.name {
-            return Ok(GuestAsk::Token {
+            return Ok(WebAuthRequest::Token {
                 name: name.clone(),
                 scope: self.scope.unwrap_or(Scope::Read),
-                valid_s: seconds(valid.unwrap_or("90d"))?,
+                valid_s: parse_lifetime(valid.unwrap_or("90d"))?,
             });
         }
         if valid.is_some() {
@@ -101,16 +99,16 @@ impl Invited {
             return Err((CrmExit::USAGE, why.to_owned()));
         }
         Ok(match &self.revoke {
-            Some(name) => GuestAsk::Revoke(name.clone()),
-            None if self.list => GuestAsk::List,
-            None if self.authority => GuestAsk::Authority,
-            None => GuestAsk::Note,
+            Some(name) => WebAuthRequest::Revoke(name.clone()),
+            None if self.list => WebAuthRequest::List,
+            None if self.authority => WebAuthRequest::Authority,
+            None => WebAuthRequest::Note,
         })
     }
 }
 
 /// Parses a token lifetime. Cluster time spans are limited to weeks, but tokens last months.
-fn seconds(text: &str) -> Result<i64, Failure> {
+fn parse_lifetime(text: &str) -> Result<i64, Failure> {
     let days = text.trim().strip_suffix('d').map(str::parse::<u32>);
     if let Some(Ok(days)) = days {
         return Ok(i64::from(days) * 86_400);
@@ -120,7 +118,7 @@ fn seconds(text: &str) -> Result<i64, Failure> {
     Ok(i64::try_from(span::ms_to_s(ms)).unwrap_or(i64::MAX))
 }
 
-fn note(link: &str, code: &str, fingerprint: &str) -> String {
+fn format_login_code(link: &str, code: &str, fingerprint: &str) -> String {
     let page = link.split_once("/login").map_or(link, |it| it.0);
     format!(
         "{link}\n\nThis link logs in one browser with your permissions and is valid for 5 \
@@ -130,7 +128,7 @@ fn note(link: &str, code: &str, fingerprint: &str) -> String {
 }
 
 /// Returns a hint if the web server is not running; the daemon issues login codes regardless.
-fn nobody_there(paths: &Paths) -> String {
+fn server_down_hint(paths: &Paths) -> String {
     let listen = WebSettings::load(paths)
         .ok()
         .and_then(|it| it.address().ok());
@@ -139,7 +137,7 @@ fn nobody_there(paths: &Paths) -> String {
     if at.ip().is_unspecified() {
         at.set_ip(Ipv4Addr::LOCALHOST.into());
     }
-    match TcpStream::connect_timeout(&at, KNOCK) {
+    match TcpStream::connect_timeout(&at, TCP_PROBE_TIMEOUT) {
         Ok(_) => String::new(),
         Err(e) => format!(
             "\n\nThe web server is not responding ({e}). Run: systemctl enable systole-web && \
@@ -148,11 +146,11 @@ fn nobody_there(paths: &Paths) -> String {
     }
 }
 
-fn table(tokens: &[Entry]) -> String {
+fn format_token_table(tokens: &[ApiTokenInfo]) -> String {
     if tokens.is_empty() {
         return "there are no API tokens: create one with `systole token --web --name NAME`".into();
     }
-    let width = |of: fn(&Entry) -> usize| tokens.iter().map(of).max().unwrap_or_default();
+    let width = |of: fn(&ApiTokenInfo) -> usize| tokens.iter().map(of).max().unwrap_or_default();
     let (name, user) = (width(|it| it.name.len()), width(|it| it.user.len()));
     let lines = tokens.iter().map(|it| {
         let until = DateTime::from_epoch(it.until_s);
@@ -173,7 +171,7 @@ mod tests {
     #[derive(clap::Parser)]
     struct Tool {
         #[command(flatten)]
-        token: crate::Token,
+        token: crate::TokenArgs,
     }
 
     #[test]
@@ -207,24 +205,24 @@ mod tests {
 
     #[test]
     fn parses_token_lifetime_in_days() {
-        assert_eq!(seconds("90d").ok(), Some(7_776_000));
-        assert_eq!(seconds("2h").ok(), Some(7_200));
-        assert!(seconds("soon").is_err_and(|why| why.1.contains("90d")));
+        assert_eq!(parse_lifetime("90d").ok(), Some(7_776_000));
+        assert_eq!(parse_lifetime("2h").ok(), Some(7_200));
+        assert!(parse_lifetime("soon").is_err_and(|why| why.1.contains("90d")));
     }
 
     #[test]
     fn token_table_columns_are_aligned() {
-        let entry = |name: &str, user: &str| Entry {
+        let entry = |name: &str, user: &str| ApiTokenInfo {
             name: name.into(),
             scope: Scope::Read,
             user: user.into(),
             made_ms: 0,
             until_s: 0,
         };
-        let text = table(&[entry("grafana", "anna"), entry("p", "root")]);
+        let text = format_token_table(&[entry("grafana", "anna"), entry("p", "root")]);
         let places: Vec<_> = text.lines().map(|line| line.find("until")).collect();
         assert_eq!(places.len(), 2);
         assert_eq!(places[0], places[1]);
-        assert!(table(&[]).contains("--name NAME"));
+        assert!(format_token_table(&[]).contains("--name NAME"));
     }
 }

@@ -59,7 +59,7 @@ impl Mono {
 
 /// Offset in seconds added to the wall clock in this process. Only test clusters set it
 /// ([`LAB_CLOCK`]), to simulate clock jumps without changing the shared system clock.
-static AHEAD_S: AtomicI64 = AtomicI64::new(0);
+static WALL_CLOCK_OFFSET_S: AtomicI64 = AtomicI64::new(0);
 
 /// Environment variable that names a file containing this daemon's wall-clock offset in seconds.
 /// The file may change at any time.
@@ -67,12 +67,12 @@ pub const LAB_CLOCK: &str = "SYSTOLE_LAB_CLOCK";
 
 /// Sets the wall-clock offset from the system clock.
 pub fn jump_ahead_s(seconds: i64) {
-    AHEAD_S.store(seconds, Ordering::Relaxed);
+    WALL_CLOCK_OFFSET_S.store(seconds, Ordering::Relaxed);
 }
 
 /// Returns seconds since 1970, as used in the CIB.
 pub fn wall_s() -> i64 {
-    clock_gettime(ClockId::Realtime).tv_sec + AHEAD_S.load(Ordering::Relaxed)
+    clock_gettime(ClockId::Realtime).tv_sec + WALL_CLOCK_OFFSET_S.load(Ordering::Relaxed)
 }
 
 /// Returns the UTC offset in seconds at the given time, in the system time zone (or `TZ`).
@@ -93,7 +93,7 @@ pub fn input_at(now_s: i64) -> policy::Input {
 /// Milliseconds since 1970, for logs and timelines.
 pub fn wall_ms() -> i64 {
     let t = clock_gettime(ClockId::Realtime);
-    (t.tv_sec + AHEAD_S.load(Ordering::Relaxed)) * 1000 + t.tv_nsec / 1_000_000
+    (t.tv_sec + WALL_CLOCK_OFFSET_S.load(Ordering::Relaxed)) * 1000 + t.tv_nsec / 1_000_000
 }
 
 /// Microseconds since boot, including suspend: the clock of [`Mono`], for measurements.

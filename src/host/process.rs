@@ -21,10 +21,10 @@ mod usage;
 pub use control_group::ControlGroup;
 #[doc(hidden)]
 pub use launcher::launch_if_called;
-pub use orphans::{Marked, kill_leftovers, kill_marked};
+pub use orphans::{EnvMarker, kill_leftovers, kill_marked};
 pub use port_owner::cannot_listen;
 pub use priority::favour_this_thread;
-pub use streams::Captured;
+pub use streams::CapturedOutput;
 pub use usage::Usage;
 
 use std::ffi::{OsStr, OsString};
@@ -39,12 +39,12 @@ use rustix::process::{Pid, Signal};
 use tokio::process::Child;
 use tokio::time::Instant;
 
-use orphans::Registered;
-use streams::{Input, Stream};
+use orphans::RegistrationFile;
+use streams::{ChildInput, OutputStream};
 
 /// A program to run and its limits.
 #[derive(Debug, Clone)]
-pub struct Spec {
+pub struct ProcessSpec {
     /// Absolute path of the program.
     pub program: PathBuf,
     /// `argv[0]`; defaults to the path.
@@ -58,7 +58,7 @@ pub struct Spec {
     /// Time limit, counted from the spawn.
     pub timeout: Option<Duration>,
     /// What to kill on timeout or stop.
-    pub kill: Kill,
+    pub kill: KillScope,
     /// Bytes kept per stream; half of them from the head, half from the tail.
     pub output_limit: usize,
     /// Control group for the program and all its descendants.
@@ -70,7 +70,7 @@ pub struct Spec {
     pub register: Option<PathBuf>,
 }
 
-impl Spec {
+impl ProcessSpec {
     /// Creates a spec with no arguments, an empty environment and an output limit of 64 KiB per
     /// stream.
     pub fn new(program: impl Into<PathBuf>) -> Self {
@@ -81,7 +81,7 @@ impl Spec {
             env: Vec::new(),
             stdin: None,
             timeout: None,
-            kill: Kill::Group,
+            kill: KillScope::Group,
             output_limit: 64 * 1024,
             group: None,
             run_as: None,
@@ -113,7 +113,7 @@ impl Spec {
 
 /// What a timeout kills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kill {
+pub enum KillScope {
     /// The process group of the program.
     Group,
     /// Only the program itself.
@@ -122,20 +122,20 @@ pub enum Kill {
 
 /// Outcome and output of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ended {
+pub struct ProcessOutput {
     /// How the program terminated.
-    pub how: How,
+    pub how: ProcessExit,
     /// Captured standard output.
-    pub stdout: Captured,
+    pub stdout: CapturedOutput,
     /// Captured standard error.
-    pub stderr: Captured,
+    pub stderr: CapturedOutput,
     /// Time from spawn to termination.
     pub run_ms: u64,
 }
 
 /// How a program terminated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum How {
+pub enum ProcessExit {
     /// Exit code of the program.
     Exited(i32),
     /// Killed by a signal that this process did not send.
@@ -149,33 +149,33 @@ pub enum How {
 }
 
 /// Maximum retries for an executable that is still being written.
-const BUSY_TRIES: usize = 20;
+const MAX_ETXTBSY_RETRIES: usize = 20;
 /// Maximum wait for a killed process to exit.
-const AFTER_KILL: Duration = Duration::from_secs(5);
+const KILL_WAIT: Duration = Duration::from_secs(5);
 /// Runs a program until it exits, times out, or `stop` completes.
-pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
+pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> ProcessOutput {
     let started = Instant::now();
     let program = spec.program.clone();
     let is_launched = launcher::wrap(&mut spec);
-    let mut child = match spawn_patiently(&spec).await {
+    let mut child = match spawn_with_retry(&spec).await {
         Ok(child) => child,
-        Err(error) => return cannot_exec(&spec, &error),
+        Err(error) => return exec_failure(&spec, &error),
     };
     let pid = child.id().and_then(|id| Pid::from_raw(id as i32));
     if let Some(pid) = pid {
-        priority::give_up_protection(pid);
+        priority::reset_oom_protection(pid);
         if let Some(group) = &spec.group {
-            group.enter(pid);
+            group.add_process(pid);
         }
     }
     let _registered = spec
         .register
         .as_deref()
         .zip(pid)
-        .and_then(|(dir, pid)| Registered::new(dir, pid));
-    let mut out = Stream::new(child.stdout.take(), spec.output_limit);
-    let mut err = Stream::new(child.stderr.take(), spec.output_limit);
-    let mut input = Input::new(child.stdin.take(), spec.stdin.take().unwrap_or_default());
+        .and_then(|(dir, pid)| RegistrationFile::new(dir, pid));
+    let mut out = OutputStream::new(child.stdout.take(), spec.output_limit);
+    let mut err = OutputStream::new(child.stderr.take(), spec.output_limit);
+    let mut input = ChildInput::new(child.stdin.take(), spec.stdin.take().unwrap_or_default());
     // Effectively infinite, without risk of overflow.
     let limit = spec
         .timeout
@@ -184,21 +184,21 @@ pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
     tokio::pin!(deadline, stop);
     let how = loop {
         tokio::select! {
-            status = child.wait() => break how_ended(status),
-            () = out.fill(), if out.open() => {}
-            () = err.fill(), if err.open() => {}
-            () = input.feed(), if input.open() => {}
-            () = &mut deadline => break end_by_force(&program, child, pid, spec.kill, How::TimedOut).await,
-            () = &mut stop => break end_by_force(&program, child, pid, spec.kill, How::Stopped).await,
+            status = child.wait() => break classify_exit(status),
+            () = out.fill(), if out.is_open() => {}
+            () = err.fill(), if err.is_open() => {}
+            () = input.feed(), if input.is_open() => {}
+            () = &mut deadline => break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::TimedOut).await,
+            () = &mut stop => break kill_and_reap(&program, child, pid, spec.kill, ProcessExit::Stopped).await,
         }
     };
     out.drain();
     err.drain();
     if is_launched && let Some(error) = launcher::exec_error(&how, &err.kept.text()) {
-        return cannot_exec(&spec, &error);
+        return exec_failure(&spec, &error);
     }
     let run_ms = started.elapsed().as_millis() as u64;
-    Ended {
+    ProcessOutput {
         how,
         stdout: out.kept,
         stderr: err.kept,
@@ -208,12 +208,13 @@ pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
 
 /// Spawns the program, retrying on ETXTBSY. That error is transient: the file is being written, or
 /// a fork briefly holds the writer's descriptor.
-async fn spawn_patiently(spec: &Spec) -> io::Result<Child> {
+async fn spawn_with_retry(spec: &ProcessSpec) -> io::Result<Child> {
     let mut tries = 0;
     loop {
         match spawn(spec) {
             Err(error)
-                if error.kind() == io::ErrorKind::ExecutableFileBusy && tries < BUSY_TRIES =>
+                if error.kind() == io::ErrorKind::ExecutableFileBusy
+                    && tries < MAX_ETXTBSY_RETRIES =>
             {
                 tries += 1;
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -223,7 +224,7 @@ async fn spawn_patiently(spec: &Spec) -> io::Result<Child> {
     }
 }
 
-fn spawn(spec: &Spec) -> io::Result<Child> {
+fn spawn(spec: &ProcessSpec) -> io::Result<Child> {
     #[expect(
         clippy::disallowed_methods,
         reason = "only this module spawns processes"
@@ -249,14 +250,14 @@ fn spawn(spec: &Spec) -> io::Result<Child> {
     command.spawn()
 }
 
-fn cannot_exec(spec: &Spec, error: &io::Error) -> Ended {
+fn exec_failure(spec: &ProcessSpec, error: &io::Error) -> ProcessOutput {
     // An error without an errno means a NUL byte in an argument or the environment.
     let number = error
         .raw_os_error()
         .unwrap_or(rustix::io::Errno::INVAL.raw_os_error());
-    let how = How::CannotExec(number, error_text(number, error));
-    let empty = Captured::new(spec.output_limit);
-    Ended {
+    let how = ProcessExit::CannotExec(number, error_text(number, error));
+    let empty = CapturedOutput::new(spec.output_limit);
+    ProcessOutput {
         how,
         stdout: empty.clone(),
         stderr: empty,
@@ -271,40 +272,37 @@ fn error_text(number: i32, error: &io::Error) -> String {
         .replace(&format!(" (os error {number})"), "")
 }
 
-fn how_ended(status: io::Result<ExitStatus>) -> How {
+fn classify_exit(status: io::Result<ExitStatus>) -> ProcessExit {
     match status {
         Ok(status) => match (status.code(), status.signal()) {
-            (Some(code), _) => How::Exited(code),
-            (None, signal) => How::Signaled(signal.unwrap_or(0)),
+            (Some(code), _) => ProcessExit::Exited(code),
+            (None, signal) => ProcessExit::Signaled(signal.unwrap_or(0)),
         },
         Err(error) => {
             let number = error.raw_os_error().unwrap_or(0);
-            How::CannotExec(number, error_text(number, &error))
+            ProcessExit::CannotExec(number, error_text(number, &error))
         }
     }
 }
 
-async fn end_by_force(
+async fn kill_and_reap(
     program: &Path,
     mut child: Child,
     pid: Option<Pid>,
-    kill: Kill,
-    how: How,
-) -> How {
+    kill: KillScope,
+    how: ProcessExit,
+) -> ProcessExit {
     if let Some(pid) = pid {
         // The child is not reaped yet, so its PID and group ID cannot have been reused.
         let killed = match kill {
-            Kill::Group => rustix::process::kill_process_group(pid, Signal::KILL),
-            Kill::Process => rustix::process::kill_process(pid, Signal::KILL),
+            KillScope::Group => rustix::process::kill_process_group(pid, Signal::KILL),
+            KillScope::Process => rustix::process::kill_process(pid, Signal::KILL),
         };
         if let Err(error) = killed {
             tracing::warn!(program = %program.display(), %error, "failed to kill the process group");
         }
     }
-    if tokio::time::timeout(AFTER_KILL, child.wait())
-        .await
-        .is_err()
-    {
+    if tokio::time::timeout(KILL_WAIT, child.wait()).await.is_err() {
         tracing::warn!(program = %program.display(), "process is still running 5 s after SIGKILL");
         // Reap it whenever it finally exits.
         tokio::spawn(async move { child.wait().await });
@@ -345,7 +343,7 @@ pub fn signal_text(signal: i32) -> String {
 /// # Errors
 /// Fails if it cannot be executed.
 pub fn detach(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
-    apart(program, args, false)
+    spawn_in_own_group(program, args, false)
 }
 
 /// Starts a detached program without output streams, so that readers of ours do not wait for it.
@@ -353,10 +351,10 @@ pub fn detach(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
 /// # Errors
 /// Fails if it cannot be executed.
 pub fn detach_silent(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
-    apart(program, args, true)
+    spawn_in_own_group(program, args, true)
 }
 
-fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
+fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
     #[expect(
         clippy::disallowed_methods,
         reason = "only this module spawns processes"
@@ -376,6 +374,18 @@ fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::CapturedOutput as Captured;
+#[doc(hidden)]
+pub use self::EnvMarker as Marked;
+#[doc(hidden)]
+pub use self::KillScope as Kill;
+#[doc(hidden)]
+pub use self::ProcessExit as How;
+#[doc(hidden)]
+pub use self::ProcessOutput as Ended;
+#[doc(hidden)]
+pub use self::ProcessSpec as Spec;
 #[doc(hidden)]
 pub use fifo as pipe;
 #[doc(hidden)]

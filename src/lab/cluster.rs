@@ -12,11 +12,11 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::lab::{CLIENT, Job, Lab, LabError, Output};
-use super::prober::Record;
+use super::prober::ProbeLog;
 use crate::clock::{self, LAB_CLOCK, Mono};
 
 const PORT: u16 = 5405;
-const COMMAND_LIMIT: Duration = Duration::from_secs(30);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Error from a test cluster.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +109,7 @@ impl<'a> Cluster<'a> {
         cluster.start_daemon(first)?;
         for name in others {
             // The first daemon may still be electing itself.
-            let token = cluster.retried(|| cluster.systole(first, &["token"]))?;
+            let token = cluster.with_retries(|| cluster.systole(first, &["token"]))?;
             let token = token
                 .split_whitespace()
                 .last()
@@ -119,7 +119,7 @@ impl<'a> Cluster<'a> {
             let mut argv = vec!["join", "--name", name];
             argv.extend(at.iter().map(String::as_str));
             argv.push(&token);
-            cluster.retried(|| cluster.systole(name, &argv))?;
+            cluster.with_retries(|| cluster.systole(name, &argv))?;
             cluster.start_daemon(name)?;
         }
         Ok(cluster)
@@ -127,31 +127,31 @@ impl<'a> Cluster<'a> {
 
     /// Runs `systole WORDS --dir DIR` on a host and returns its standard output.
     pub fn systole(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
-        let program = self.program("systole");
+        let program = self.program_path("systole");
         let dir = self.lab.disk(host);
         let mut argv = vec![program.as_str(), words.first().copied().unwrap_or("help")];
         let dir = dir.to_string_lossy();
         argv.extend(["--dir", &dir]);
         argv.extend(words.iter().skip(1));
-        self.done(host, &argv)
+        self.run_checked(host, &argv)
     }
 
     /// Runs the crm shell on a host and returns its standard output.
     pub fn crm(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
-        let program = self.program("crm");
+        let program = self.program_path("crm");
         let argv: Vec<&str> = std::iter::once(program.as_str())
             .chain(words.iter().copied())
             .collect();
-        self.done(host, &argv)
+        self.run_checked(host, &argv)
     }
 
     /// Runs a program on a host with the CLI tools' environment. A non-zero exit status is not an
     /// error.
     pub fn run(&self, host: &str, argv: &[&str]) -> Result<Output, ClusterError> {
-        Ok(self.lab.run(host, argv, &self.env(host), COMMAND_LIMIT)?)
+        Ok(self.lab.run(host, argv, &self.env(host), COMMAND_TIMEOUT)?)
     }
 
-    fn done(&self, host: &str, argv: &[&str]) -> Result<String, ClusterError> {
+    fn run_checked(&self, host: &str, argv: &[&str]) -> Result<String, ClusterError> {
         let output = self.run(host, argv)?;
         if output.code == 0 {
             return Ok(output.out);
@@ -164,7 +164,7 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    fn program(&self, name: &str) -> String {
+    fn program_path(&self, name: &str) -> String {
         self.lab.bin().join(name).to_string_lossy().into_owned()
     }
 
@@ -177,7 +177,7 @@ impl<'a> Cluster<'a> {
         ]
     }
 
-    fn retried(
+    fn with_retries(
         &self,
         what: impl Fn() -> Result<String, ClusterError>,
     ) -> Result<String, ClusterError> {
@@ -194,7 +194,7 @@ impl<'a> Cluster<'a> {
 
     /// Starts the daemon on a powered-on host.
     pub fn start_daemon(&self, host: &str) -> Result<(), ClusterError> {
-        let program = self.program("systole");
+        let program = self.program_path("systole");
         let dir = self.lab.disk(host).display().to_string();
         let mut argv = vec![program.as_str(), "daemon", "--dir", &dir];
         if let Some(profile) = &self.profile {
@@ -392,14 +392,14 @@ impl<'a> Prober<'a> {
     }
 
     /// Stops probing and returns the recorded replies.
-    pub fn stop(self) -> Result<Record, ClusterError> {
+    pub fn stop(self) -> Result<ProbeLog, ClusterError> {
         self.lab.signal(&self.job, Signal::KILL)?;
         Ok(self.record())
     }
 
     /// Returns the replies recorded so far.
-    pub fn record(&self) -> Record {
-        Record::read(&self.file).unwrap_or_default()
+    pub fn record(&self) -> ProbeLog {
+        ProbeLog::read(&self.file).unwrap_or_default()
     }
 
     /// Returns the host that replied last, if it did so within the last 200 ms.

@@ -23,18 +23,18 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 
-use super::namespaces::INSIDE;
+use super::namespaces::ROLE_ENV;
 use crate::clock::Mono;
 
-/// Value of [`INSIDE`] that selects the keeper role.
-pub(super) const KEEPER: &str = "keeper";
+/// Value of [`ROLE_ENV`] that selects the keeper role.
+pub(super) const FREEZER_ROLE: &str = "keeper";
 /// Environment variable that holds the path of the keeper's socket.
-const SOCKET: &str = "SYSTOLE_LAB_KEEPER";
-const STOPPED: &[u8] = b"stopped";
+const SOCKET_ENV: &str = "SYSTOLE_LAB_KEEPER";
+const FROZEN_MESSAGE: &[u8] = b"stopped";
 
 /// Timing of a disk stall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stutter {
+pub struct StallTiming {
     /// Duration of each freeze.
     pub stop_ms: u64,
     /// Time between freezes.
@@ -43,7 +43,7 @@ pub struct Stutter {
     pub for_ms: u64,
 }
 
-impl Stutter {
+impl StallTiming {
     /// Returns a single stall of `ms` milliseconds.
     pub fn once(ms: u64) -> Self {
         Self {
@@ -56,12 +56,12 @@ impl Stutter {
 
 /// Handle for the keeper process, which exits when this is dropped or this process exits for any
 /// reason.
-pub(super) struct Keeper {
+pub(super) struct DiskFreezer {
     path: PathBuf,
     _lifeline: UnixStream,
 }
 
-impl Keeper {
+impl DiskFreezer {
     /// Starts the keeper. Must be called outside the lab's namespaces.
     pub(super) fn start() -> io::Result<Self> {
         let path = env::temp_dir().join(format!("systole-lab-{}.socket", std::process::id()));
@@ -75,7 +75,7 @@ impl Keeper {
         let mut keeper = Command::new("/proc/self/exe");
         keeper
             .args(env::args_os().skip(1))
-            .env(INSIDE, KEEPER)
+            .env(ROLE_ENV, FREEZER_ROLE)
             .stdin(OwnedFd::from(listener))
             .stdout(Stdio::null())
             .spawn()?;
@@ -86,22 +86,22 @@ impl Keeper {
     }
 
     /// Returns the environment variable and socket path by which the lab finds the keeper.
-    pub(super) fn address(&self) -> (&'static str, &Path) {
-        (SOCKET, &self.path)
+    pub(super) fn socket_env(&self) -> (&'static str, &Path) {
+        (SOCKET_ENV, &self.path)
     }
 }
 
 /// An active disk stall, which lasts until its time is up or this is dropped.
-pub(super) struct Stall {
+pub(super) struct ActiveStall {
     line: UnixStream,
 }
 
-impl Stall {
+impl ActiveStall {
     /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
     /// be in flight.
-    pub(super) fn ask(dir: BorrowedFd<'_>, how: Stutter) -> io::Result<Self> {
-        let path =
-            env::var_os(SOCKET).ok_or_else(|| io::Error::other("stalling disks requires root"))?;
+    pub(super) fn request(dir: BorrowedFd<'_>, how: StallTiming) -> io::Result<Self> {
+        let path = env::var_os(SOCKET_ENV)
+            .ok_or_else(|| io::Error::other("stalling disks requires root"))?;
         let line = UnixStream::connect(path)?;
         let words = format!("{} {} {}", how.stop_ms, how.go_ms, how.for_ms);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
@@ -114,10 +114,10 @@ impl Stall {
     }
 
     /// Waits for the first freeze to take effect.
-    pub(super) fn await_stop(&self) -> io::Result<()> {
+    pub(super) fn await_frozen(&self) -> io::Result<()> {
         let mut answer = [0; 200];
         let length = (&self.line).read(&mut answer)?;
-        if &answer[..length] == STOPPED {
+        if &answer[..length] == FROZEN_MESSAGE {
             return Ok(());
         }
         let why = String::from_utf8_lossy(&answer[..length]);
@@ -136,7 +136,7 @@ impl Stall {
     }
 }
 
-impl Drop for Stall {
+impl Drop for ActiveStall {
     /// Blocks until the disk is thawed.
     fn drop(&mut self) {
         let _ = self.line.shutdown(Shutdown::Write);
@@ -145,7 +145,7 @@ impl Drop for Stall {
 }
 
 /// Main loop of the keeper. Its standard input is the listening socket.
-pub(super) fn keep() -> io::Result<()> {
+pub(super) fn run_freezer() -> io::Result<()> {
     // Start a new session, so that Ctrl-C stops the lab first and the keeper exits afterwards.
     let _ = rustix::process::setsid();
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -170,13 +170,13 @@ pub(super) fn keep() -> io::Result<()> {
 }
 
 fn serve(line: &UnixStream) -> io::Result<()> {
-    let (dir, how) = question(line)?;
+    let (dir, how) = recv_request(line)?;
     let end = Mono::now().plus(how.for_ms);
     let mut told = false;
     loop {
         freeze("--freeze", &dir)?;
         if !told {
-            let _ = (&*line).write_all(STOPPED);
+            let _ = (&*line).write_all(FROZEN_MESSAGE);
             told = true;
         }
         let left_ms = end.since(Mono::now());
@@ -188,7 +188,7 @@ fn serve(line: &UnixStream) -> io::Result<()> {
     }
 }
 
-fn question(line: &UnixStream) -> io::Result<(OwnedFd, Stutter)> {
+fn recv_request(line: &UnixStream) -> io::Result<(OwnedFd, StallTiming)> {
     let mut bytes = [0; 100];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -206,7 +206,7 @@ fn question(line: &UnixStream) -> io::Result<(OwnedFd, Stutter)> {
     match (dir, numbers.as_slice()) {
         (Some(dir), &[stop_ms, go_ms, for_ms]) => Ok((
             dir,
-            Stutter {
+            StallTiming {
                 stop_ms,
                 go_ms,
                 for_ms,
@@ -260,3 +260,7 @@ fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
     let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(io::Error::other(why))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::StallTiming as Stutter;

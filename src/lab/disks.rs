@@ -18,17 +18,17 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use rustix::fs::{Mode, OFlags, open};
 use tokio::runtime::Runtime;
 
-use super::disk_freezer::{Stall, Stutter};
-use super::lab::{Job, Lab, LabError, Plan, broken};
+use super::disk_freezer::{ActiveStall, StallTiming};
+use super::lab::{Job, Lab, LabConfig, LabError, with_lab_context};
 use crate::clock::Mono;
-use crate::process::{How, Spec, run};
+use crate::process::{ProcessExit, ProcessSpec, run};
 
 /// Disk size: small enough to fill, large enough for a log and the journal. The backing file is
 /// sparse.
-const SIZE: u64 = 192 << 20;
+const DISK_SIZE: u64 = 192 << 20;
 /// Time limit for the kernel to release a file system, which happens shortly after its last user
 /// exits.
-const GONE_MS: u64 = 10_000;
+const RELEASE_TIMEOUT_MS: u64 = 10_000;
 
 /// The disks of all hosts, if this machine can create them.
 pub(super) struct Disks {
@@ -38,7 +38,7 @@ pub(super) struct Disks {
 }
 
 impl Disks {
-    pub(super) fn make(runtime: &Runtime, plan: &Plan, lab: &Path) -> io::Result<Self> {
+    pub(super) fn create(runtime: &Runtime, plan: &LabConfig, lab: &Path) -> io::Result<Self> {
         let refused = |why: &str| Self {
             all: BTreeMap::new(),
             refused: why.to_owned(),
@@ -52,7 +52,7 @@ impl Disks {
             .collect();
         let real = places.iter().map(|(at, name)| {
             fs::create_dir_all(at)?;
-            Ok((name.clone(), Arc::new(Disk::make(runtime, dir, at)?)))
+            Ok((name.clone(), Arc::new(Disk::create(runtime, dir, at)?)))
         });
         let none: Option<&str> = None;
         match real.collect::<io::Result<_>>() {
@@ -76,7 +76,7 @@ impl Disks {
         }
     }
 
-    pub(super) fn of(&self, host: &str) -> Option<Arc<Disk>> {
+    pub(super) fn for_host(&self, host: &str) -> Option<Arc<Disk>> {
         self.all.get(host).cloned()
     }
 }
@@ -88,39 +88,44 @@ impl Lab {
             "" => Ok(()),
             why => Err(io::Error::other(why.to_owned())),
         };
-        broken("give each host a file system of its own", refused)
+        with_lab_context("give each host a file system of its own", refused)
     }
 
     /// Stalls the disks of these hosts simultaneously, once or intermittently. Returns when all are
     /// frozen.
-    pub fn stop_disks(&self, hosts: &[String], how: Stutter) -> Result<(), LabError> {
+    pub fn stop_disks(&self, hosts: &[String], how: StallTiming) -> Result<(), LabError> {
         self.file_systems()?;
         let disks: Vec<Arc<Disk>> = hosts
             .iter()
-            .filter_map(|host| self.disks.of(host))
+            .filter_map(|host| self.disks.for_host(host))
             .collect();
-        let asked = disks.iter().try_for_each(|disk| disk.stop(how));
-        let stopped = asked.and_then(|()| disks.iter().try_for_each(|disk| disk.await_stop()));
-        broken("stall disks", stopped)
+        let asked = disks.iter().try_for_each(|disk| disk.start_stall(how));
+        let stopped = asked.and_then(|()| disks.iter().try_for_each(|disk| disk.await_stalled()));
+        with_lab_context("stall disks", stopped)
     }
 
     /// Whether a stall is in progress on the host's disk.
     pub fn disk_is_stopped(&self, host: &str) -> bool {
-        self.disks.of(host).is_some_and(|disk| disk.stands_still())
+        self.disks
+            .for_host(host)
+            .is_some_and(|disk| disk.is_stalled())
     }
 
     /// Ends a stall from [`Lab::stop_disks`] early.
     pub fn disk_goes_on(&self, host: &str) {
-        if let Some(disk) = self.disks.of(host) {
-            disk.go_on();
+        if let Some(disk) = self.disks.for_host(host) {
+            disk.end_stall();
         }
     }
 
     /// Makes all writes to a disk fail until its host is power-cycled.
     pub fn break_disk(&self, host: &str) -> Result<(), LabError> {
         self.file_systems()?;
-        let done = self.disks.of(host).map_or(Ok(()), |disk| disk.fail());
-        broken(&format!("inject a disk failure on {host}"), done)
+        let done = self
+            .disks
+            .for_host(host)
+            .map_or(Ok(()), |disk| disk.fail_writes());
+        with_lab_context(&format!("inject a disk failure on {host}"), done)
     }
 
     /// Starts a background process that continuously writes to a host's disk, syncing after each
@@ -143,28 +148,28 @@ pub(super) struct Disk {
     /// Keeps the loop device alive; it is removed once it is neither open nor mounted.
     _open: File,
     at: PathBuf,
-    stall: Mutex<Option<Stall>>,
+    stall: Mutex<Option<ActiveStall>>,
 }
 
 impl Disk {
     /// Creates an empty disk with its backing file in `dir`, to be mounted at `at`.
-    pub(super) fn make(runtime: &Runtime, dir: &Path, at: &Path) -> io::Result<Self> {
+    pub(super) fn create(runtime: &Runtime, dir: &Path, at: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let image = dir.join(format!("systole-lab-{}.img", crate::clock::boot_us()));
-        let made = Self::over(runtime, &image, at);
+        let made = Self::create_on_image(runtime, &image, at);
         drop(fs::remove_file(&image));
         made
     }
 
-    fn over(runtime: &Runtime, image: &Path, at: &Path) -> io::Result<Self> {
-        File::create_new(image)?.set_len(SIZE)?;
+    fn create_on_image(runtime: &Runtime, image: &Path, at: &Path) -> io::Result<Self> {
+        File::create_new(image)?.set_len(DISK_SIZE)?;
         let name = image.to_string_lossy();
         let format = ["-q", "-F", "-m", "0", "-J", "size=16", &name];
-        tool(runtime, "mkfs.ext4", &format)?;
-        let device = tool(runtime, "losetup", &["--find", "--show", &name])?;
+        run_tool(runtime, "mkfs.ext4", &format)?;
+        let device = run_tool(runtime, "losetup", &["--find", "--show", &name])?;
         let held = File::open(device.trim());
         // The device is open, so the detach is deferred until it is closed.
-        tool(runtime, "losetup", &["--detach", device.trim()])?;
+        run_tool(runtime, "losetup", &["--detach", device.trim()])?;
         Ok(Self {
             device: PathBuf::from(device.trim()),
             _open: held?,
@@ -190,7 +195,7 @@ impl Disk {
     /// Waits until the device is unused. Mounting it earlier would reuse the previous file system
     /// instance.
     fn await_release(&self) -> io::Result<()> {
-        let until = Mono::now().plus(GONE_MS);
+        let until = Mono::now().plus(RELEASE_TIMEOUT_MS);
         loop {
             match open(&self.device, OFlags::RDONLY | OFlags::EXCL, Mode::empty()) {
                 Err(rustix::io::Errno::BUSY) if Mono::now() < until => {
@@ -202,8 +207,8 @@ impl Disk {
     }
 
     /// Makes all further writes fail, including those that are blocked on the disk.
-    pub(super) fn fail(&self) -> io::Result<()> {
-        self.go_on();
+    pub(super) fn fail_writes(&self) -> io::Result<()> {
+        self.end_stall();
         let name = self.device.file_name().unwrap_or_default();
         let switch = Path::new("/sys/fs/ext4")
             .join(name)
@@ -219,39 +224,43 @@ impl Disk {
         Ok(umount2(&self.at, MntFlags::MNT_DETACH)?)
     }
 
-    /// Requests a stall. [`Disk::await_stop`] waits until it takes effect.
-    pub(super) fn stop(&self, how: Stutter) -> io::Result<()> {
-        self.go_on();
+    /// Requests a stall. [`Disk::await_stalled`] waits until it takes effect.
+    pub(super) fn start_stall(&self, how: StallTiming) -> io::Result<()> {
+        self.end_stall();
         let root = File::open(&self.at)?;
-        *self.stall() = Some(Stall::ask(root.as_fd(), how)?);
+        *self.lock_stall() = Some(ActiveStall::request(root.as_fd(), how)?);
         Ok(())
     }
 
-    pub(super) fn await_stop(&self) -> io::Result<()> {
-        self.stall().as_ref().map_or(Ok(()), Stall::await_stop)
+    pub(super) fn await_stalled(&self) -> io::Result<()> {
+        self.lock_stall()
+            .as_ref()
+            .map_or(Ok(()), ActiveStall::await_frozen)
     }
 
-    pub(super) fn stands_still(&self) -> bool {
-        self.stall().as_ref().is_some_and(|stall| !stall.is_over())
+    pub(super) fn is_stalled(&self) -> bool {
+        self.lock_stall()
+            .as_ref()
+            .is_some_and(|stall| !stall.is_over())
     }
 
     /// Ends the stall immediately.
-    pub(super) fn go_on(&self) {
-        drop(self.stall().take());
+    pub(super) fn end_stall(&self) {
+        drop(self.lock_stall().take());
     }
 
-    fn stall(&self) -> MutexGuard<'_, Option<Stall>> {
+    fn lock_stall(&self) -> MutexGuard<'_, Option<ActiveStall>> {
         self.stall.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn tool(runtime: &Runtime, program: &str, args: &[&str]) -> io::Result<String> {
+fn run_tool(runtime: &Runtime, program: &str, args: &[&str]) -> io::Result<String> {
     // The sbin directories are usually only in root's `PATH`.
-    let spec = Spec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    let spec = ProcessSpec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     let spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
     let ended = runtime.block_on(run(spec, std::future::pending()));
     match ended.how {
-        How::Exited(0) => Ok(ended.stdout.text()),
+        ProcessExit::Exited(0) => Ok(ended.stdout.text()),
         how => Err(io::Error::other(format!(
             "{program} failed ({how:?}): {}",
             ended.stderr.text().trim()
@@ -263,12 +272,12 @@ fn tool(runtime: &Runtime, program: &str, args: &[&str]) -> io::Result<String> {
 /// after another, forever.
 pub(super) fn writer_main(args: &[&str]) -> u8 {
     let Some(path) = args.first() else { return 64 };
-    let Err(e) = write_on(Path::new(path));
+    let Err(e) = write_forever(Path::new(path));
     drop(writeln!(io::stderr(), "lab-writer: {e}"));
     1
 }
 
-fn write_on(path: &Path) -> io::Result<std::convert::Infallible> {
+fn write_forever(path: &Path) -> io::Result<std::convert::Infallible> {
     use std::os::unix::fs::FileExt;
     /// File size in pages; writes wrap around.
     const PAGES: u64 = 2048;

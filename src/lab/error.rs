@@ -8,7 +8,7 @@ use super::service::ServiceError;
 
 /// A failure of the lab itself, as opposed to a finding about the cluster under test.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum HarnessError {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     #[error(transparent)]

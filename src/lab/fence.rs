@@ -11,16 +11,16 @@ use std::time::Duration;
 
 use super::disks::Disk;
 use super::lab::kill_and_wait;
-use super::network::Wires;
+use super::network::LinkManager;
 use crate::clock;
 
-const SOCKET: &str = "switch.sock";
+const SOCKET_NAME: &str = "switch.sock";
 const DEFAULT_DIR: &str = "/run/systole-lab";
 
 /// Simulated power switch.
-pub(super) struct Switch {
+pub(super) struct PowerSwitch {
     /// Power state of each host; `None` means off.
-    power: Mutex<BTreeMap<String, Option<Powered>>>,
+    power: Mutex<BTreeMap<String, Option<PoweredHost>>>,
     log: Mutex<Vec<(u64, String)>>,
     /// Held while a host is being killed, so that concurrent requests return only after all its
     /// processes are gone.
@@ -33,20 +33,20 @@ pub(super) struct Switch {
 
 /// A powered-on host.
 #[derive(Clone)]
-struct Powered {
+struct PoweredHost {
     /// The host's init process (PID 1).
     pid: i32,
     /// The host's disk, if it is a real file system.
     disk: Option<Arc<Disk>>,
 }
 
-impl Switch {
+impl PowerSwitch {
     pub(super) fn start(
         dir: &Path,
         delay: Duration,
         service_network: bool,
     ) -> io::Result<Arc<Self>> {
-        let listener = UnixListener::bind(dir.join(SOCKET))?;
+        let listener = UnixListener::bind(dir.join(SOCKET_NAME))?;
         let switch = Arc::new(Self {
             power: Mutex::default(),
             log: Mutex::default(),
@@ -65,9 +65,9 @@ impl Switch {
         Ok(switch)
     }
 
-    pub(super) fn connect(&self, name: &str, pid: i32, disk: Option<Arc<Disk>>) {
-        let host = Powered { pid, disk };
-        self.power().insert(name.to_owned(), Some(host));
+    pub(super) fn register_host(&self, name: &str, pid: i32, disk: Option<Arc<Disk>>) {
+        let host = PoweredHost { pid, disk };
+        self.lock_hosts().insert(name.to_owned(), Some(host));
     }
 
     pub(super) fn log(&self) -> Vec<(u64, String)> {
@@ -81,36 +81,36 @@ impl Switch {
     /// killed them.
     pub(super) fn kill(&self, name: &str) {
         let _killing = self.killing.lock().unwrap_or_else(PoisonError::into_inner);
-        let host = self.power().get_mut(name).and_then(Option::take);
-        if let Some(Powered { pid, disk }) = host {
+        let host = self.lock_hosts().get_mut(name).and_then(Option::take);
+        if let Some(PoweredHost { pid, disk }) = host {
             let on_disk = |what: fn(&Disk) -> io::Result<()>| {
                 if let Some(Err(e)) = disk.as_deref().map(what) {
-                    self.note(format!("switch: disk error on {name}: {e}"));
+                    self.append_log(format!("switch: disk error on {name}: {e}"));
                 }
             };
-            kill_and_wait(pid, || on_disk(Disk::fail));
+            kill_and_wait(pid, || on_disk(Disk::fail_writes));
             let death = (clock::boot_us(), name.to_owned());
-            self.deaths().push(death);
+            self.lock_power_offs().push(death);
             on_disk(Disk::unmount);
         }
     }
 
     /// Returns the time of the host's last power-off at or before `by_us`.
-    pub(super) fn died(&self, name: &str, by_us: u64) -> Option<u64> {
-        let deaths = self.deaths();
+    pub(super) fn last_power_off(&self, name: &str, by_us: u64) -> Option<u64> {
+        let deaths = self.lock_power_offs();
         let mut all = deaths.iter().rev().filter(|(_, host)| host == name);
         all.find(|(at, _)| *at <= by_us).map(|(at, _)| *at)
     }
 
-    fn deaths(&self) -> std::sync::MutexGuard<'_, Vec<(u64, String)>> {
+    fn lock_power_offs(&self) -> std::sync::MutexGuard<'_, Vec<(u64, String)>> {
         self.deaths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn power(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Option<Powered>>> {
+    fn lock_hosts(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Option<PoweredHost>>> {
         self.power.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn note(&self, text: String) {
+    fn append_log(&self, text: String) {
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         log.push((clock::boot_us(), text));
     }
@@ -122,11 +122,11 @@ impl Switch {
         }
         let mut words = line.split_whitespace();
         let (action, host) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
-        let state = self.power().get(host).map(Option::is_some);
+        let state = self.lock_hosts().get(host).map(Option::is_some);
         let answer = match (action, state) {
             ("list", _) => {
                 let names: Vec<String> = self
-                    .power()
+                    .lock_hosts()
                     .keys()
                     .filter(|n| *n != super::lab::CLIENT)
                     .cloned()
@@ -137,7 +137,7 @@ impl Switch {
             ("status", Some(true)) => "on".to_owned(),
             ("status", Some(false)) => "off".to_owned(),
             ("off" | "reboot", Some(power)) => {
-                self.note(format!(
+                self.append_log(format!(
                     "switch: received a request to power off {host} ({action})"
                 ));
                 thread::sleep(self.delay);
@@ -152,7 +152,7 @@ impl Switch {
                 match cut {
                     Ok(()) => {
                         self.kill(host);
-                        self.note(format!("switch: {host} has no power"));
+                        self.append_log(format!("switch: {host} has no power"));
                         "ok".to_owned()
                     }
                     Err(e) => format!("error {e}"),
@@ -169,7 +169,7 @@ fn unplug(host: &str) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(async { Wires::connect()?.plug(host, false).await })
+    runtime.block_on(async { LinkManager::connect()?.set_port_up(host, false).await })
 }
 
 const METADATA: &str = r#"<?xml version="1.0"?>
@@ -195,7 +195,7 @@ const METADATA: &str = r#"<?xml version="1.0"?>
 
 /// Entry point of the fence agent. Takes `key=value` lines on standard input, or the arguments
 /// `ACTION HOST` as passed by `fence_hook`. Only exit status 0 means success.
-pub(super) fn agent(words: &[&str]) -> u8 {
+pub(super) fn fence_agent_main(words: &[&str]) -> u8 {
     let mut input = String::new();
     if let [action, plug] = words {
         input = format!("action={action}\nplug={plug}\n");
@@ -219,16 +219,18 @@ pub(super) fn agent(words: &[&str]) -> u8 {
         .copied();
     let dir = PathBuf::from(given.get("dir").copied().unwrap_or(DEFAULT_DIR));
     let result = match (action, plug) {
-        ("metadata" | "meta-data", _) => return tell(METADATA),
-        ("monitor" | "list" | "validate-all", _) => ask(&dir, "list", ""),
-        ("on" | "off" | "reboot" | "status", Some(plug)) => ask(&dir, action, plug),
+        ("metadata" | "meta-data", _) => return print_output(METADATA),
+        ("monitor" | "list" | "validate-all", _) => request_switch(&dir, "list", ""),
+        ("on" | "off" | "reboot" | "status", Some(plug)) => request_switch(&dir, action, plug),
         ("on" | "off" | "reboot" | "status", None) => {
             Err("no plug was given; pass plug=HOST".to_owned())
         }
         (other, _) => Err(format!("unknown action '{other}'")),
     };
     match (action, result) {
-        ("list", Ok(hosts)) => tell(&hosts.split_whitespace().collect::<Vec<_>>().join("\n")),
+        ("list", Ok(hosts)) => {
+            print_output(&hosts.split_whitespace().collect::<Vec<_>>().join("\n"))
+        }
         ("status", Ok(state)) => u8::from(state != "on") * 2,
         (_, Ok(_)) => 0,
         (_, Err(why)) => {
@@ -238,8 +240,8 @@ pub(super) fn agent(words: &[&str]) -> u8 {
     }
 }
 
-fn ask(dir: &Path, action: &str, plug: &str) -> Result<String, String> {
-    let path = dir.join(SOCKET);
+fn request_switch(dir: &Path, action: &str, plug: &str) -> Result<String, String> {
+    let path = dir.join(SOCKET_NAME);
     let failed = |e: io::Error| format!("cannot reach the power switch at {}: {e}", path.display());
     let mut stream = UnixStream::connect(&path).map_err(failed)?;
     writeln!(stream, "{action} {plug}").map_err(failed)?;
@@ -254,6 +256,6 @@ fn ask(dir: &Path, action: &str, plug: &str) -> Result<String, String> {
     }
 }
 
-fn tell(text: &str) -> u8 {
+fn print_output(text: &str) -> u8 {
     u8::from(writeln!(io::stdout(), "{text}").is_err())
 }

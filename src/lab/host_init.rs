@@ -30,16 +30,16 @@ use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 use serde::{Deserialize, Serialize};
 
-use super::network::Wires;
+use super::network::LinkManager;
 use crate::clock;
 use crate::process::favour_this_thread;
 
 /// UDP port of the echo service.
-pub(super) const ANSWER_PORT: u16 = 7777;
+pub(super) const ECHO_PORT: u16 = 7777;
 
 /// Command sent to a host.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Order {
+pub(super) enum HostCommand {
     /// Configures a network interface.
     Address {
         link: String,
@@ -60,7 +60,7 @@ pub(super) enum Order {
 
 /// Event reported by a host.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum News {
+pub(super) enum HostEvent {
     /// The init process was created, with this PID in the lab's namespace.
     Born { pid: i32 },
     /// Setup is complete and the host accepts commands.
@@ -85,8 +85,8 @@ pub(super) enum News {
 /// `lab-host NAME LAB_DIR inside`.
 pub(super) fn main(args: &[&str]) -> u8 {
     let done = match args {
-        [name, lab] => power(name, lab),
-        [name, lab, "inside"] => live(name, Path::new(lab)),
+        [name, lab] => spawn_init(name, lab),
+        [name, lab, "inside"] => run_init(name, Path::new(lab)),
         _ => Err(io::Error::other("usage: lab-host NAME LAB_DIR")),
     };
     match done {
@@ -99,7 +99,7 @@ pub(super) fn main(args: &[&str]) -> u8 {
 }
 
 /// First stage: creates the namespaces and starts PID 1 in them.
-fn power(name: &str, lab: &str) -> io::Result<()> {
+fn spawn_init(name: &str, lab: &str) -> io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     unshare(
         CloneFlags::CLONE_NEWNS
@@ -114,43 +114,43 @@ fn power(name: &str, lab: &str) -> io::Result<()> {
     )]
     let mut inside = Command::new("/proc/self/exe");
     let mut child = inside.args(["lab-host", name, lab, "inside"]).spawn()?;
-    tell(&News::Born {
+    emit_event(&HostEvent::Born {
         pid: child.id().cast_signed(),
     });
     child.wait().map(drop)
 }
 
 /// Second stage: the main loop of PID 1.
-fn live(name: &str, lab: &Path) -> io::Result<()> {
+fn run_init(name: &str, lab: &Path) -> io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-    furnish(name, lab)?;
+    set_up_host(name, lab)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     runtime.block_on(async {
-        Wires::connect()?
-            .address("lo", Ipv4Addr::LOCALHOST, 8)
+        LinkManager::connect()?
+            .add_address("lo", Ipv4Addr::LOCALHOST, 8)
             .await
     })?;
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, ANSWER_PORT))?;
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, ECHO_PORT))?;
     setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
     let own = name.to_owned();
-    thread::spawn(move || answer(&socket, &own));
+    thread::spawn(move || serve_echo(&socket, &own));
     thread::spawn(watch_addresses);
     let children: Children = Arc::default();
     let reaped = Arc::clone(&children);
     thread::spawn(move || reap(&reaped));
-    tell(&News::Ready);
+    emit_event(&HostEvent::Ready);
     for line in io::stdin().lock().lines() {
-        let order: Order = serde_json::from_str(&line?)?;
-        obey(order, &runtime, &children);
+        let order: HostCommand = serde_json::from_str(&line?)?;
+        handle_command(order, &runtime, &children);
     }
     Ok(())
 }
 
 /// Sets up the state of a freshly booted machine: empty `/run` (except for the lab directory),
 /// `/tmp` and `/dev/shm`, and its own `/proc`, boot ID and host name.
-fn furnish(name: &str, lab: &Path) -> io::Result<()> {
+fn set_up_host(name: &str, lab: &Path) -> io::Result<()> {
     // Disk mounts propagate from the lab to this host, but this host's own mounts stay private.
     let follow = MsFlags::MS_REC | MsFlags::MS_SLAVE;
     mount(None::<&str>, "/", None::<&str>, follow, None::<&str>)?;
@@ -203,19 +203,19 @@ fn furnish(name: &str, lab: &Path) -> io::Result<()> {
 
 type Children = Arc<Mutex<BTreeMap<i32, u64>>>;
 
-fn obey(order: Order, runtime: &tokio::runtime::Runtime, children: &Children) {
+fn handle_command(order: HostCommand, runtime: &tokio::runtime::Runtime, children: &Children) {
     match order {
-        Order::Address { link, ip, prefix } => {
-            let set = async { Wires::connect()?.address(&link, ip, prefix).await };
-            tell(&match runtime.block_on(set) {
-                Ok(()) => News::Done,
-                Err(e) => News::Failed {
+        HostCommand::Address { link, ip, prefix } => {
+            let set = async { LinkManager::connect()?.add_address(&link, ip, prefix).await };
+            emit_event(&match runtime.block_on(set) {
+                Ok(()) => HostEvent::Done,
+                Err(e) => HostEvent::Failed {
                     key: None,
                     why: e.to_string(),
                 },
             });
         }
-        Order::Start {
+        HostCommand::Start {
             key,
             argv,
             env,
@@ -225,18 +225,18 @@ fn obey(order: Order, runtime: &tokio::runtime::Runtime, children: &Children) {
             // Hold the lock until the child is registered, so that the reaper does not see an
             // unknown PID.
             let mut known = children.lock().unwrap_or_else(PoisonError::into_inner);
-            tell(&match start(&argv, &env, &out, &err) {
+            emit_event(&match start(&argv, &env, &out, &err) {
                 Ok(pid) => {
                     known.insert(pid, key);
-                    News::Started { key, pid }
+                    HostEvent::Started { key, pid }
                 }
-                Err(e) => News::Failed {
+                Err(e) => HostEvent::Failed {
                     key: Some(key),
                     why: format!("failed to run {}: {e}", argv.join(" ")),
                 },
             });
         }
-        Order::Signal { key, signal } => {
+        HostCommand::Signal { key, signal } => {
             let known = children.lock().unwrap_or_else(PoisonError::into_inner);
             let pid = known
                 .iter()
@@ -288,14 +288,14 @@ fn reap(children: &Children) {
                 .or_else(|| status.terminating_signal().map(|signal| 128 + signal))
                 .unwrap_or(255);
             if let Some(key) = known.remove(&pid.as_raw_nonzero().get()) {
-                tell(&News::Ended { key, code });
+                emit_event(&HostEvent::Ended { key, code });
             }
         }
     }
 }
 
 /// Replies to each probe with its payload and the host name, from the address that was probed.
-fn answer(socket: &UdpSocket, name: &str) {
+fn serve_echo(socket: &UdpSocket, name: &str) {
     let mut buffer = [0u8; 64];
     let mut control = nix::cmsg_space!(nix::libc::in_pktinfo);
     loop {
@@ -371,13 +371,13 @@ fn watch_addresses() {
             NetlinkPayload::InnerMessage(RouteNetlinkMessage::DelAddress(a)) => (a, false),
             _ => continue,
         };
-        if let Some(ip) = local(&address) {
-            tell(&News::Address { ip, here, at_us });
+        if let Some(ip) = local_ipv4(&address) {
+            emit_event(&HostEvent::Address { ip, here, at_us });
         }
     }
 }
 
-fn local(address: &AddressMessage) -> Option<Ipv4Addr> {
+fn local_ipv4(address: &AddressMessage) -> Option<Ipv4Addr> {
     address.attributes.iter().find_map(|a| match a {
         AddressAttribute::Local(std::net::IpAddr::V4(ip)) => Some(*ip),
         _ => None,
@@ -385,7 +385,7 @@ fn local(address: &AddressMessage) -> Option<Ipv4Addr> {
 }
 
 /// Writes one event as a line. Lines from different threads do not interleave.
-fn tell(news: &News) {
+fn emit_event(news: &HostEvent) {
     if let Ok(line) = serde_json::to_string(news) {
         drop(writeln!(io::stdout().lock(), "{line}"));
     }

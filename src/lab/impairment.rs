@@ -17,12 +17,12 @@ use rand::{RngExt, SeedableRng};
 use tokio::task::JoinHandle;
 use tokio_tun::Tun;
 
-use super::network::Wires;
+use super::network::LinkManager;
 use crate::clock;
 
 /// An impairment of the frames sent to a host. Displayed in `tc qdisc` syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rough {
+pub enum Impairment {
     /// Drops a percentage of the frames.
     Lost {
         /// 0 to 100.
@@ -50,11 +50,11 @@ pub enum Rough {
 }
 
 /// Maximum queueing delay under a rate limit.
-const PATIENCE_US: u64 = 400_000;
+const MAX_QUEUE_DELAY_US: u64 = 400_000;
 /// Burst size of the rate limit, in bits.
 const BURST_BITS: u64 = 16_384 * 8;
 
-impl fmt::Display for Rough {
+impl fmt::Display for Impairment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Lost { percent } => write!(f, "netem loss {percent}%"),
@@ -73,15 +73,15 @@ impl fmt::Display for Rough {
 }
 
 /// Applies an impairment to each frame in turn.
-struct Fate {
-    how: Rough,
+struct FrameScheduler {
+    how: Impairment,
     dice: StdRng,
     /// Time at which the rate limiter's queue will be empty.
     free_us: u64,
 }
 
-impl Fate {
-    fn new(how: Rough, seed: u64) -> Self {
+impl FrameScheduler {
+    fn new(how: Impairment, seed: u64) -> Self {
         Self {
             how,
             dice: StdRng::seed_from_u64(seed),
@@ -90,22 +90,22 @@ impl Fate {
     }
 
     /// Returns the delivery times (none, one or two) of a frame received now.
-    fn of(&mut self, now_us: u64, bytes: usize) -> [Option<u64>; 2] {
+    fn delivery_times(&mut self, now_us: u64, bytes: usize) -> [Option<u64>; 2] {
         let drawn = self.dice.random_range(0..100);
         match self.how {
-            Rough::Lost { percent } => [(drawn >= percent).then_some(now_us), None],
-            Rough::Twice { percent } => [Some(now_us), (drawn < percent).then_some(now_us)],
-            Rough::Late { ahead_percent, .. } if drawn < ahead_percent => [Some(now_us), None],
-            Rough::Late { ms, spread_ms, .. } => {
+            Impairment::Lost { percent } => [(drawn >= percent).then_some(now_us), None],
+            Impairment::Twice { percent } => [Some(now_us), (drawn < percent).then_some(now_us)],
+            Impairment::Late { ahead_percent, .. } if drawn < ahead_percent => [Some(now_us), None],
+            Impairment::Late { ms, spread_ms, .. } => {
                 let (least, most) = (ms.saturating_sub(spread_ms), ms + spread_ms);
                 let late_us = self.dice.random_range(least * 1000..=most * 1000);
                 [Some(now_us + late_us), None]
             }
-            Rough::Narrow { kbit } => {
+            Impairment::Narrow { kbit } => {
                 let us = |bits: u64| bits * 1000 / kbit.max(1);
                 let rested = self.free_us.max(now_us.saturating_sub(us(BURST_BITS)));
                 let through = rested + us(bytes as u64 * 8);
-                if through > now_us + PATIENCE_US {
+                if through > now_us + MAX_QUEUE_DELAY_US {
                     return [None, None];
                 }
                 self.free_us = through;
@@ -116,37 +116,42 @@ impl Fate {
 }
 
 /// An installed impairment.
-pub(super) struct Laid {
+pub(super) struct InstalledImpairment {
     carrier: JoinHandle<()>,
 }
 
-impl Laid {
+impl InstalledImpairment {
     /// Inserts the impairment between the bridge `lan` and a host's link.
-    pub(super) async fn lay(lan: &str, host: &str, how: Rough, seed: u64) -> io::Result<Self> {
-        let wires = Wires::connect()?;
+    pub(super) async fn install(
+        lan: &str,
+        host: &str,
+        how: Impairment,
+        seed: u64,
+    ) -> io::Result<Self> {
+        let wires = LinkManager::connect()?;
         let [into, out, bridge] = ["in", "out", "br"].map(|end| format!("{host}.{end}"));
-        let (entry, exit) = (tap(&into)?, tap(&out)?);
-        wires.bridge(&bridge).await?;
+        let (entry, exit) = (open_tap(&into)?, open_tap(&out)?);
+        wires.create_bridge(&bridge).await?;
         let plugged = async {
-            wires.plug_into(&bridge, &out).await?;
-            wires.plug_into(lan, &into).await?;
-            wires.lay_to(&bridge, host).await
+            wires.attach_and_bring_up(&bridge, &out).await?;
+            wires.attach_and_bring_up(lan, &into).await?;
+            wires.attach(&bridge, host).await
         };
         if let Err(e) = plugged.await {
             wires.remove(&bridge).await?;
             return Err(e);
         }
-        let carrier = tokio::spawn(carry(entry, exit, Fate::new(how, seed)));
+        let carrier = tokio::spawn(forward_frames(entry, exit, FrameScheduler::new(how, seed)));
         Ok(Self { carrier })
     }
 
     /// Removes the impairment and reattaches the host's link, if it still exists, to the bridge.
-    pub(super) async fn take_away(self, lan: &str, host: &str) -> io::Result<()> {
+    pub(super) async fn remove(self, lan: &str, host: &str) -> io::Result<()> {
         self.carrier.abort();
         // The tap devices are removed when the task ends.
         drop(self.carrier.await);
-        let wires = Wires::connect()?;
-        match wires.lay_to(lan, host).await {
+        let wires = LinkManager::connect()?;
+        match wires.attach(lan, host).await {
             // The host lost power, and the link was removed with its network namespace.
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             done => done?,
@@ -155,7 +160,7 @@ impl Laid {
     }
 }
 
-fn tap(name: &str) -> io::Result<Tun> {
+fn open_tap(name: &str) -> io::Result<Tun> {
     let made = Tun::builder().name(name).tap().up().build();
     let made =
         made.map_err(|e| io::Error::other(format!("failed to create device {name}: {e}")))?;
@@ -168,10 +173,10 @@ fn tap(name: &str) -> io::Result<Tun> {
 }
 
 /// A queued frame: delivery time, sequence number and contents.
-type Waiting = Reverse<(u64, u64, Vec<u8>)>;
+type QueuedFrame = Reverse<(u64, u64, Vec<u8>)>;
 
-async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
-    let mut waiting: BinaryHeap<Waiting> = BinaryHeap::new();
+async fn forward_frames(entry: Tun, exit: Tun, mut fate: FrameScheduler) {
+    let mut waiting: BinaryHeap<QueuedFrame> = BinaryHeap::new();
     let mut count = 0;
     let (mut to_host, mut from_host) = (vec![0; 65_536], vec![0; 65_536]);
     loop {
@@ -188,7 +193,7 @@ async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
             read = entry.recv(&mut to_host) => {
                 let Ok(bytes) = read else { return };
                 let frame = &to_host[..bytes];
-                for at in fate.of(clock::boot_us(), bytes).into_iter().flatten() {
+                for at in fate.delivery_times(clock::boot_us(), bytes).into_iter().flatten() {
                     count += 1;
                     waiting.push(Reverse((at, count, frame.to_vec())));
                 }
@@ -202,16 +207,20 @@ async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::Impairment as Rough;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// Sends one frame per millisecond for a second, and returns the send and delivery times.
-    fn second(how: Rough, bytes: usize) -> Vec<(u64, u64)> {
-        let mut fate = Fate::new(how, 7);
+    fn second(how: Impairment, bytes: usize) -> Vec<(u64, u64)> {
+        let mut fate = FrameScheduler::new(how, 7);
         let sent = (0..1000).map(|ms| 10_000_000 + ms * 1000);
         sent.flat_map(|us| {
-            let times = fate.of(us, bytes);
+            let times = fate.delivery_times(us, bytes);
             times.into_iter().flatten().map(move |at| (us, at))
         })
         .collect()
@@ -219,15 +228,15 @@ mod tests {
 
     #[test]
     fn drops_and_duplicates_the_given_percentage() {
-        let lost = 1000 - second(Rough::Lost { percent: 30 }, 100).len();
+        let lost = 1000 - second(Impairment::Lost { percent: 30 }, 100).len();
         assert!((250..350).contains(&lost), "{lost}");
-        let twice = second(Rough::Twice { percent: 20 }, 100).len() - 1000;
+        let twice = second(Impairment::Twice { percent: 20 }, 100).len() - 1000;
         assert!((150..250).contains(&twice), "{twice}");
     }
 
     #[test]
     fn delayed_frames_are_reordered() {
-        let how = Rough::Late {
+        let how = Impairment::Late {
             ms: 50,
             spread_ms: 20,
             ahead_percent: 25,
@@ -245,13 +254,13 @@ mod tests {
     #[test]
     fn rate_limit_caps_throughput_and_drops_on_queue_overflow() {
         // 1,000 frames of 1,000 bytes are 8 Mbit.
-        let all = second(Rough::Narrow { kbit: 1000 }, 1000);
+        let all = second(Impairment::Narrow { kbit: 1000 }, 1000);
         let bits = all.len() as u64 * 8000;
-        let most = 1_000_000 + BURST_BITS + PATIENCE_US;
+        let most = 1_000_000 + BURST_BITS + MAX_QUEUE_DELAY_US;
         assert!((1_000_000..=most).contains(&bits), "{bits}");
-        assert!(all.iter().all(|(sent, at)| at - sent <= PATIENCE_US));
+        assert!(all.iter().all(|(sent, at)| at - sent <= MAX_QUEUE_DELAY_US));
         assert!(all.windows(2).all(|two| two[0].1 <= two[1].1), "in order");
-        let wide = second(Rough::Narrow { kbit: 100_000 }, 1000);
+        let wide = second(Impairment::Narrow { kbit: 100_000 }, 1000);
         assert!(wide.iter().all(|(sent, at)| sent == at) && wide.len() == 1000);
     }
 }

@@ -21,21 +21,21 @@ use nix::mount::{MsFlags, mount};
 use rustix::process::{Pid, Signal};
 
 use super::disks::Disks;
-use super::fence::Switch;
-use super::host_init::{News, Order};
-use super::impairment::{Laid, Rough};
-use super::network::Wires;
+use super::fence::PowerSwitch;
+use super::host_init::{HostCommand, HostEvent};
+use super::impairment::{Impairment, InstalledImpairment};
+use super::network::LinkManager;
 use crate::clock;
 
 /// The name of the client machine.
 pub const CLIENT: &str = "client";
-const LAN: &str = "lan";
-const SERVICE: &str = "svc";
+const LAN_BRIDGE: &str = "lan";
+const SERVICE_BRIDGE: &str = "svc";
 const BOOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Lab configuration.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct LabConfig {
     /// Number of cluster hosts, named host1, host2, ...
     pub hosts: u8,
     /// Path of the `systole` binary that the hosts run.
@@ -95,7 +95,7 @@ pub struct Output {
 
 /// Interval during which a host held an address, in microseconds since boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Held {
+pub struct AddressHold {
     /// Start of the interval.
     pub from_us: u64,
     /// End of the interval, or `None` while the address is still held.
@@ -104,7 +104,7 @@ pub struct Held {
 
 /// Interval during which two hosts held the same address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Twice {
+pub struct AddressOverlap {
     /// The two hosts.
     pub hosts: [String; 2],
     /// Start, in microseconds since boot.
@@ -116,24 +116,24 @@ pub struct Twice {
 /// A set of simulated hosts with their network and power switch.
 pub struct Lab {
     dir: PathBuf,
-    plan: Plan,
+    plan: LabConfig,
     runtime: tokio::runtime::Runtime,
     hosts: BTreeMap<String, Host>,
-    switch: Arc<Switch>,
+    switch: Arc<PowerSwitch>,
     pub(super) disks: Disks,
     /// Active network impairments, by host.
-    rough: Mutex<BTreeMap<String, Laid>>,
+    rough: Mutex<BTreeMap<String, InstalledImpairment>>,
     next_key: Mutex<u64>,
 }
 
 struct Host {
     number: u8,
-    state: Arc<(Mutex<State>, Condvar)>,
+    state: Arc<(Mutex<HostState>, Condvar)>,
     orders: Mutex<Option<ChildStdin>>,
 }
 
 #[derive(Default)]
-struct State {
+struct HostState {
     pid: Option<i32>,
     ready: bool,
     done: u32,
@@ -147,31 +147,31 @@ struct State {
 impl Lab {
     /// Creates the switch and the client, and boots all hosts. [`super::enclose::enclose`] must
     /// have been called.
-    pub fn build(plan: Plan) -> Result<Self, LabError> {
+    pub fn build(plan: LabConfig) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
-        broken("create the lab directory", fs::create_dir_all(&dir))?;
+        with_lab_context("create the lab directory", fs::create_dir_all(&dir))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build();
-        let runtime = broken("start a runtime", runtime)?;
+        let runtime = with_lab_context("start a runtime", runtime)?;
         let built = runtime.block_on(async {
-            let wires = Wires::connect()?;
-            wires.address("lo", Ipv4Addr::LOCALHOST, 8).await?;
-            wires.bridge(LAN).await?;
+            let wires = LinkManager::connect()?;
+            wires.add_address("lo", Ipv4Addr::LOCALHOST, 8).await?;
+            wires.create_bridge(LAN_BRIDGE).await?;
             if plan.service_network {
-                wires.bridge(SERVICE).await?;
+                wires.create_bridge(SERVICE_BRIDGE).await?;
             }
             Ok(())
         });
-        broken("build the network", built)?;
-        let switch = broken(
+        with_lab_context("build the network", built)?;
+        let switch = with_lab_context(
             "start the power switch",
-            Switch::start(&dir, plan.fence_delay, plan.service_network),
+            PowerSwitch::start(&dir, plan.fence_delay, plan.service_network),
         )?;
-        let disks = broken(
+        let disks = with_lab_context(
             "create the hosts' disks",
-            Disks::make(&runtime, &plan, &dir),
+            Disks::create(&runtime, &plan, &dir),
         )?;
         let mut lab = Self {
             dir,
@@ -185,15 +185,15 @@ impl Lab {
         };
         lab.install()?;
         for number in 1..=lab.plan.hosts {
-            lab.add(&format!("host{number}"), number)?;
+            lab.add_host(&format!("host{number}"), number)?;
         }
-        lab.add(CLIENT, 250)?;
+        lab.add_host(CLIENT, 250)?;
         Ok(lab)
     }
 
-    fn add(&mut self, name: &str, number: u8) -> Result<(), LabError> {
-        broken("create a host's disk", fs::create_dir_all(self.disk(name)))?;
-        broken(
+    fn add_host(&mut self, name: &str, number: u8) -> Result<(), LabError> {
+        with_lab_context("create a host's disk", fs::create_dir_all(self.disk(name)))?;
+        with_lab_context(
             "create a host's directory",
             fs::create_dir_all(self.dir.join(name)),
         )?;
@@ -216,13 +216,13 @@ impl Lab {
         };
         // Bind-mount the binary, because hosts do not see all directories of this machine.
         let program = &self.program();
-        broken("install programs", show(&self.plan.program, program))?;
+        with_lab_context("install programs", bind_mount(&self.plan.program, program))?;
         for name in ["systole", "crm", "fence_netns"] {
-            broken("install programs", link(program, self.bin().join(name)))?;
+            with_lab_context("install programs", link(program, self.bin().join(name)))?;
         }
         let agents = self.ocf_root().join("resource.d");
         for name in crate::agents::NATIVE {
-            broken(
+            with_lab_context(
                 "install agents",
                 link(program, agents.join("systole").join(name)),
             )?;
@@ -233,10 +233,10 @@ impl Lab {
         ] {
             let from = Path::new("/usr/lib/ocf").join(from);
             if from.is_dir() {
-                broken("install agents", link(&from, agents.join(to)))?;
+                with_lab_context("install agents", link(&from, agents.join(to)))?;
             }
         }
-        broken(
+        with_lab_context(
             "install agents",
             link(Path::new("/usr/lib/ocf/lib"), self.ocf_root().join("lib")),
         )?;
@@ -321,16 +321,16 @@ impl Lab {
     /// Powers a host on: creates its namespaces, links and addresses. Starts no programs.
     pub fn boot(&self, name: &str) -> Result<(), LabError> {
         let host = self.host(name)?;
-        let disk = self.disks.of(name);
+        let disk = self.disks.for_host(name);
         if let Some(disk) = &disk {
-            broken(&format!("mount the disk of {name}"), disk.mount())?;
+            with_lab_context(&format!("mount the disk of {name}"), disk.mount())?;
         }
         {
             let mut state = lock(&host.state.0);
             let addresses = std::mem::take(&mut state.addresses);
-            *state = State {
+            *state = HostState {
                 addresses,
-                ..State::default()
+                ..HostState::default()
             };
         }
         #[expect(
@@ -339,7 +339,7 @@ impl Lab {
         )]
         let mut power = Command::new(&self.plan.program);
         power.arg("lab-host").arg(name).arg(&self.dir);
-        let mut power = broken(
+        let mut power = with_lab_context(
             "start a host",
             power.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn(),
         )?;
@@ -349,12 +349,12 @@ impl Lab {
         thread::spawn(move || {
             for line in BufReader::new(news.expect("standard output is piped")).lines() {
                 match line.ok().and_then(|line| serde_json::from_str(&line).ok()) {
-                    Some(news) => note(&state, news),
+                    Some(news) => record_event(&state, news),
                     None => break,
                 }
             }
             drop(power.wait());
-            note_power_cut(&state);
+            record_power_cut(&state);
         });
         // Either message may come first.
         let pid = self.wait_for(name, "boot", BOOT_TIMEOUT, |state| {
@@ -362,25 +362,27 @@ impl Lab {
         })?;
         self.smooth(name)?;
         let mut cards = vec![(
-            LAN,
+            LAN_BRIDGE,
             name.to_owned(),
             "eth0",
             Ipv4Addr::new(10, 77, 0, host.number),
         )];
         if self.plan.service_network {
             let ip = Ipv4Addr::new(10, 78, 0, host.number);
-            cards.push((SERVICE, format!("{name}.svc"), "eth1", ip));
+            cards.push((SERVICE_BRIDGE, format!("{name}.svc"), "eth1", ip));
         }
         for (net, (bridge, port, card, ip)) in cards.into_iter().enumerate() {
             let mac = [2, 0x77, 0, 0, net as u8, host.number];
-            let cabled = self
-                .runtime
-                .block_on(async { Wires::connect()?.cable(bridge, &port, card, mac, pid).await });
-            broken(&format!("connect {name} to the network"), cabled)?;
+            let cabled = self.runtime.block_on(async {
+                LinkManager::connect()?
+                    .create_veth(bridge, &port, card, mac, pid)
+                    .await
+            });
+            with_lab_context(&format!("connect {name} to the network"), cabled)?;
             let done = lock(&host.state.0).done;
-            self.order(
+            self.send_command(
                 name,
-                &Order::Address {
+                &HostCommand::Address {
                     link: card.to_owned(),
                     ip,
                     prefix: 24,
@@ -390,7 +392,7 @@ impl Lab {
                 (s.done > done).then_some(())
             })?;
         }
-        self.switch.connect(name, pid, disk);
+        self.switch.register_host(name, pid, disk);
         Ok(())
     }
 
@@ -411,9 +413,9 @@ impl Lab {
 
     /// Unplugs all of the host's cables at the switch. The host keeps running.
     pub fn cut(&self, name: &str) -> Result<(), LabError> {
-        self.plug(name, false)?;
+        self.set_port_up(name, false)?;
         if self.plan.service_network {
-            self.plug(&format!("{name}.svc"), false)
+            self.set_port_up(&format!("{name}.svc"), false)
         } else {
             Ok(())
         }
@@ -422,24 +424,24 @@ impl Lab {
     /// Unplugs only the link to the other hosts. The client can still reach the host on the service
     /// network.
     pub fn cut_from_hosts(&self, name: &str) -> Result<(), LabError> {
-        self.plug(name, false)
+        self.set_port_up(name, false)
     }
 
     /// Reconnects all of the host's cables.
     pub fn heal(&self, name: &str) -> Result<(), LabError> {
-        self.plug(name, true)?;
+        self.set_port_up(name, true)?;
         if self.plan.service_network {
-            self.plug(&format!("{name}.svc"), true)
+            self.set_port_up(&format!("{name}.svc"), true)
         } else {
             Ok(())
         }
     }
 
-    fn plug(&self, port: &str, up: bool) -> Result<(), LabError> {
+    fn set_port_up(&self, port: &str, up: bool) -> Result<(), LabError> {
         let done = self
             .runtime
-            .block_on(async { Wires::connect()?.plug(port, up).await });
-        broken(&format!("change the link state of {port}"), done)
+            .block_on(async { LinkManager::connect()?.set_port_up(port, up).await });
+        with_lab_context(&format!("change the link state of {port}"), done)
     }
 
     /// Impairs traffic to the host on its cluster link, replacing any previous impairment. The same
@@ -447,10 +449,12 @@ impl Lab {
     ///
     /// # Errors
     /// Fails if no tap device can be created because `/dev/net/tun` is missing or inaccessible.
-    pub fn roughen(&self, name: &str, how: Rough, seed: u64) -> Result<(), LabError> {
+    pub fn roughen(&self, name: &str, how: Impairment, seed: u64) -> Result<(), LabError> {
         self.smooth(name)?;
-        let laid = self.runtime.block_on(Laid::lay(LAN, name, how, seed));
-        let laid = broken(&format!("add a network impairment for {name}"), laid)?;
+        let laid = self
+            .runtime
+            .block_on(InstalledImpairment::install(LAN_BRIDGE, name, how, seed));
+        let laid = with_lab_context(&format!("add a network impairment for {name}"), laid)?;
         lock(&self.rough).insert(name.to_owned(), laid);
         Ok(())
     }
@@ -460,8 +464,8 @@ impl Lab {
         let Some(laid) = lock(&self.rough).remove(name) else {
             return Ok(());
         };
-        let done = self.runtime.block_on(laid.take_away(LAN, name));
-        broken(&format!("remove the network impairment for {name}"), done)
+        let done = self.runtime.block_on(laid.remove(LAN_BRIDGE, name));
+        with_lab_context(&format!("remove the network impairment for {name}"), done)
     }
 
     /// Starts or ends a one-way partition in which the host can send but not receive. Returns
@@ -474,21 +478,22 @@ impl Lab {
         };
         // With flooding and learning disabled, the bridge forwards nothing to this port.
         let flags = format!("flood {on} mcast_flood {on} bcast_flood {on} learning {on} {flush}");
-        self.iproute(
+        self.run_iproute(
             "ip",
             &format!("link set dev {name} type bridge_slave {flags}"),
         )
     }
 
-    fn iproute(&self, program: &str, line: &str) -> bool {
+    fn run_iproute(&self, program: &str, line: &str) -> bool {
         let words = line.split_whitespace();
         // `tc` is in an sbin directory, which is usually only in root's `PATH`.
-        let spec = crate::process::Spec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-        let spec = words.fold(spec, crate::process::Spec::arg);
+        let spec =
+            crate::process::ProcessSpec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+        let spec = words.fold(spec, crate::process::ProcessSpec::arg);
         let ended = self
             .runtime
             .block_on(crate::process::run(spec, std::future::pending()));
-        matches!(ended.how, crate::process::How::Exited(0))
+        matches!(ended.how, crate::process::ProcessExit::Exited(0))
     }
 
     /// Starts a program in a host; its output is appended to [`Lab::log`] `what`.
@@ -500,10 +505,10 @@ impl Lab {
         env: &[(&str, String)],
     ) -> Result<Job, LabError> {
         let log = self.log(name, what);
-        self.start_into(name, argv, env, log.clone(), log)
+        self.start_redirected(name, argv, env, log.clone(), log)
     }
 
-    fn start_into(
+    fn start_redirected(
         &self,
         name: &str,
         argv: &[&str],
@@ -516,7 +521,7 @@ impl Lab {
             *next += 1;
             *next
         };
-        let order = Order::Start {
+        let order = HostCommand::Start {
             key,
             argv: argv.iter().map(|&word| word.to_owned()).collect(),
             env: env
@@ -526,7 +531,7 @@ impl Lab {
             out,
             err,
         };
-        self.order(name, &order)?;
+        self.send_command(name, &order)?;
         let what = format!("start {}", argv.join(" "));
         let failure = self.wait_for(name, &what, BOOT_TIMEOUT, |state| {
             let failed = state.failed.iter().find(|(k, _)| *k == Some(key));
@@ -558,7 +563,7 @@ impl Lab {
         let stamp = clock::boot_us();
         let file = |what: &str| self.dir.join(name).join(format!("run-{stamp}.{what}"));
         let (out, err) = (file("out"), file("err"));
-        let job = self.start_into(name, argv, env, out.clone(), err.clone())?;
+        let job = self.start_redirected(name, argv, env, out.clone(), err.clone())?;
         let code = match self.ended(&job, limit) {
             Ok(code) => code,
             Err(e) => {
@@ -601,9 +606,9 @@ impl Lab {
 
     /// Sends a signal to a program.
     pub fn signal(&self, job: &Job, signal: Signal) -> Result<(), LabError> {
-        self.order(
+        self.send_command(
             &job.host,
-            &Order::Signal {
+            &HostCommand::Signal {
                 key: job.key,
                 signal: signal.as_raw(),
             },
@@ -612,16 +617,16 @@ impl Lab {
 
     /// Returns the intervals during which a host held an address, according to the kernel rather
     /// than the cluster status.
-    pub fn held(&self, name: &str, ip: Ipv4Addr) -> Vec<Held> {
+    pub fn held(&self, name: &str, ip: Ipv4Addr) -> Vec<AddressHold> {
         let Ok(host) = self.host(name) else {
             return Vec::new();
         };
-        let mut all: Vec<Held> = Vec::new();
+        let mut all: Vec<AddressHold> = Vec::new();
         for &(event, here, at_us) in &lock(&host.state.0).addresses {
             let open = all.last_mut().filter(|held| held.until_us.is_none());
             match (event, here, open) {
                 (Some(it), true, None) if it == ip => {
-                    all.push(Held {
+                    all.push(AddressHold {
                         from_us: at_us,
                         until_us: None,
                     });
@@ -630,7 +635,7 @@ impl Lab {
                 // Prefer the switch's timestamp, because we learn of the processes' exit later than
                 // it does.
                 (None, _, Some(held)) => {
-                    let died = self.switch.died(name, at_us);
+                    let died = self.switch.last_power_off(name, at_us);
                     let died = died.filter(|died| *died >= held.from_us);
                     held.until_us = Some(died.unwrap_or(at_us));
                 }
@@ -657,7 +662,7 @@ impl Lab {
     }
 
     /// Returns each interval during which two hosts held the address at once.
-    pub fn held_twice(&self, ip: Ipv4Addr) -> Vec<Twice> {
+    pub fn held_twice(&self, ip: Ipv4Addr) -> Vec<AddressOverlap> {
         let now = clock::boot_us();
         let spans: Vec<(String, u64, u64)> = self
             .names()
@@ -674,7 +679,7 @@ impl Lab {
                 let from_us = *from.max(other_from);
                 let for_us = until.min(other_until).saturating_sub(from_us);
                 if one != other && for_us > 0 {
-                    all.push(Twice {
+                    all.push(AddressOverlap {
                         hosts: [one.clone(), other.clone()],
                         from_us,
                         for_us,
@@ -691,14 +696,14 @@ impl Lab {
             .ok_or_else(|| LabError::Off(name.to_owned()))
     }
 
-    fn order(&self, name: &str, order: &Order) -> Result<(), LabError> {
+    fn send_command(&self, name: &str, order: &HostCommand) -> Result<(), LabError> {
         let line = serde_json::to_string(order).map_err(io::Error::other);
-        let line = broken("encode a command", line)?;
+        let line = with_lab_context("encode a command", line)?;
         let mut orders = lock(&self.host(name)?.orders);
         let pipe = orders
             .as_mut()
             .ok_or_else(|| LabError::Off(name.to_owned()))?;
-        broken(
+        with_lab_context(
             &format!("send a command to {name}"),
             writeln!(pipe, "{line}"),
         )
@@ -709,7 +714,7 @@ impl Lab {
         name: &str,
         what: &str,
         limit: Duration,
-        ready: impl Fn(&State) -> Option<T>,
+        ready: impl Fn(&HostState) -> Option<T>,
     ) -> Result<T, LabError> {
         let (state, changed) = &*self.host(name)?.state;
         let mut result = None;
@@ -728,7 +733,7 @@ impl Lab {
 }
 
 /// Bind-mounts a file at another path.
-fn show(file: &Path, at: &Path) -> io::Result<()> {
+fn bind_mount(file: &Path, at: &Path) -> io::Result<()> {
     if let Some(parent) = at.parent() {
         fs::create_dir_all(parent)?;
     }
@@ -737,21 +742,21 @@ fn show(file: &Path, at: &Path) -> io::Result<()> {
     Ok(mount(Some(file), at, none, MsFlags::MS_BIND, none)?)
 }
 
-fn note(state: &(Mutex<State>, Condvar), news: News) {
+fn record_event(state: &(Mutex<HostState>, Condvar), news: HostEvent) {
     let mut guard = lock(&state.0);
     match news {
-        News::Born { pid } => guard.pid = Some(pid),
-        News::Ready => guard.ready = true,
-        News::Done => guard.done += 1,
-        News::Started { key, pid } => drop(guard.started.insert(key, pid)),
-        News::Ended { key, code } => drop(guard.ended.insert(key, code)),
-        News::Address { ip, here, at_us } => guard.addresses.push((Some(ip), here, at_us)),
-        News::Failed { key, why } => guard.failed.push((key, why)),
+        HostEvent::Born { pid } => guard.pid = Some(pid),
+        HostEvent::Ready => guard.ready = true,
+        HostEvent::Done => guard.done += 1,
+        HostEvent::Started { key, pid } => drop(guard.started.insert(key, pid)),
+        HostEvent::Ended { key, code } => drop(guard.ended.insert(key, code)),
+        HostEvent::Address { ip, here, at_us } => guard.addresses.push((Some(ip), here, at_us)),
+        HostEvent::Failed { key, why } => guard.failed.push((key, why)),
     }
     state.1.notify_all();
 }
 
-fn note_power_cut(state: &(Mutex<State>, Condvar)) {
+fn record_power_cut(state: &(Mutex<HostState>, Condvar)) {
     let mut guard = lock(&state.0);
     guard.ready = false;
     guard.addresses.push((None, false, clock::boot_us()));
@@ -777,9 +782,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) fn broken<T>(what: &str, done: io::Result<T>) -> Result<T, LabError> {
+pub(super) fn with_lab_context<T>(what: &str, done: io::Result<T>) -> Result<T, LabError> {
     done.map_err(|cause| LabError::Broken {
         what: what.to_owned(),
         cause,
     })
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AddressHold as Held;
+#[doc(hidden)]
+pub use self::AddressOverlap as Twice;
+#[doc(hidden)]
+pub use self::LabConfig as Plan;

@@ -39,8 +39,8 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         .first()
         .is_some_and(|name| name.ends_with("fence_netns"));
     match words.as_slice() {
-        _ if fence_agent => Some(fence::agent(&words[1..])),
-        [_, "agent", "fence_netns", rest @ ..] => Some(fence::agent(rest)),
+        _ if fence_agent => Some(fence::fence_agent_main(&words[1..])),
+        [_, "agent", "fence_netns", rest @ ..] => Some(fence::fence_agent_main(rest)),
         [_, "demo", rest @ ..] => Some(run::main(rest)),
         [_, "lab", "chaos", rest @ ..] => Some(chaos::main(rest)),
         [_, "lab", "calm", rest @ ..] => Some(soak::main(rest)),

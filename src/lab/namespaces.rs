@@ -17,14 +17,14 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::Signal;
 
-use super::disk_freezer::{self, KEEPER, Keeper};
+use super::disk_freezer::{self, DiskFreezer, FREEZER_ROLE};
 
 /// Environment variable that tells a re-executed process its role.
-pub(super) const INSIDE: &str = "SYSTOLE_LAB_INSIDE";
+pub(super) const ROLE_ENV: &str = "SYSTOLE_LAB_INSIDE";
 
 /// Whether this process is outside or inside the namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side {
+pub enum NamespaceSide {
     /// The child process did the work inside the namespaces and exited with this status.
     Outside(u8),
     /// This process is inside the private namespaces and should do the work.
@@ -33,7 +33,7 @@ pub enum Side {
 
 /// Error entering private namespaces.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
+pub enum NamespaceError {
     /// The kernel or the system configuration denied the request.
     #[error(
         "failed to create private namespaces: {0}; run as root, or allow user namespaces (sysctl \
@@ -48,19 +48,19 @@ pub enum Refused {
 
 /// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
 /// Call this first in `main`, because creating a user namespace requires a single-threaded process.
-pub fn enclose() -> Result<Side, Refused> {
-    let part = env::var_os(INSIDE);
-    if part.as_ref().is_some_and(|part| part == KEEPER) {
-        disk_freezer::keep()?;
-        return Ok(Side::Outside(0));
+pub fn enclose() -> Result<NamespaceSide, NamespaceError> {
+    let part = env::var_os(ROLE_ENV);
+    if part.as_ref().is_some_and(|part| part == FREEZER_ROLE) {
+        disk_freezer::run_freezer()?;
+        return Ok(NamespaceSide::Outside(0));
     }
     if part.is_some() {
         // If the outer process is killed, this process (PID 1) is killed too, and with it the whole
         // namespace.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)?;
-        furnish()?;
-        return Ok(Side::Inside);
+        mount_run_and_proc()?;
+        return Ok(NamespaceSide::Inside);
     }
     let spaces = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
@@ -68,13 +68,13 @@ pub fn enclose() -> Result<Side, Refused> {
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
     let root = rustix::process::geteuid().is_root();
-    let keeper = root.then(Keeper::start).transpose()?;
+    let keeper = root.then(DiskFreezer::start).transpose()?;
     if !(root && unshare(spaces).is_ok()) {
         let (uid, gid) = (
             rustix::process::geteuid().as_raw(),
             rustix::process::getegid().as_raw(),
         );
-        unshare(spaces | CloneFlags::CLONE_NEWUSER).map_err(Refused::Namespaces)?;
+        unshare(spaces | CloneFlags::CLONE_NEWUSER).map_err(NamespaceError::Namespaces)?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("0 {uid} 1"))?;
         fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;
@@ -86,31 +86,31 @@ pub fn enclose() -> Result<Side, Refused> {
     let mut again = Command::new("/proc/self/exe");
     let status = again
         .args(env::args_os().skip(1))
-        .env(INSIDE, "1")
-        .envs(keeper.iter().map(Keeper::address))
+        .env(ROLE_ENV, "1")
+        .envs(keeper.iter().map(DiskFreezer::socket_env))
         .status()?;
     drop(keeper);
     let code = status
         .code()
         .unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
-    Ok(Side::Outside(u8::try_from(code).unwrap_or(1)))
+    Ok(NamespaceSide::Outside(u8::try_from(code).unwrap_or(1)))
 }
 
 /// PID of this process in the outer PID namespace.
-static OUTSIDE: OnceLock<PathBuf> = OnceLock::new();
+static OUTER_PID: OnceLock<PathBuf> = OnceLock::new();
 
 /// Returns the path by which processes outside the namespaces can reach a file inside.
-pub(super) fn from_outside(file: &Path) -> PathBuf {
-    let own = OUTSIDE.get().map(|own| Path::new("/proc").join(own));
+pub(super) fn outer_path(file: &Path) -> PathBuf {
+    let own = OUTER_PID.get().map(|own| Path::new("/proc").join(own));
     let file_below = file.strip_prefix("/").unwrap_or(file);
     own.map_or_else(|| file.to_owned(), |own| own.join("root").join(file_below))
 }
 
 /// Mounts a private `/run`, and a `/proc` for our PID namespace.
-fn furnish() -> io::Result<()> {
-    make_private()?;
+fn mount_run_and_proc() -> io::Result<()> {
+    make_mounts_private()?;
     // Until the mount below, `/proc` still belongs to the outer namespace.
-    OUTSIDE.get_or_init(|| fs::read_link("/proc/self").unwrap_or_default());
+    OUTER_PID.get_or_init(|| fs::read_link("/proc/self").unwrap_or_default());
     // This fails where /proc is masked, as in some containers. The outer one is used then.
     let _ = mount(
         Some("proc"),
@@ -130,8 +130,14 @@ fn furnish() -> io::Result<()> {
 }
 
 /// Disables mount propagation to the outer namespace.
-fn make_private() -> io::Result<()> {
+fn make_mounts_private() -> io::Result<()> {
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)?;
     Ok(())
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::NamespaceError as Refused;
+#[doc(hidden)]
+pub use self::NamespaceSide as Side;

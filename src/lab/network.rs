@@ -10,11 +10,11 @@ use netlink_packet_route::link::LinkMessage;
 use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVeth};
 
 /// A netlink connection in the namespace of the calling thread.
-pub(super) struct Wires {
+pub(super) struct LinkManager {
     handle: Handle,
 }
 
-impl Wires {
+impl LinkManager {
     /// Must be called inside a tokio runtime.
     pub(super) fn connect() -> io::Result<Self> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
@@ -22,9 +22,9 @@ impl Wires {
         Ok(Self { handle })
     }
 
-    pub(super) async fn bridge(&self, name: &str) -> io::Result<()> {
+    pub(super) async fn create_bridge(&self, name: &str) -> io::Result<()> {
         let bridge = LinkBridge::new(name).forward_delay(0).up().build();
-        told(
+        with_link_context(
             "create bridge",
             name,
             self.handle.link().add(bridge).execute().await,
@@ -33,7 +33,7 @@ impl Wires {
 
     /// Creates a veth pair from `port` on the bridge to the interface `inner` in the network
     /// namespace of process `pid`.
-    pub(super) async fn cable(
+    pub(super) async fn create_veth(
         &self,
         bridge: &str,
         port: &str,
@@ -43,44 +43,44 @@ impl Wires {
     ) -> io::Result<()> {
         // The kernel destroys a dead host's namespace asynchronously, possibly between the lookup
         // and the removal.
-        if let Ok(old) = self.index(port).await {
+        if let Ok(old) = self.link_index(port).await {
             let removed = self.handle.link().del(old).execute().await;
-            if self.index(port).await.is_ok() {
-                told("remove link", port, removed)?;
+            if self.link_index(port).await.is_ok() {
+                with_link_context("remove link", port, removed)?;
             }
         }
         let far = format!("{port}.far");
         let pair = LinkVeth::new(port, &far).build();
-        told(
+        with_link_context(
             "create link",
             port,
             self.handle.link().add(pair).execute().await,
         )?;
-        let far_end = LinkUnspec::new_with_index(self.index(&far).await?)
+        let far_end = LinkUnspec::new_with_index(self.link_index(&far).await?)
             .address(mac.to_vec())
             .name(inner.to_owned())
             .setns_by_pid(pid.cast_unsigned())
             .build();
-        told(
+        with_link_context(
             "move link",
             port,
             self.handle.link().set(far_end).execute().await,
         )?;
-        self.plug_into(bridge, port).await
+        self.attach_and_bring_up(bridge, port).await
     }
 
     /// Attaches a link to a bridge, detaching it from its current one, and brings it up.
-    pub(super) async fn plug_into(&self, bridge: &str, port: &str) -> io::Result<()> {
-        self.lay_to(bridge, port).await?;
-        self.plug(port, true).await
+    pub(super) async fn attach_and_bring_up(&self, bridge: &str, port: &str) -> io::Result<()> {
+        self.attach(bridge, port).await?;
+        self.set_port_up(port, true).await
     }
 
     /// Attaches a link to a bridge without bringing it up, because a powered-off host's network
     /// stack lingers for a while.
-    pub(super) async fn lay_to(&self, bridge: &str, port: &str) -> io::Result<()> {
-        let bridge = self.index(bridge).await?;
-        let near = LinkUnspec::new_with_index(self.index(port).await?).controller(bridge);
-        told(
+    pub(super) async fn attach(&self, bridge: &str, port: &str) -> io::Result<()> {
+        let bridge = self.link_index(bridge).await?;
+        let near = LinkUnspec::new_with_index(self.link_index(port).await?).controller(bridge);
+        with_link_context(
             "attach link",
             port,
             self.handle.link().set(near.build()).execute().await,
@@ -89,8 +89,8 @@ impl Wires {
 
     /// Deletes a link.
     pub(super) async fn remove(&self, link: &str) -> io::Result<()> {
-        let index = self.index(link).await?;
-        told(
+        let index = self.link_index(link).await?;
+        with_link_context(
             "remove",
             link,
             self.handle.link().del(index).execute().await,
@@ -98,10 +98,10 @@ impl Wires {
     }
 
     /// Sets a bridge port up or down.
-    pub(super) async fn plug(&self, port: &str, up: bool) -> io::Result<()> {
-        let link = LinkUnspec::new_with_index(self.index(port).await?);
+    pub(super) async fn set_port_up(&self, port: &str, up: bool) -> io::Result<()> {
+        let link = LinkUnspec::new_with_index(self.link_index(port).await?);
         let link = if up { link.up() } else { link.down() };
-        told(
+        with_link_context(
             "change the state of link",
             port,
             self.handle.link().set(link.build()).execute().await,
@@ -109,26 +109,26 @@ impl Wires {
     }
 
     /// Waits for the link to appear, brings it up and adds an address.
-    pub(super) async fn address(&self, link: &str, ip: Ipv4Addr, prefix: u8) -> io::Result<()> {
-        let mut index = self.index(link).await;
+    pub(super) async fn add_address(&self, link: &str, ip: Ipv4Addr, prefix: u8) -> io::Result<()> {
+        let mut index = self.link_index(link).await;
         for _ in 0..200 {
             if index.is_ok() {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
-            index = self.index(link).await;
+            index = self.link_index(link).await;
         }
         let index = index?;
         let up = LinkUnspec::new_with_index(index).up().build();
-        told("bring up", link, self.handle.link().set(up).execute().await)?;
+        with_link_context("bring up", link, self.handle.link().set(up).execute().await)?;
         if ip.is_loopback() {
             return Ok(());
         }
         let add = self.handle.address().add(index, ip.into(), prefix);
-        told("address", link, add.execute().await)
+        with_link_context("address", link, add.execute().await)
     }
 
-    async fn index(&self, name: &str) -> io::Result<u32> {
+    async fn link_index(&self, name: &str) -> io::Result<u32> {
         let mut links = self
             .handle
             .link()
@@ -147,6 +147,6 @@ impl Wires {
     }
 }
 
-fn told(what: &str, name: &str, done: Result<(), rtnetlink::Error>) -> io::Result<()> {
+fn with_link_context(what: &str, name: &str, done: Result<(), rtnetlink::Error>) -> io::Result<()> {
     done.map_err(|e| io::Error::other(format!("failed to {what} {name}: {e}")))
 }

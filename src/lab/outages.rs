@@ -22,14 +22,14 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 
-use self::round::Watch;
+use self::round::OutageTest;
 use super::cluster::Cluster;
-use super::error::Failure;
-use super::lab::{Lab, Plan};
-use super::namespaces::{Side, enclose};
+use super::error::HarnessError;
+use super::lab::{Lab, LabConfig};
+use super::namespaces::{NamespaceSide, enclose};
 
 /// Base configuration for all rounds.
-const POWER: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\
+const BASE_CONFIG: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\
 primitive power stonith:fence_hook params hook=\"/run/systole-lab/bin/fence_netns\" pcmk_host_check=none op monitor interval=60s timeout=20s\n";
 
 /// Cut power to one host after another in a cluster of namespaces on this machine, and measure the
@@ -122,8 +122,8 @@ struct Report {
     stall_ms: u64,
     busy_disk: bool,
     seed: u64,
-    leaders: Outages,
-    followers: Outages,
+    leaders: OutageStats,
+    followers: OutageStats,
     leases_lost: usize,
     daemons_ended: usize,
     fenced: usize,
@@ -136,7 +136,7 @@ struct Report {
 
 /// Statistics of the outages that the client saw.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Outages {
+struct OutageStats {
     lost: usize,
     /// Number of addresses that were not recovered before the timeout.
     not_back: usize,
@@ -145,8 +145,8 @@ struct Outages {
     max_ms: f64,
 }
 
-impl Outages {
-    fn of(rounds: &[&Round]) -> Self {
+impl OutageStats {
+    fn from_rounds(rounds: &[&Round]) -> Self {
         let mut all: Vec<f64> = rounds.iter().map(|round| round.outage_ms).collect();
         all.sort_by(f64::total_cmp);
         let part = |percent: usize| {
@@ -164,7 +164,7 @@ impl Outages {
 }
 
 impl Report {
-    fn of(args: &Args, rounds: Vec<Round>) -> Self {
+    fn from_rounds(args: &Args, rounds: Vec<Round>) -> Self {
         let led = |leader| {
             rounds
                 .iter()
@@ -180,8 +180,8 @@ impl Report {
             stall_ms: args.stall,
             busy_disk: args.busy_disk,
             seed: args.seed,
-            leaders: Outages::of(&led(true)),
-            followers: Outages::of(&led(false)),
+            leaders: OutageStats::from_rounds(&led(true)),
+            followers: OutageStats::from_rounds(&led(false)),
             leases_lost: count(|harm| matches!(harm, Harm::LeaseLost(_))),
             daemons_ended: count(|harm| matches!(harm, Harm::DaemonEnded(_))),
             fenced: count(|harm| matches!(harm, Harm::Fenced(_))),
@@ -193,13 +193,13 @@ impl Report {
         }
     }
 
-    fn is_good(&self) -> bool {
+    fn is_success(&self) -> bool {
         self.rounds
             .iter()
             .all(|round| round.back && round.harm.is_empty())
     }
 
-    fn tell(&self, json: bool) -> Result<(), Failure> {
+    fn print(&self, json: bool) -> Result<(), HarnessError> {
         let mut out = io::stdout();
         if json {
             return Ok(writeln!(out, "{}", serde_json::to_string_pretty(self)?)?);
@@ -238,8 +238,8 @@ pub(super) fn main(words: &[&str]) -> u8 {
         }
     };
     let done = match enclose() {
-        Ok(Side::Outside(code)) => return code,
-        Ok(Side::Inside) => outages(&args).map_err(|e| e.to_string()),
+        Ok(NamespaceSide::Outside(code)) => return code,
+        Ok(NamespaceSide::Inside) => run_outages(&args).map_err(|e| e.to_string()),
         Err(e) => Err(e.to_string()),
     };
     match done {
@@ -251,8 +251,8 @@ pub(super) fn main(words: &[&str]) -> u8 {
     }
 }
 
-fn outages(args: &Args) -> Result<bool, Failure> {
-    let lab = Lab::build(Plan {
+fn run_outages(args: &Args) -> Result<bool, HarnessError> {
+    let lab = Lab::build(LabConfig {
         hosts: args.hosts,
         program: std::env::current_exe()?,
         fence_delay: Duration::from_millis(5),
@@ -265,32 +265,32 @@ fn outages(args: &Args) -> Result<bool, Failure> {
     let cluster = Cluster::found(&lab, args.profile.as_deref())?;
     cluster.await_all_online(60_000)?;
     cluster.await_level(60_000)?;
-    cluster.load(POWER)?;
+    cluster.load(BASE_CONFIG)?;
     if args.no_fencing {
         cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
     }
-    let mut watch = Watch::new(&lab, &cluster, args.busy_disk)?;
+    let mut watch = OutageTest::new(&lab, &cluster, args.busy_disk)?;
     let mut dice = StdRng::seed_from_u64(args.seed);
     let mut rounds = Vec::new();
     for number in 0..2 * args.rounds {
         let stall_ms = dice.random_range(0..=args.stall);
-        let round = watch.round(number, number % 2 == 0, stall_ms);
+        let round = watch.run_round(number, number % 2 == 0, stall_ms);
         // On error, still report the rounds measured so far.
         let round = match round {
             Ok(round) => round,
             Err(e) => {
                 writeln!(io::stderr(), "systole lab outages: {e}")?;
-                watch.tell_logs()?;
-                Report::of(args, rounds).tell(args.json)?;
+                watch.save_logs()?;
+                Report::from_rounds(args, rounds).print(args.json)?;
                 return Ok(false);
             }
         };
         writeln!(io::stderr(), "{:4}  {round}", number + 1)?;
         rounds.push(round);
     }
-    let report = Report::of(args, rounds);
-    report.tell(args.json)?;
-    Ok(report.is_good())
+    let report = Report::from_rounds(args, rounds);
+    report.print(args.json)?;
+    Ok(report.is_success())
 }
 
 impl std::fmt::Display for Round {
@@ -330,23 +330,23 @@ mod tests {
     #[test]
     fn percentiles_use_nearest_rank() {
         let rounds: Vec<Round> = (1..=20).map(|n| round(f64::from(n) * 10.0)).collect();
-        let all = Outages::of(&rounds.iter().collect::<Vec<_>>());
+        let all = OutageStats::from_rounds(&rounds.iter().collect::<Vec<_>>());
         assert_eq!(
             (all.median_ms, all.p95_ms, all.max_ms),
             (100.0, 190.0, 200.0)
         );
-        assert_eq!(Outages::of(&[&round(7.0)]).p95_ms, 7.0);
-        assert_eq!(Outages::of(&[]).lost, 0);
+        assert_eq!(OutageStats::from_rounds(&[&round(7.0)]).p95_ms, 7.0);
+        assert_eq!(OutageStats::from_rounds(&[]).lost, 0);
     }
 
     #[test]
     fn harm_to_a_healthy_host_fails_the_report() {
         let args = Args::parse_from(["outages"]);
-        assert!(Report::of(&args, vec![round(300.0)]).is_good());
-        assert!(!Report::of(&args, vec![round(5000.0)]).is_good());
+        assert!(Report::from_rounds(&args, vec![round(300.0)]).is_success());
+        assert!(!Report::from_rounds(&args, vec![round(5000.0)]).is_success());
         let mut harmed = round(300.0);
         harmed.harm.push(Harm::LeaseLost("host2".into()));
-        let report = Report::of(&args, vec![harmed]);
-        assert!(!report.is_good() && report.leases_lost == 1);
+        let report = Report::from_rounds(&args, vec![harmed]);
+        assert!(!report.is_success() && report.leases_lost == 1);
     }
 }

@@ -11,17 +11,17 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
-use super::host_init::ANSWER_PORT;
+use super::host_init::ECHO_PORT;
 use crate::clock;
-use crate::net::garp::Wire;
-use crate::net::link::Kernel;
+use crate::net::garp::PacketSocket;
+use crate::net::link::RouteNetlink;
 
 /// Replies from host A, then B, then A again within this time mean that both held the address.
 const OVERLAP_US: u64 = 300_000;
 
 /// A received reply or ARP claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Heard {
+pub struct ProbeReply {
     /// Time of receipt, in microseconds since boot.
     pub at_us: u64,
     /// Sender: the host name for a reply, the MAC address for a claim.
@@ -30,16 +30,16 @@ pub struct Heard {
 
 /// Everything the prober received.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Record {
+pub struct ProbeLog {
     /// Replies to probes.
-    pub answers: Vec<Heard>,
+    pub answers: Vec<ProbeReply>,
     /// ARP frames that claim the address.
-    pub claims: Vec<Heard>,
+    pub claims: Vec<ProbeReply>,
 }
 
 /// A gap between two replies.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Silence {
+pub struct ReplyGap {
     /// Time of the last reply before the gap.
     pub from_us: u64,
     /// Time of the first reply after the gap, or the end of the window if there was none.
@@ -50,14 +50,14 @@ pub struct Silence {
     pub after: Option<String>,
 }
 
-impl Silence {
+impl ReplyGap {
     /// Returns the duration in milliseconds.
     pub fn ms(&self) -> f64 {
         (self.until_us - self.from_us) as f64 / 1000.0
     }
 }
 
-impl Record {
+impl ProbeLog {
     /// Reads what the prober has written so far.
     pub fn read(file: &Path) -> io::Result<Self> {
         Ok(Self::parse(&fs::read_to_string(file)?))
@@ -74,7 +74,7 @@ impl Record {
                 continue;
             };
             let Ok(at_us) = at.parse() else { continue };
-            let heard = Heard {
+            let heard = ProbeReply {
                 at_us,
                 who: (*who).to_owned(),
             };
@@ -88,8 +88,8 @@ impl Record {
 
     /// Returns the longest gap between replies in a time window, ignoring ARP claims. A gap starts
     /// at the preceding reply, even if that is before `from_us`.
-    pub fn silence(&self, from_us: u64, until_us: u64) -> Silence {
-        let mut longest: Option<Silence> = None;
+    pub fn silence(&self, from_us: u64, until_us: u64) -> ReplyGap {
+        let mut longest: Option<ReplyGap> = None;
         let mut last = self
             .answers
             .iter()
@@ -102,7 +102,7 @@ impl Record {
             .filter(|a| (from_us..=until_us).contains(&a.at_us));
         let end = std::iter::once(None);
         for next in inside.map(Some).chain(end) {
-            let silence = Silence {
+            let silence = ReplyGap {
                 from_us: last.as_ref().map_or(from_us, |a| a.at_us),
                 until_us: next.map_or(until_us, |a| a.at_us),
                 before: last.as_ref().map(|a| a.who.clone()),
@@ -120,7 +120,7 @@ impl Record {
     }
 
     /// Returns the first reply after `after_us` from a host other than `old`.
-    pub fn taken_over(&self, after_us: u64, old: &str) -> Option<&Heard> {
+    pub fn taken_over(&self, after_us: u64, old: &str) -> Option<&ProbeReply> {
         self.answers
             .iter()
             .find(|a| a.at_us > after_us && a.who != old)
@@ -128,12 +128,12 @@ impl Record {
 
     /// Returns how often two hosts replied or claimed the address at the same time.
     pub fn seen_twice(&self) -> usize {
-        alternations(&self.answers) + alternations(&self.claims)
+        count_alternations(&self.answers) + count_alternations(&self.claims)
     }
 
     /// Describes each change of the replying or claiming host, for diagnostics.
     pub fn turns(&self) -> String {
-        let of = |kind: &str, heard: &[Heard]| {
+        let of = |kind: &str, heard: &[ProbeReply]| {
             let turns = heard.windows(2).filter(|two| two[0].who != two[1].who);
             let words = turns.map(|two| {
                 let (from, to) = (&two[0], &two[1]);
@@ -156,10 +156,10 @@ impl Record {
 }
 
 /// Counts A, B, A sequences that are too fast to be a move and a move back.
-fn alternations(heard: &[Heard]) -> usize {
-    let mut changes: Vec<&Heard> = Vec::new();
+fn count_alternations(heard: &[ProbeReply]) -> usize {
+    let mut changes: Vec<&ProbeReply> = Vec::new();
     let mut found = 0;
-    let mut previous: Option<&Heard> = None;
+    let mut previous: Option<&ProbeReply> = None;
     for next in heard {
         if let Some(last) = previous
             && last.who != next.who
@@ -212,11 +212,11 @@ fn probe(ip: Ipv4Addr, interval_ms: u64, file: &Path) -> io::Result<()> {
     };
     thread::scope(|scope| {
         scope.spawn(|| listen_for_claims(ip, &note));
-        ask(ip, interval_ms, &note)
+        send_probes(ip, interval_ms, &note)
     })
 }
 
-fn ask(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io::Result<()> {
+fn send_probes(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
     let interval_us = interval_ms.max(1) * 1000;
     let mut next_us = clock::boot_us();
@@ -227,7 +227,7 @@ fn ask(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io::Result<
         if now_us >= next_us {
             number += 1;
             // Errors such as "no route to host" are expected during an outage.
-            drop(socket.send_to(&number.to_be_bytes(), (ip, ANSWER_PORT)));
+            drop(socket.send_to(&number.to_be_bytes(), (ip, ECHO_PORT)));
             next_us = (next_us + interval_us).max(now_us);
             continue;
         }
@@ -248,7 +248,7 @@ fn listen_for_claims(ip: Ipv4Addr, note: &dyn Fn(&str, &str)) {
     else {
         return;
     };
-    let Ok(seen) = runtime.block_on(async { Kernel::connect()?.seen(None).await }) else {
+    let Ok(seen) = runtime.block_on(async { RouteNetlink::connect()?.seen(None).await }) else {
         return;
     };
     let near =
@@ -257,7 +257,7 @@ fn listen_for_claims(ip: Ipv4Addr, note: &dyn Fn(&str, &str)) {
         .addresses
         .iter()
         .find(|a| near(a.ip))
-        .and_then(|a| Wire::open(seen.link(a.link)).ok())
+        .and_then(|a| PacketSocket::open(seen.link(a.link)).ok())
     else {
         return;
     };
@@ -273,11 +273,19 @@ fn listen_for_claims(ip: Ipv4Addr, note: &dyn Fn(&str, &str)) {
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::ProbeLog as Record;
+#[doc(hidden)]
+pub use self::ProbeReply as Heard;
+#[doc(hidden)]
+pub use self::ReplyGap as Silence;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn record(text: &str) -> Record {
+    fn record(text: &str) -> ProbeLog {
         let lines: String = text
             .split_whitespace()
             .map(|word| {
@@ -285,7 +293,7 @@ mod tests {
                 format!("answer {}000 {who}\n", ms)
             })
             .collect();
-        Record::parse(&lines)
+        ProbeLog::parse(&lines)
     }
 
     #[test]
@@ -319,7 +327,9 @@ mod tests {
     #[test]
     fn ignores_partially_written_line() {
         assert_eq!(
-            Record::parse("answer 5 a\nanswer 10 b\nansw").answers.len(),
+            ProbeLog::parse("answer 5 a\nanswer 10 b\nansw")
+                .answers
+                .len(),
             2
         );
     }

@@ -32,15 +32,15 @@ pub(super) struct Summary {
     pub(super) fencing: bool,
     pub(super) fence_delay_ms: u64,
     pub(super) rounds: Vec<Round>,
-    pub(super) outage_ms: Option<Spread>,
-    pub(super) takeover_ms: Option<Spread>,
-    pub(super) cold_start_ms: Option<Spread>,
-    pub(super) idle: Vec<Idle>,
+    pub(super) outage_ms: Option<MinMedianMax>,
+    pub(super) takeover_ms: Option<MinMedianMax>,
+    pub(super) cold_start_ms: Option<MinMedianMax>,
+    pub(super) idle: Vec<IdleUsage>,
 }
 
 /// Resource usage of an idle daemon.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(super) struct Idle {
+pub(super) struct IdleUsage {
     pub(super) host: String,
     pub(super) pss_kib: u64,
     pub(super) cpu_percent: f64,
@@ -48,15 +48,15 @@ pub(super) struct Idle {
 
 /// Minimum, median and maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(super) struct Spread {
+pub(super) struct MinMedianMax {
     pub(super) min: f64,
     pub(super) median: f64,
     pub(super) max: f64,
     pub(super) n: usize,
 }
 
-impl Spread {
-    pub(super) fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
+impl MinMedianMax {
+    pub(super) fn from_values(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut values: Vec<f64> = values.into_iter().collect();
         values.sort_by(f64::total_cmp);
         let n = values.len();
@@ -70,7 +70,7 @@ impl Spread {
     }
 }
 
-impl std::fmt::Display for Spread {
+impl std::fmt::Display for MinMedianMax {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -82,14 +82,14 @@ impl std::fmt::Display for Spread {
 
 /// One line of a timeline.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Moment {
+pub(super) struct TimelineEntry {
     pub(super) at_us: u64,
     pub(super) who: String,
     pub(super) what: String,
 }
 
 /// Formats events in order, with times in milliseconds relative to the fault.
-pub(super) fn timeline(mut moments: Vec<Moment>, fault_us: u64) -> String {
+pub(super) fn format_timeline(mut moments: Vec<TimelineEntry>, fault_us: u64) -> String {
     moments.sort_by_key(|m| m.at_us);
     let mut text = String::new();
     for moment in moments {
@@ -101,14 +101,14 @@ pub(super) fn timeline(mut moments: Vec<Moment>, fault_us: u64) -> String {
 
 /// Parses a daemon log line into Unix time in microseconds and the remaining text without colour
 /// codes.
-pub(super) fn log_line(line: &str) -> Option<(i64, String)> {
-    let plain = without_colours(line);
+pub(super) fn parse_log_line(line: &str) -> Option<(i64, String)> {
+    let plain = strip_colours(line);
     let (stamp, rest) = plain.trim_start().split_once(char::is_whitespace)?;
     let at: jiff::Timestamp = stamp.parse().ok()?;
     Some((at.as_microsecond(), rest.trim().to_owned()))
 }
 
-fn without_colours(line: &str) -> String {
+fn strip_colours(line: &str) -> String {
     let mut plain = String::new();
     let mut letters = line.chars();
     while let Some(c) = letters.next() {
@@ -127,22 +127,22 @@ mod tests {
 
     #[test]
     fn medians() {
-        let spread = Spread::of([3.0, 1.0, 2.0, 10.0]).unwrap();
+        let spread = MinMedianMax::from_values([3.0, 1.0, 2.0, 10.0]).unwrap();
         assert_eq!(
             (spread.min, spread.median, spread.max, spread.n),
             (1.0, 2.5, 10.0, 4)
         );
-        assert_eq!(Spread::of([]), None);
+        assert_eq!(MinMedianMax::from_values([]), None);
     }
 
     #[test]
     fn timeline_is_relative_to_the_fault() {
-        let moment = |at_us, who: &str, what: &str| Moment {
+        let moment = |at_us, who: &str, what: &str| TimelineEntry {
             at_us,
             who: who.into(),
             what: what.into(),
         };
-        let text = timeline(
+        let text = format_timeline(
             vec![
                 moment(1500, "host2", "later"),
                 moment(900, "host1", "fault"),
@@ -158,9 +158,9 @@ mod tests {
     #[test]
     fn log_line_strips_colour_and_timestamp() {
         let line = "\u{1b}[2m2026-11-21T02:00:00.5Z\u{1b}[0m \u{1b}[32m INFO\u{1b}[0m fencer: host1 is gone";
-        let (at_us, text) = log_line(line).unwrap();
+        let (at_us, text) = parse_log_line(line).unwrap();
         assert_eq!(at_us % 1_000_000, 500_000);
         assert_eq!(text, "INFO fencer: host1 is gone");
-        assert_eq!(log_line("no time here"), None);
+        assert_eq!(parse_log_line("no time here"), None);
     }
 }

@@ -11,11 +11,13 @@ use clap::{Parser, ValueEnum};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, Prober};
-use super::disk_freezer::Stutter;
-use super::error::Failure;
-use super::lab::{Lab, Plan};
-use super::namespaces::{Side, enclose, from_outside};
-use super::report::{Idle, Moment, Round, Spread, Summary, log_line, timeline};
+use super::disk_freezer::StallTiming;
+use super::error::HarnessError;
+use super::lab::{Lab, LabConfig};
+use super::namespaces::{NamespaceSide, enclose, outer_path};
+use super::report::{
+    IdleUsage, MinMedianMax, Round, Summary, TimelineEntry, format_timeline, parse_log_line,
+};
 use crate::clock;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -123,7 +125,7 @@ impl Example {
         }
     }
 
-    fn text(self) -> &'static str {
+    fn configuration(self) -> &'static str {
         match self {
             Self::Vip => include_str!("configurations/vip.crm"),
             Self::Web => include_str!("configurations/web.crm"),
@@ -148,14 +150,14 @@ pub(super) fn main(words: &[&str]) -> u8 {
         }
     };
     match enclose() {
-        Ok(Side::Outside(code)) => return code,
-        Ok(Side::Inside) => {}
+        Ok(NamespaceSide::Outside(code)) => return code,
+        Ok(NamespaceSide::Inside) => {}
         Err(e) => {
             drop(writeln!(io::stderr(), "systole demo: {e}"));
             return 1;
         }
     }
-    match demo(&args) {
+    match run_demo(&args) {
         Ok(true) => 0,
         Ok(false) => 1,
         Err(e) => {
@@ -167,12 +169,12 @@ pub(super) fn main(words: &[&str]) -> u8 {
 
 /// Progress output. Goes to standard error with `--json`, which reserves standard output for
 /// measurements.
-struct Voice {
+struct ProgressOutput {
     json: bool,
 }
 
-impl Voice {
-    fn say(&self, text: &str) -> io::Result<()> {
+impl ProgressOutput {
+    fn print(&self, text: &str) -> io::Result<()> {
         if self.json {
             writeln!(io::stderr(), "{text}")
         } else {
@@ -182,26 +184,26 @@ impl Voice {
 }
 
 /// Context shared by all rounds.
-struct Show<'a> {
+struct DemoContext<'a> {
     args: &'a Args,
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
     prober: &'a Prober<'a>,
-    voice: &'a Voice,
+    voice: &'a ProgressOutput,
 }
 
 /// Runs the demo. Returns `true` if every round ended with a host replying and two hosts never held
 /// the address at once.
-fn demo(args: &Args) -> Result<bool, Failure> {
-    let voice = Voice { json: args.json };
+fn run_demo(args: &Args) -> Result<bool, HarnessError> {
+    let voice = ProgressOutput { json: args.json };
     super::service::check(args.example.name())?;
     let program = std::env::current_exe()?;
     let begun = clock::boot_us();
-    voice.say(&format!(
+    voice.print(&format!(
         "Building {} hosts, a client and a switch as network namespaces.",
         args.hosts
     ))?;
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: args.hosts,
         program,
         fence_delay: Duration::from_millis(args.fence_delay),
@@ -212,18 +214,18 @@ fn demo(args: &Args) -> Result<bool, Failure> {
         if args.stall > 0 || args.busy_disk {
             return Err(e.into());
         }
-        voice.say(&format!("Disks are directories in {}: {e}.", dir.display()))?;
+        voice.print(&format!("Disks are directories in {}: {e}.", dir.display()))?;
     }
     super::service::prepare(&lab, args.example.name())?;
-    let shown = play(args, &voice, &lab, begun);
+    let shown = run_rounds(args, &voice, &lab, begun);
     if shown.is_err() {
-        tell_logs(&lab)?;
+        print_log_tails(&lab)?;
     }
     shown
 }
 
 /// Prints the tail of every daemon's log, to help diagnose a failure.
-fn tell_logs(lab: &Lab) -> io::Result<()> {
+fn print_log_tails(lab: &Lab) -> io::Result<()> {
     for host in lab.names() {
         let log = fs::read_to_string(lab.log(&host, "daemon")).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
@@ -237,15 +239,20 @@ fn tell_logs(lab: &Lab) -> io::Result<()> {
     Ok(())
 }
 
-fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failure> {
+fn run_rounds(
+    args: &Args,
+    voice: &ProgressOutput,
+    lab: &Lab,
+    begun: u64,
+) -> Result<bool, HarnessError> {
     let cluster = Cluster::found(lab, args.profile.as_deref())?;
     cluster.await_all_online(20_000)?;
-    voice.say(&format!(
+    voice.print(&format!(
         "Cluster of {} created, {:.1} s.",
         lab.names().join(", "),
-        since_s(begun)
+        elapsed_s(begun)
     ))?;
-    cluster.load(args.example.text())?;
+    cluster.load(args.example.configuration())?;
     if args.no_fencing {
         cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
     }
@@ -261,13 +268,13 @@ fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failu
     }
     let prober = Prober::start(lab, VIP)?;
     let active = prober.await_answer(30_000)?;
-    voice.say(&format!(
+    voice.print(&format!(
         "{VIP} answers from {active}, {:.1} s.\n",
-        since_s(begun)
+        elapsed_s(begun)
     ))?;
-    voice.say(&cluster.crm(&active, &["status"])?)?;
+    voice.print(&cluster.crm(&active, &["status"])?)?;
 
-    let show = Show {
+    let show = DemoContext {
         args,
         lab,
         cluster: &cluster,
@@ -275,7 +282,7 @@ fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failu
         voice,
     };
     let idle = if args.idle > 0 {
-        idle(&show)?
+        measure_idle_usage(&show)?
     } else {
         Vec::new()
     };
@@ -284,32 +291,32 @@ fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failu
         if number > 1 {
             restore(&show)?;
         }
-        rounds.push(round(&show)?);
+        rounds.push(run_round(&show)?);
     }
     let good = rounds
         .iter()
         .all(|r| r.after.is_some() && r.heard_twice == 0 && r.held_twice_ms == 0.0);
-    let summary = summary(args, rounds, idle);
+    let summary = summarize(args, rounds, idle);
     if args.json {
         writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&summary)?)?;
     } else {
-        tell_summary(voice, &summary)?;
+        print_summary(voice, &summary)?;
     }
     if args.keep {
-        keep(&show)?;
+        keep_lab_open(&show)?;
     }
     Ok(good)
 }
 
-fn round(show: &Show<'_>) -> Result<Round, Failure> {
+fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
     let (lab, cluster, prober) = (show.lab, show.cluster, show.prober);
     let fault = show.args.fault;
-    let active = victim(show)?;
+    let active = choose_victim(show)?;
     super::service::before_fault(lab, show.args.example.name())?;
     let leader = cluster.leader(&active);
     // Random delay, so that the fault is not in phase with any timer.
     thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
-    show.voice.say(&format!(
+    show.voice.print(&format!(
         "Fault: {} of {active}{}.",
         fault.name(),
         if leader.as_ref() == Some(&active) {
@@ -320,7 +327,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     ))?;
     let others: Vec<String> = lab.names().into_iter().filter(|h| *h != active).collect();
     if show.args.stall > 0 {
-        lab.stop_disks(&others, Stutter::once(show.args.stall))?;
+        lab.stop_disks(&others, StallTiming::once(show.args.stall))?;
     }
     let wall_us = clock::wall_ms() * 1000;
     let fault_us = clock::boot_us();
@@ -369,11 +376,11 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
         held_twice_ms: lab.held_twice_us(VIP) as f64 / 1000.0,
         active,
     };
-    show.voice.say(&timeline(
-        moments(show, &round, fault_us, wall_us, end_us),
+    show.voice.print(&format_timeline(
+        collect_timeline(show, &round, fault_us, wall_us, end_us),
         fault_us,
     ))?;
-    show.voice.say(&format!(
+    show.voice.print(&format!(
         "Outage seen by the client: {:.0} ms; now {} answers. Simultaneous replies from two \
          hosts: {}; address held by two hosts: {:.0} ms.",
         round.outage_ms,
@@ -383,13 +390,13 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     ))?;
     waited?;
     if let Some(words) = super::service::after_fault(lab, show.args.example.name())? {
-        show.voice.say(&words)?;
+        show.voice.print(&words)?;
     }
     Ok(round)
 }
 
 /// Returns the active host for this round, first moving the service if `--victim` requires it.
-fn victim(show: &Show<'_>) -> Result<String, Failure> {
+fn choose_victim(show: &DemoContext<'_>) -> Result<String, HarnessError> {
     let active = show.prober.await_answer(30_000)?;
     let leader = show.cluster.leader(&active);
     let leads = leader.as_ref() == Some(&active);
@@ -411,7 +418,7 @@ fn victim(show: &Show<'_>) -> Result<String, Failure> {
     Ok(wanted)
 }
 
-fn inject(show: &Show<'_>, active: &str) -> Result<(), Failure> {
+fn inject(show: &DemoContext<'_>, active: &str) -> Result<(), HarnessError> {
     match show.args.fault {
         Fault::Crash => show.lab.crash(active)?,
         Fault::Cut => show.lab.cut(active)?,
@@ -438,7 +445,7 @@ fn inject(show: &Show<'_>, active: &str) -> Result<(), Failure> {
 }
 
 /// Returns all hosts to the powered-on, connected and online state.
-fn restore(show: &Show<'_>) -> Result<(), Failure> {
+fn restore(show: &DemoContext<'_>) -> Result<(), HarnessError> {
     for host in show.lab.names() {
         show.lab.disk_goes_on(&host);
         if show.lab.is_on(&host) {
@@ -462,15 +469,15 @@ fn restore(show: &Show<'_>) -> Result<(), Failure> {
 }
 
 /// Collects timeline events from the power switch, the kernels, the client and the daemon logs.
-fn moments(
-    show: &Show<'_>,
+fn collect_timeline(
+    show: &DemoContext<'_>,
     round: &Round,
     fault_us: u64,
     wall_us: i64,
     end_us: u64,
-) -> Vec<Moment> {
+) -> Vec<TimelineEntry> {
     let record = show.prober.record();
-    let moment = |at_us: u64, who: &str, what: String| Moment {
+    let moment = |at_us: u64, who: &str, what: String| TimelineEntry {
         at_us,
         who: who.to_owned(),
         what,
@@ -497,7 +504,7 @@ fn moments(
         let log = fs::read_to_string(show.lab.log(&host, "daemon")).unwrap_or_default();
         let told = log
             .lines()
-            .filter_map(log_line)
+            .filter_map(parse_log_line)
             .filter(|(_, text)| !text.starts_with("DEBUG"));
         for (at, text) in told {
             let at_us = fault_us.saturating_add_signed(at - wall_us);
@@ -529,8 +536,8 @@ fn moments(
 }
 
 /// Measures the memory (PSS) and CPU usage of each daemon.
-fn idle(show: &Show<'_>) -> Result<Vec<Idle>, Failure> {
-    let ticks = |host: &str, pid: i32| -> Result<u64, Failure> {
+fn measure_idle_usage(show: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessError> {
+    let ticks = |host: &str, pid: i32| -> Result<u64, HarnessError> {
         let stat = show
             .cluster
             .run(host, &["cat", &format!("/proc/{pid}/stat")])?
@@ -578,7 +585,7 @@ fn idle(show: &Show<'_>) -> Result<Vec<Idle>, Failure> {
                 .ok()
         });
         let cpu_percent = used as f64 / show.args.idle as f64; // a tick is 10 ms: 1 % of a second
-        all.push(Idle {
+        all.push(IdleUsage {
             host,
             pss_kib: pss.unwrap_or(0),
             cpu_percent,
@@ -587,9 +594,9 @@ fn idle(show: &Show<'_>) -> Result<Vec<Idle>, Failure> {
     Ok(all)
 }
 
-fn summary(args: &Args, rounds: Vec<Round>, idle: Vec<Idle>) -> Summary {
+fn summarize(args: &Args, rounds: Vec<Round>, idle: Vec<IdleUsage>) -> Summary {
     let cold = args.fault == Fault::Cold;
-    let outages = Spread::of(rounds.iter().map(|r| r.outage_ms));
+    let outages = MinMedianMax::from_values(rounds.iter().map(|r| r.outage_ms));
     Summary {
         example: args.example.name().to_owned(),
         fault: args.fault.name(),
@@ -597,16 +604,16 @@ fn summary(args: &Args, rounds: Vec<Round>, idle: Vec<Idle>) -> Summary {
         fencing: !args.no_fencing,
         fence_delay_ms: args.fence_delay,
         outage_ms: outages.filter(|_| !cold),
-        takeover_ms: Spread::of(rounds.iter().filter_map(|r| r.takeover_ms)),
+        takeover_ms: MinMedianMax::from_values(rounds.iter().filter_map(|r| r.takeover_ms)),
         cold_start_ms: outages.filter(|_| cold),
         rounds,
         idle,
     }
 }
 
-fn tell_summary(voice: &Voice, summary: &Summary) -> io::Result<()> {
+fn print_summary(voice: &ProgressOutput, summary: &Summary) -> io::Result<()> {
     if let Some(outage) = summary.outage_ms {
-        voice.say(&format!(
+        voice.print(&format!(
             "\n{} of the active host, {}: client outage {outage}.",
             summary.fault,
             if summary.fencing {
@@ -617,12 +624,12 @@ fn tell_summary(voice: &Voice, summary: &Summary) -> io::Result<()> {
         ))?;
     }
     if let Some(cold) = summary.cold_start_ms {
-        voice.say(&format!(
+        voice.print(&format!(
             "\nPower cut to the first answer after a cold start of all hosts: {cold}."
         ))?;
     }
     for idle in &summary.idle {
-        voice.say(&format!(
+        voice.print(&format!(
             "{} idle: {:.1} MiB (PSS), {:.2} % CPU.",
             idle.host,
             idle.pss_kib as f64 / 1024.0,
@@ -633,20 +640,20 @@ fn tell_summary(voice: &Voice, summary: &Summary) -> io::Result<()> {
 }
 
 /// Opens a shell in the lab, or waits indefinitely if there is no terminal.
-fn keep(show: &Show<'_>) -> Result<(), Failure> {
+fn keep_lab_open(show: &DemoContext<'_>) -> Result<(), HarnessError> {
     let lab = show.lab;
     let host = lab
         .names()
         .into_iter()
         .find(|host| lab.is_on(host))
         .unwrap_or_default();
-    show.voice.say(&format!(
+    show.voice.print(&format!(
         "\nThe lab keeps running until you exit. Tools connect to {host}: try `crm status`, `crm \
          configure show`, `crm explain vip`.\nEach host's disk and log: {}/HOST.\nTo start the \
          web UI, run in another terminal: systole web --listen 127.0.0.1:9664 --dir {}\nThen open \
          http://localhost:9664 in a browser.",
         lab.dir().display(),
-        from_outside(&lab.disk(&host)).display()
+        outer_path(&lab.disk(&host)).display()
     ))?;
     if !io::stdin().is_terminal() {
         loop {
@@ -668,6 +675,6 @@ fn keep(show: &Show<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn since_s(begun_us: u64) -> f64 {
+fn elapsed_s(begun_us: u64) -> f64 {
     (clock::boot_us() - begun_us) as f64 / 1e6
 }

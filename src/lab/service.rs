@@ -14,7 +14,7 @@ use super::lab::{CLIENT, Lab, LabError};
 use crate::clock::Mono;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-const LIMIT: Duration = Duration::from_secs(20);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A service is not installed or does not work.
 #[derive(Debug, thiserror::Error)]
@@ -93,14 +93,14 @@ pub fn before_fault(lab: &Lab, example: &str) -> Result<(), ServiceError> {
     match example {
         "web" => fetch(lab).map(drop),
         "postgres" => {
-            sql(
+            run_sql(
                 lab,
                 "create table if not exists beats (n serial primary key)",
             )?;
             for _ in 0..20 {
-                sql(lab, "insert into beats default values")?;
+                run_sql(lab, "insert into beats default values")?;
                 let counter = lab.dir().join("committed");
-                let committed = committed(lab) + 1;
+                let committed = committed_count(lab) + 1;
                 fs::write(counter, committed.to_string())?;
             }
             Ok(())
@@ -114,17 +114,17 @@ pub fn after_fault(lab: &Lab, example: &str) -> Result<Option<String>, ServiceEr
     match example {
         "web" => fetch(lab).map(|text| Some(format!("The client fetched: {}", text.trim()))),
         "postgres" => {
-            let rows: u64 = sql(lab, "select count(*) from beats")?
+            let rows: u64 = run_sql(lab, "select count(*) from beats")?
                 .trim()
                 .parse()
                 .unwrap_or(0);
-            let committed = committed(lab);
+            let committed = committed_count(lab);
             if rows != committed {
                 return Err(ServiceError::Wrong(format!(
                     "{committed} rows were committed, but {rows} were found"
                 )));
             }
-            sql(lab, "insert into beats default values")?;
+            run_sql(lab, "insert into beats default values")?;
             fs::write(lab.dir().join("committed"), (committed + 1).to_string())?;
             Ok(Some(format!(
                 "All {rows} committed rows are there, and one more was written."
@@ -134,13 +134,13 @@ pub fn after_fault(lab: &Lab, example: &str) -> Result<Option<String>, ServiceEr
     }
 }
 
-fn committed(lab: &Lab) -> u64 {
+fn committed_count(lab: &Lab) -> u64 {
     let text = fs::read_to_string(lab.dir().join("committed")).unwrap_or_default();
     text.trim().parse().unwrap_or(0)
 }
 
 /// Runs one SQL statement from the client through the virtual IP, retrying until the server is up.
-fn sql(lab: &Lab, statement: &str) -> Result<String, ServiceError> {
+fn run_sql(lab: &Lab, statement: &str) -> Result<String, ServiceError> {
     let psql = postgres_bin("psql").unwrap_or_else(|| PathBuf::from("psql"));
     let psql = psql.to_string_lossy();
     let address = format!("host={VIP} user=demo dbname=postgres connect_timeout=2");
@@ -158,7 +158,7 @@ fn sql(lab: &Lab, statement: &str) -> Result<String, ServiceError> {
     let again = !statement.starts_with("insert");
     let until = Mono::now().plus(20_000);
     loop {
-        let output = lab.run(CLIENT, &argv, &[], LIMIT)?;
+        let output = lab.run(CLIENT, &argv, &[], COMMAND_TIMEOUT)?;
         if output.code == 0 {
             return Ok(output.out);
         }
@@ -176,7 +176,7 @@ fn fetch(lab: &Lab) -> Result<String, ServiceError> {
         CLIENT,
         &[&program, "lab-fetch", &VIP.to_string()],
         &[],
-        LIMIT,
+        COMMAND_TIMEOUT,
     )?;
     if output.code == 0 {
         Ok(output.out)
@@ -190,7 +190,7 @@ pub(super) fn fetch_main(args: &[&str]) -> u8 {
     let fetched = || -> io::Result<String> {
         let address = args.first().copied().unwrap_or_default();
         let mut stream = TcpStream::connect((address, 80))?;
-        stream.set_read_timeout(Some(LIMIT))?;
+        stream.set_read_timeout(Some(COMMAND_TIMEOUT))?;
         write!(stream, "GET / HTTP/1.0\r\nHost: {address}\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;
@@ -216,7 +216,7 @@ pub(super) fn fetch_main(args: &[&str]) -> u8 {
 /// under another UID.
 pub(super) fn database_main(args: &[&str]) -> u8 {
     let Some(dir) = args.first() else { return 64 };
-    let e = match become_database(Path::new(dir)) {
+    let e = match exec_postgres(Path::new(dir)) {
         Ok(never) => match never {},
         Err(e) => e,
     };
@@ -224,14 +224,14 @@ pub(super) fn database_main(args: &[&str]) -> u8 {
     1
 }
 
-fn become_database(dir: &Path) -> io::Result<std::convert::Infallible> {
+fn exec_postgres(dir: &Path) -> io::Result<std::convert::Infallible> {
     let missing = || io::Error::other("PostgreSQL is not installed");
     let (initdb, postgres) = (
         postgres_bin("initdb").ok_or_else(missing)?,
         postgres_bin("postgres").ok_or_else(missing)?,
     );
     if rustix::process::geteuid().is_root() {
-        let uid = somebody();
+        let uid = unprivileged_uid();
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWUSER)?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{uid} 0 1"))?;
@@ -275,7 +275,7 @@ fn become_database(dir: &Path) -> io::Result<std::convert::Infallible> {
 }
 
 /// Returns the UID of an existing non-root user.
-fn somebody() -> u32 {
+fn unprivileged_uid() -> u32 {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let id_of = |wanted: &str| {
         users.lines().find_map(|line| {

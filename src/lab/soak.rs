@@ -14,17 +14,17 @@ use clap::Parser;
 use serde::Serialize;
 
 use super::cluster::{Cluster, Prober};
-use super::error::Failure;
-use super::lab::{CLIENT, Lab, Plan};
-use super::namespaces::{Side, enclose};
-use super::suspicions::Logs;
+use super::error::HarnessError;
+use super::lab::{CLIENT, Lab, LabConfig};
+use super::namespaces::{NamespaceSide, enclose};
+use super::suspicions::LogTailer;
 use crate::clock::{self, Mono};
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// Resource configuration, shared with the chaos test.
-const RUNS: &str = include_str!("chaos/chaos.crm");
+const RESOURCE_CONFIG: &str = include_str!("chaos/chaos.crm");
 /// Polling interval for the daemon logs.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Run a fault-free cluster of namespaces under CPU load and count false failure suspicions.
 #[derive(Debug, Parser)]
@@ -76,7 +76,7 @@ impl Report {
         self.suspicions.is_empty() && self.fencings == 0
     }
 
-    fn tell(&self, json: bool) -> Result<(), Failure> {
+    fn tell(&self, json: bool) -> Result<(), HarnessError> {
         let mut out = io::stdout();
         if json {
             return Ok(writeln!(out, "{}", serde_json::to_string_pretty(self)?)?);
@@ -109,8 +109,8 @@ pub(super) fn main(words: &[&str]) -> u8 {
         }
     };
     let done = match enclose() {
-        Ok(Side::Outside(code)) => return code,
-        Ok(Side::Inside) => calm(&args).map_err(|e| e.to_string()),
+        Ok(NamespaceSide::Outside(code)) => return code,
+        Ok(NamespaceSide::Inside) => run_soak(&args).map_err(|e| e.to_string()),
         Err(e) => Err(e.to_string()),
     };
     match done {
@@ -122,8 +122,8 @@ pub(super) fn main(words: &[&str]) -> u8 {
     }
 }
 
-fn calm(args: &Args) -> Result<bool, Failure> {
-    let lab = Lab::build(Plan {
+fn run_soak(args: &Args) -> Result<bool, HarnessError> {
+    let lab = Lab::build(LabConfig {
         hosts: args.hosts,
         program: std::env::current_exe()?,
         fence_delay: Duration::from_millis(5),
@@ -133,7 +133,7 @@ fn calm(args: &Args) -> Result<bool, Failure> {
     std::fs::create_dir_all(lab.dir().join("shared"))?;
     let cluster = Cluster::found(&lab, Some(&args.profile))?;
     cluster.await_all_online(20_000)?;
-    cluster.load(RUNS)?;
+    cluster.load(RESOURCE_CONFIG)?;
     let prober = Prober::start(&lab, VIP)?;
     prober.await_answer(30_000)?;
     cluster.anywhere(&["-w", "cluster", "wait", "30"])?;
@@ -144,7 +144,7 @@ fn calm(args: &Args) -> Result<bool, Failure> {
         lab.start(CLIENT, "busy", &["sh", "-c", "while :; do :; done"], &[])?;
     }
     let (begun, from_us) = (Mono::now(), clock::boot_us());
-    let mut logs = Logs::new(&lab);
+    let mut logs = LogTailer::new(&lab);
     let switched = lab.switch_log().len();
     let mut report = Report {
         hosts: args.hosts,
@@ -154,9 +154,9 @@ fn calm(args: &Args) -> Result<bool, Failure> {
     };
     let until = begun.plus(args.minutes * 60_000);
     while Mono::now() < until {
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
         cluster.check_daemons()?;
-        for (host, suspicion) in logs.news() {
+        for (host, suspicion) in logs.new_suspicions() {
             let suspicion = format!("{host}: {suspicion}");
             let at_s = Mono::now().since(begun) / 1000;
             writeln!(io::stderr(), "{at_s:6} s  {suspicion}")?;

@@ -5,7 +5,7 @@ use super::lab::Lab;
 /// Label for the loss of a node's run lease.
 pub(super) const LEASE_LOST: &str = "a lease was lost";
 /// Log fragments that indicate a suspected failure, each with its label.
-const SUSPICIONS: [(&str, &str); 7] = [
+const SUSPICION_PATTERNS: [(&str, &str); 7] = [
     (
         "heartbeat timed out for node ",
         "a node was declared unresponsive",
@@ -19,12 +19,12 @@ const SUSPICIONS: [(&str, &str); 7] = [
 ];
 
 /// Incremental reader for the logs of all daemons.
-pub(super) struct Logs<'a> {
+pub(super) struct LogTailer<'a> {
     lab: &'a Lab,
     read: Vec<(String, usize)>,
 }
 
-impl<'a> Logs<'a> {
+impl<'a> LogTailer<'a> {
     /// Starts reading at the current end of each log.
     pub(super) fn new(lab: &'a Lab) -> Self {
         let names = lab.names().into_iter();
@@ -32,12 +32,12 @@ impl<'a> Logs<'a> {
             lab,
             read: names.map(|host| (host, 0)).collect(),
         };
-        logs.news();
+        logs.new_suspicions();
         logs
     }
 
     /// Returns the suspicions logged since the last call, each with its host.
-    pub(super) fn news(&mut self) -> Vec<(String, String)> {
+    pub(super) fn new_suspicions(&mut self) -> Vec<(String, String)> {
         let mut found = Vec::new();
         for (host, read) in &mut self.read {
             let log = std::fs::read_to_string(self.lab.log(host, "daemon")).unwrap_or_default();
@@ -45,15 +45,15 @@ impl<'a> Logs<'a> {
             // Leave a partially written line for the next call.
             let whole = new.rfind('\n').map_or(0, |end| end + 1);
             *read += whole;
-            found.extend(suspicions(&new[..whole]).map(|what| (host.clone(), what)));
+            found.extend(find_suspicions(&new[..whole]).map(|what| (host.clone(), what)));
         }
         found
     }
 }
 
-fn suspicions(log: &str) -> impl Iterator<Item = String> {
+fn find_suspicions(log: &str) -> impl Iterator<Item = String> {
     log.lines().filter_map(|line| {
-        let mut kinds = SUSPICIONS.iter();
+        let mut kinds = SUSPICION_PATTERNS.iter();
         let (_, what) = kinds.find(|(words, _)| line.contains(words))?;
         Some(format!("{what}: {}", line.trim()))
     })
@@ -67,13 +67,13 @@ mod tests {
     fn finds_suspicions_in_daemon_log() {
         let log = "12:00:00Z  INFO vip_monitor_5000 on n1: OK (2 ms)\n12:00:01Z  INFO heartbeat timed out for node n2\n\
                    12:00:02Z  INFO became DC in term 4\n";
-        let found: Vec<String> = suspicions(log).collect();
+        let found: Vec<String> = find_suspicions(log).collect();
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].starts_with("a node was declared unresponsive"));
         assert!(found[1].starts_with("an election"));
     }
 
-    /// Rewording one of these log messages requires updating `SUSPICIONS`.
+    /// Rewording one of these log messages requires updating `SUSPICION_PATTERNS`.
     #[test]
     fn suspicion_patterns_exist_in_daemon_sources() {
         let src = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -89,7 +89,7 @@ mod tests {
                 }
             }
         }
-        for (words, _) in SUSPICIONS {
+        for (words, _) in SUSPICION_PATTERNS {
             assert!(text.contains(words), "nobody says \"{words}\" any more");
         }
     }

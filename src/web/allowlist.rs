@@ -11,7 +11,7 @@ struct Network {
 
 impl Network {
     /// Parses `192.0.2.7`, `192.0.2.0/24` or `2001:db8::/32`.
-    fn read(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let (address, bits) = match text.trim().split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
             None => (text.trim(), None),
@@ -22,7 +22,7 @@ impl Network {
         (bits <= most).then_some(Self { address, bits })
     }
 
-    fn has(&self, other: IpAddr) -> bool {
+    fn contains(&self, other: IpAddr) -> bool {
         let same = |own: u128, other: u128, all: u32| {
             let rest = all - self.bits;
             own.checked_shr(rest) == other.checked_shr(rest)
@@ -41,17 +41,17 @@ impl Network {
 ///
 /// # Errors
 /// Names the entry that is not a valid network.
-pub(super) fn allow(networks: &[String], from: IpAddr) -> Result<bool, String> {
+pub(super) fn is_allowed(networks: &[String], from: IpAddr) -> Result<bool, String> {
     // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
     let from = from.to_canonical();
     let mut found = false;
     for text in networks {
-        let network = Network::read(text).ok_or_else(|| {
+        let network = Network::parse(text).ok_or_else(|| {
             format!(
                 "`{text}` is not a valid network: use a form such as 192.0.2.0/24 or 2001:db8::/32"
             )
         })?;
-        found |= network.has(from);
+        found |= network.contains(from);
     }
     Ok(found)
 }
@@ -64,7 +64,7 @@ mod tests {
     fn matches_only_addresses_in_the_network() {
         let may = |networks: &[&str], from: &str| {
             let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
-            allow(&networks, from.parse().expect("an address"))
+            is_allowed(&networks, from.parse().expect("an address"))
         };
         for (networks, from, expected) in [
             (&["127.0.0.0/8", "::1"][..], "127.0.0.1", true),

@@ -14,23 +14,23 @@ use axum::http::{HeaderMap, StatusCode, header};
 
 use crate::cib::acl::Acl;
 use crate::cib::{Cib, Origin};
-use crate::daemon::Seen;
-use crate::i18n::Tongue;
-use crate::rpc::{AdminRequest, Caller, Hidden, Pass, Scope, authorise};
-use crate::serve::Ends;
+use crate::daemon::DaemonSnapshot;
+use crate::i18n::Locale;
+use crate::rpc::{AdminRequest, BearerSecret, Caller, Scope, UserCredential, authorise};
+use crate::serve::ConnectionAddrs;
 use systole_admin::access::{self, Access};
 
 /// The kernel's TCP tables. Both are needed, since an IPv6 socket may carry IPv4.
-const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
+const TCP_TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 /// The kernel's code for an established connection.
 const ESTABLISHED: &str = "01";
 
 /// How a remote request was authenticated, as set by the admission check. Absent for requests on
 /// the local port.
 #[derive(Debug, Clone)]
-pub(super) enum Way {
+pub(super) enum AuthMethod {
     /// A remote request with an access token that the daemon accepted.
-    Shown(Arc<Shown>),
+    Shown(Arc<TokenClient>),
     /// A remote request whose token could not be verified. The UI shows only that the daemon is
     /// down.
     Unknown,
@@ -38,13 +38,13 @@ pub(super) enum Way {
 
 /// A client authenticated by an access token.
 #[derive(Debug)]
-pub(super) struct Shown {
+pub(super) struct TokenClient {
     /// The authenticated user.
     pub(super) caller: Caller,
     /// The token's scope, which limits the user's permissions.
     pub(super) scope: Scope,
     /// The presented token.
-    pub(super) ticket: Hidden,
+    pub(super) ticket: BearerSecret,
     /// Whether the token is a cookie, which a browser sends automatically, even for another site's
     /// requests.
     pub(super) by_browser: bool,
@@ -52,9 +52,9 @@ pub(super) struct Shown {
 
 /// The parts of a request that the web UI uses.
 #[derive(Debug, Clone)]
-pub(super) struct Visit {
-    ends: Option<Ends>,
-    way: Option<Way>,
+pub(super) struct WebRequest {
+    ends: Option<ConnectionAddrs>,
+    way: Option<AuthMethod>,
     host: String,
     /// The request's origin according to the browser: `Sec-Fetch-Site`, and `Origin`, which older
     /// browsers send too.
@@ -67,14 +67,14 @@ pub(super) struct Visit {
     /// The colour theme that the user chose.
     pub(super) theme: Option<&'static str>,
     /// The UI language.
-    pub(super) say: Tongue,
+    pub(super) say: Locale,
     /// The path with its query, to return to after a language change.
     pub(super) place: String,
 }
 
 /// An authenticated user.
 #[derive(Debug, Clone)]
-pub(super) struct Visitor {
+pub(super) struct WebUser {
     /// The user and their groups.
     pub(super) caller: Caller,
     /// The token's scope; unrestricted if there is no token.
@@ -82,22 +82,22 @@ pub(super) struct Visitor {
     /// The readable part of the CIB, if ACLs restrict this user.
     pub(super) part: Option<Cib>,
     /// The credential with which the daemon identifies and authorizes this user.
-    pass: Pass,
+    pass: UserCredential,
 }
 
-impl Visitor {
+impl WebUser {
     /// Returns cluster access with the same permissions as this user has in the CLI.
     pub(super) fn access(&self, socket: &Path) -> Box<dyn Access> {
-        access::on_behalf(socket.to_owned(), self.pass.clone())
+        access::connect_impersonating(socket.to_owned(), self.pass.clone())
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Visit {
+impl<S: Sync> FromRequestParts<S> for WebRequest {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        let ends = parts.extensions.get::<ConnectInfo<Ends>>();
-        let text = |name| text_of(&parts.headers, name).to_owned();
+        let ends = parts.extensions.get::<ConnectInfo<ConnectionAddrs>>();
+        let text = |name| header_text(&parts.headers, name).to_owned();
         let cookies = text(header::COOKIE.as_str());
         let chosen = |theme: &&str| {
             let mut all = cookies.split(';').map(str::trim);
@@ -107,14 +107,14 @@ impl<S: Sync> FromRequestParts<S> for Visit {
         let authority = parts.uri.authority().map(ToString::to_string);
         Ok(Self {
             ends: ends.map(|ends| ends.0),
-            way: parts.extensions.get::<Way>().cloned(),
+            way: parts.extensions.get::<AuthMethod>().cloned(),
             host: authority.unwrap_or_else(|| text(header::HOST.as_str())),
             site: text("sec-fetch-site"),
             origin: text(header::ORIGIN.as_str()),
             path: parts.uri.path().to_owned(),
             part: text("x-part") == "main",
             theme: ["light", "dark"].into_iter().find(chosen),
-            say: Tongue::asked(&parts.headers),
+            say: Locale::from_headers(&parts.headers),
             place: parts
                 .uri
                 .path_and_query()
@@ -124,15 +124,15 @@ impl<S: Sync> FromRequestParts<S> for Visit {
     }
 }
 
-fn text_of<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
+fn header_text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
     let value = headers.get(name).and_then(|value| value.to_str().ok());
     value.unwrap_or_default()
 }
 
-impl Visit {
+impl WebRequest {
     /// Checks that the request comes from this host and uses a loopback host name, which prevents
     /// DNS rebinding. Remote requests were already checked on admission.
-    pub(super) fn is_local(&self) -> Result<(), (StatusCode, String)> {
+    pub(super) fn require_local(&self) -> Result<(), (StatusCode, String)> {
         if self.way.is_some() {
             return Ok(());
         }
@@ -144,7 +144,7 @@ impl Visit {
                  `systole token --web`.\nMetrics are at /metrics.\n";
             return Err((StatusCode::FORBIDDEN, text.to_owned()));
         }
-        if !is_own_name(&self.host) {
+        if !is_loopback_host(&self.host) {
             let text =
                 "This page is only served as http://localhost:9664, not under other host names.\n";
             return Err((StatusCode::MISDIRECTED_REQUEST, text.to_owned()));
@@ -158,7 +158,7 @@ impl Visit {
     }
 
     /// Returns whether the request came through the remote listener.
-    pub(super) fn has_ticket(&self) -> bool {
+    pub(super) fn is_remote(&self) -> bool {
         self.way.is_some()
     }
 
@@ -167,11 +167,11 @@ impl Visit {
     ///
     /// # Errors
     /// Why the request is rejected.
-    pub(super) fn is_meant(&self) -> Result<(), (StatusCode, String)> {
+    pub(super) fn check_csrf(&self) -> Result<(), (StatusCode, String)> {
         // Another site cannot forge a bearer token. A browser that sends a session cookie also
         // sends its origin.
         let silent = match &self.way {
-            Some(Way::Shown(shown)) if !shown.by_browser => return Ok(()),
+            Some(AuthMethod::Shown(shown)) if !shown.by_browser => return Ok(()),
             Some(_) => false,
             None => true,
         };
@@ -192,8 +192,11 @@ impl Visit {
     ///
     /// # Errors
     /// Explains how to get access.
-    pub(super) fn visitor(&self, seen: &Seen) -> Result<Visitor, String> {
-        let visitor = self.known(&seen.measured.admin_group)?;
+    pub(super) fn authenticate_full_reader(
+        &self,
+        seen: &DaemonSnapshot,
+    ) -> Result<WebUser, String> {
+        let visitor = self.authenticate(&seen.measured.admin_group)?;
         let everything = AdminRequest::Log { last: 0 };
         let group = &seen.measured.admin_group;
         authorise(&visitor.caller, group, &everything, &seen.cib)
@@ -206,20 +209,23 @@ impl Visit {
     ///
     /// # Errors
     /// Explains how to get access.
-    pub(super) fn viewer(&self, seen: &Seen) -> Result<Visitor, String> {
-        let denied = match self.visitor(seen) {
+    pub(super) fn authenticate_partial_reader(
+        &self,
+        seen: &DaemonSnapshot,
+    ) -> Result<WebUser, String> {
+        let denied = match self.authenticate_full_reader(seen) {
             Ok(visitor) => return Ok(visitor),
             Err(denied) => denied,
         };
         let group = &seen.measured.admin_group;
-        let visitor = self.known(group)?;
+        let visitor = self.authenticate(group)?;
         authorise(&visitor.caller, group, &AdminRequest::Status, &seen.cib)
             .map_err(|_| denied.clone())?;
         let mut origin = Origin::default();
         visitor.caller.sign(&mut origin, &seen.cib);
         let part = Acl::of(&seen.cib, &origin).map(|acl| acl.redact(seen.cib.root()));
         match part {
-            Some(Ok(root)) => Ok(Visitor {
+            Some(Ok(root)) => Ok(WebUser {
                 part: Some(Cib::new(root)),
                 ..visitor
             }),
@@ -231,8 +237,8 @@ impl Visit {
     ///
     /// # Errors
     /// Explains how to get access.
-    pub(super) fn keeper(&self, admin_group: &str) -> Result<(), String> {
-        let caller = self.known(admin_group)?.caller;
+    pub(super) fn require_local_admin(&self, admin_group: &str) -> Result<(), String> {
+        let caller = self.authenticate(admin_group)?.caller;
         if caller.admin || caller.own {
             return Ok(());
         }
@@ -243,17 +249,17 @@ impl Visit {
         ))
     }
 
-    fn known(&self, admin_group: &str) -> Result<Visitor, String> {
+    fn authenticate(&self, admin_group: &str) -> Result<WebUser, String> {
         match &self.way {
-            Some(Way::Shown(shown)) => {
-                return Ok(Visitor {
+            Some(AuthMethod::Shown(shown)) => {
+                return Ok(WebUser {
                     caller: shown.caller.clone(),
                     scope: shown.scope,
                     part: None,
-                    pass: Pass::Token(shown.ticket.clone()),
+                    pass: UserCredential::Token(shown.ticket.clone()),
                 });
             }
-            Some(Way::Unknown) => {
+            Some(AuthMethod::Unknown) => {
                 return Err("the daemon could not verify the access token: reload the page".into());
             }
             None => {}
@@ -261,23 +267,23 @@ impl Visit {
         let unknown = "failed to identify the local user of this connection: reload the page";
         let ends = self.ends.and_then(|ends| Some((ends.peer, ends.own?)));
         let (peer, own) = ends.ok_or(unknown)?;
-        let mut tables = TABLES
+        let mut tables = TCP_TABLES
             .iter()
             .filter_map(|file| std::fs::read_to_string(file).ok());
-        let uid = tables.find_map(|table| owner(&table, peer, own));
+        let uid = tables.find_map(|table| socket_owner(&table, peer, own));
         let uid = uid.ok_or(unknown)?;
-        Ok(Visitor {
+        Ok(WebUser {
             caller: Caller::known(uid, None, admin_group),
             scope: Scope::Admin,
             part: None,
-            pass: Pass::User(uid),
+            pass: UserCredential::User(uid),
         })
     }
 }
 
 /// Returns whether this is a loopback host name. Any port is allowed, since a tunnel may use a
 /// different one.
-fn is_own_name(host: &str) -> bool {
+fn is_loopback_host(host: &str) -> bool {
     let end = host.rfind(':').filter(|at| !host[*at..].contains(']'));
     let name = &host[..end.unwrap_or(host.len())];
     ["localhost", "127.0.0.1", "[::1]"]
@@ -287,7 +293,7 @@ fn is_own_name(host: &str) -> bool {
 
 /// Looks up the user who owns the client end of a connection in a kernel TCP table. Closed sockets
 /// are ignored: they have no owner but are listed as root's.
-fn owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
+fn socket_owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let canonical = |at: SocketAddr| SocketAddr::new(at.ip().to_canonical(), at.port());
     let wanted = (canonical(peer), canonical(own));
     table.lines().skip(1).find_map(|line| {
@@ -295,14 +301,17 @@ fn owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
         let [_, local, remote, state, _, _, _, uid, _, inode, ..] = words[..] else {
             return None;
         };
-        let ends = (canonical(address(local)?), canonical(address(remote)?));
+        let ends = (
+            canonical(parse_proc_address(local)?),
+            canonical(parse_proc_address(remote)?),
+        );
         let is_open = state == ESTABLISHED && inode != "0";
         (is_open && ends == wanted).then(|| uid.parse().ok())?
     })
 }
 
 /// Parses `0100007F:25C0`, or the four-word IPv6 form. Each word is in native byte order.
-fn address(text: &str) -> Option<SocketAddr> {
+fn parse_proc_address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
     let mut bytes = Vec::new();
@@ -330,7 +339,7 @@ mod tests {
             "[::1]:9664",
             "[::1]",
         ] {
-            assert!(is_own_name(own), "{own}");
+            assert!(is_loopback_host(own), "{own}");
         }
         for other in [
             "",
@@ -340,14 +349,14 @@ mod tests {
             "::1",
             "127.0.0.2",
         ] {
-            assert!(!is_own_name(other), "{other}");
+            assert!(!is_loopback_host(other), "{other}");
         }
     }
 
     #[test]
     fn rejects_cross_site_requests() {
-        let visit = |way: Option<Way>, site: &str, origin: &str| {
-            let visit = Visit {
+        let visit = |way: Option<AuthMethod>, site: &str, origin: &str| {
+            let visit = WebRequest {
                 ends: None,
                 way,
                 host: "localhost:9664".to_owned(),
@@ -356,10 +365,10 @@ mod tests {
                 path: "/".to_owned(),
                 part: false,
                 theme: None,
-                say: Tongue::En,
+                say: Locale::En,
                 place: "/".to_owned(),
             };
-            visit.is_meant().is_ok()
+            visit.check_csrf().is_ok()
         };
         let sent = |site: &str, origin: &str| visit(None, site, origin);
         assert!(sent("", ""), "curl");
@@ -371,13 +380,13 @@ mod tests {
         assert!(!sent("", "null"), "a page in a frame without rights");
 
         let shown = |by_browser| {
-            let shown = Shown {
+            let shown = TokenClient {
                 caller: Caller::known(0, None, "haclient"),
                 scope: Scope::Admin,
-                ticket: Hidden(String::new()),
+                ticket: BearerSecret(String::new()),
                 by_browser,
             };
-            Some(Way::Shown(Arc::new(shown)))
+            Some(AuthMethod::Shown(Arc::new(shown)))
         };
         assert!(visit(shown(true), "same-origin", ""));
         assert!(
@@ -402,12 +411,18 @@ mod tests {
         };
         let at = |text: &str| text.parse::<SocketAddr>().expect("an address");
         let (peer, own) = (at("[::ffff:127.0.0.1]:49153"), at("127.0.0.1:9664"));
-        assert_eq!(owner(&table(1000, "01", 7), peer, own), Some(1000));
-        assert_eq!(owner(&table(1000, "01", 7), peer, at("127.0.0.1:80")), None);
-        assert_eq!(owner(&table(1000, "01", 7), at("127.0.0.1:9"), own), None);
+        assert_eq!(socket_owner(&table(1000, "01", 7), peer, own), Some(1000));
+        assert_eq!(
+            socket_owner(&table(1000, "01", 7), peer, at("127.0.0.1:80")),
+            None
+        );
+        assert_eq!(
+            socket_owner(&table(1000, "01", 7), at("127.0.0.1:9"), own),
+            None
+        );
         // The socket is closed: the kernel reports uid 0, which must not count as root.
-        assert_eq!(owner(&table(0, "01", 0), peer, own), None);
-        assert_eq!(owner(&table(0, "06", 0), peer, own), None);
+        assert_eq!(socket_owner(&table(0, "01", 0), peer, own), None);
+        assert_eq!(socket_owner(&table(0, "06", 0), peer, own), None);
     }
 
     #[test]
@@ -416,8 +431,8 @@ mod tests {
         let own = door.local_addr().expect("it has one");
         let visitor = std::net::TcpStream::connect(own).expect("it listens");
         let peer = visitor.local_addr().expect("it has one");
-        let table = std::fs::read_to_string(TABLES[0]).expect("Linux");
+        let table = std::fs::read_to_string(TCP_TABLES[0]).expect("Linux");
         let uid = rustix::process::getuid().as_raw();
-        assert_eq!(owner(&table, peer, own), Some(uid));
+        assert_eq!(socket_owner(&table, peer, own), Some(uid));
     }
 }

@@ -7,61 +7,61 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use super::event_log::{Note, What};
+use super::event_log::{EventLogEntry, EventLogKind};
 use super::metrics::Metrics;
 use crate::cib::Cib;
 use crate::clock::Mono;
 use crate::rpc::Paths;
 use systole_admin::access;
-use systole_admin::analysis::explain::{Asked, news};
+use systole_admin::analysis::explain::{ExplainContext, summarize_changes};
 use systole_admin::ops::transition_archive;
 
 /// Number of recent transitions loaded.
-const MOST: usize = 50;
+const MAX_TRANSITIONS: usize = 50;
 /// Time limit for loading. A large cluster's transitions are slow to explain, and they are
 /// optional.
-const PATIENCE_MS: u64 = 20_000;
+const LOAD_TIMEOUT_MS: u64 = 20_000;
 /// Delay before each attempt; the data is not needed until a page is opened.
-const PAUSE: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_secs(3);
 /// Maximum number of sentences per decision.
-const SENTENCES: usize = 6;
+const MAX_SENTENCES: usize = 6;
 
 /// Retries until the daemon responds, then adds the decisions to the event log.
-pub(super) async fn learn(metrics: Arc<Mutex<Metrics>>, paths: Paths) {
+pub(super) async fn backfill_event_log(metrics: Arc<Mutex<Metrics>>, paths: Paths) {
     loop {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         let (socket, data) = (paths.socket.clone(), paths.data.clone());
-        let known = tokio::task::spawn_blocking(move || decided(&socket, &data));
+        let known = tokio::task::spawn_blocking(move || load_decisions(&socket, &data));
         if let Ok(Some(notes)) = known.await {
-            metrics.lock().await.diary.remember(notes);
+            metrics.lock().await.diary.backfill(notes);
             return;
         }
     }
 }
 
 /// Returns the decisions with their reasons, oldest first, or `None` if the daemon is unavailable.
-fn decided(socket: &Path, data: &Path) -> Option<Vec<Note>> {
-    let (began, mut access) = (Mono::now(), access::at(socket.to_owned()));
-    let all = transition_archive::list(&mut *access, data, MOST).ok()?;
+fn load_decisions(socket: &Path, data: &Path) -> Option<Vec<EventLogEntry>> {
+    let (began, mut access) = (Mono::now(), access::connect_to_socket(socket.to_owned()));
+    let all = transition_archive::list(&mut *access, data, MAX_TRANSITIONS).ok()?;
     if all.missing.iter().any(|it| it.node.is_none()) {
         return None;
     }
-    let mut notes: Vec<Note> = Vec::new();
+    let mut notes: Vec<EventLogEntry> = Vec::new();
     for one in all.found.iter().rev() {
-        if Mono::now().since(began) > PATIENCE_MS {
+        if Mono::now().since(began) > LOAD_TIMEOUT_MS {
             break;
         }
         // The input may have been overwritten in the meantime.
         let Ok(saved) = transition_archive::read(&mut *access, data, one) else {
             continue;
         };
-        let asked = Asked::of(Cib::new(saved.cib), None, saved.transition.is_none());
-        let why = news(&asked.outcome, SENTENCES);
+        let asked = ExplainContext::from_cib(Cib::new(saved.cib), None, saved.transition.is_none());
+        let why = summarize_changes(&asked.outcome, MAX_SENTENCES);
         if !why.is_empty() {
-            notes.push(Note {
+            notes.push(EventLogEntry {
                 from_ms: one.kept_ms,
                 until_ms: one.kept_ms,
-                what: What::Decided(why),
+                what: EventLogKind::Decided(why),
             });
         }
     }

@@ -9,17 +9,17 @@ use crate::cib::{Change, Patch};
 use crate::rpc::ChangeNotice;
 use crate::terms::TransitionKey;
 use crate::xml::{Element, Limits, parse};
-use systole_admin::analysis::events::{Event, done};
+use systole_admin::analysis::events::{ClusterEventRecord, operation_event};
 
 /// Maximum number of retained changes.
-const MOST: usize = 2_000;
+const MAX_CHANGES: usize = 2_000;
 /// Maximum number of ids or operations listed per change.
-const NAMED: usize = 100;
+const MAX_LISTED_IDS: usize = 100;
 
 /// One change. It lists what changed but not how; clients read the details with their own
 /// permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Happened {
+pub(super) struct FeedEntry {
     /// Log index of the change.
     pub(super) index: u64,
     /// The CIB version after the change.
@@ -32,7 +32,7 @@ pub(super) struct Happened {
     pub(super) objects: BTreeSet<String>,
     /// Completed resource operations.
     #[serde(skip)]
-    pub(super) operations: Vec<Event>,
+    pub(super) operations: Vec<ClusterEventRecord>,
     /// The transitions of those operations and of pending ones.
     #[serde(skip)]
     pub(super) transitions: BTreeSet<i64>,
@@ -40,26 +40,26 @@ pub(super) struct Happened {
 
 /// The retained changes.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
+pub(super) struct ChangeFeed {
     /// All changes after this index are retained.
     from: u64,
     /// The CIB version after the latest change, if known.
     version: String,
-    newest: VecDeque<Happened>,
+    newest: VecDeque<FeedEntry>,
 }
 
-impl Kept {
+impl ChangeFeed {
     /// Starts a subscription at this index. Earlier changes are discarded if there may be a gap.
-    pub(super) fn begin(&mut self, from: u64) {
-        if from > self.until() {
+    pub(super) fn start_at(&mut self, from: u64) {
+        if from > self.latest_index() {
             self.newest.clear();
             self.from = from;
         }
     }
 
     /// Records a change.
-    pub(super) fn hear(&mut self, notice: &ChangeNotice) {
-        if notice.index <= self.until() {
+    pub(super) fn record(&mut self, notice: &ChangeNotice) {
+        if notice.index <= self.latest_index() {
             return;
         }
         let patch = notice.patch.as_ref();
@@ -75,29 +75,29 @@ impl Kept {
             return;
         };
         self.version.clone_from(&notice.version);
-        if self.newest.len() >= MOST
+        if self.newest.len() >= MAX_CHANGES
             && let Some(oldest) = self.newest.pop_front()
         {
             self.from = oldest.index;
         }
-        self.newest.push_back(of(notice, &patch));
+        self.newest.push_back(summarize_change(notice, &patch));
     }
 
     /// Returns the index of the latest change.
-    pub(super) fn until(&self) -> u64 {
+    pub(super) fn latest_index(&self) -> u64 {
         self.newest.back().map_or(self.from, |it| it.index)
     }
 
     /// Returns the changes after this index, or `None` if not all of them are retained.
-    pub(super) fn after(&self, index: u64) -> Option<Vec<Happened>> {
-        let all = index >= self.from && index <= self.until();
+    pub(super) fn changes_after(&self, index: u64) -> Option<Vec<FeedEntry>> {
+        let all = index >= self.from && index <= self.latest_index();
         let later = self.newest.iter().filter(|it| it.index > index);
         all.then(|| later.cloned().collect())
     }
 }
 
-fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
-    let mut found = Happened {
+fn summarize_change(notice: &ChangeNotice, patch: &Patch) -> FeedEntry {
+    let mut found = FeedEntry {
         index: notice.index,
         version: notice.version.clone(),
         configuration: false,
@@ -112,8 +112,10 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
             _ => None,
         };
         match (created, change) {
-            (Some(element), _) => worked(&mut found, change.path(), element),
-            (None, Change::Modify { path, result, .. }) => worked(&mut found, path, result),
+            (Some(element), _) => collect_operations(&mut found, change.path(), element),
+            (None, Change::Modify { path, result, .. }) => {
+                collect_operations(&mut found, path, result)
+            }
             _ => {}
         }
         let mut path = change.path().to_owned();
@@ -121,7 +123,7 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
             let id = element.id().map(|id| format!("[@id='{id}']"));
             path.push_str(&format!("/{}{}", element.tag(), id.unwrap_or_default()));
         }
-        let steps: Vec<(&str, Option<&str>)> = path.split('/').map(step).collect();
+        let steps: Vec<(&str, Option<&str>)> = path.split('/').map(split_path_step).collect();
         found.configuration |= steps.iter().any(|(tag, _)| *tag == "configuration");
         let is_status = steps.iter().any(|(tag, _)| *tag == "status");
         for (tag, id) in steps {
@@ -132,7 +134,7 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
                 (_, true) => continue,
                 (_, false) => &mut found.objects,
             };
-            if into.len() < NAMED {
+            if into.len() < MAX_LISTED_IDS {
                 into.insert(id.to_owned());
             }
             // A change inside an object is attributed to that object.
@@ -145,8 +147,8 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
 }
 
 /// Collects the resource operations in this new or changed part of the status.
-fn worked(found: &mut Happened, path: &str, part: &Element) {
-    let inside = path.split('/').map(step).rev();
+fn collect_operations(found: &mut FeedEntry, path: &str, part: &Element) {
+    let inside = path.split('/').map(split_path_step).rev();
     let mut inside = inside.filter(|(tag, _)| *tag == "lrm_resource");
     let above = inside.next().and_then(|(_, id)| id).unwrap_or_default();
     // An operation is either inside a new resource element, or added alone to an existing one.
@@ -157,14 +159,14 @@ fn worked(found: &mut Happened, path: &str, part: &Element) {
     });
     let itself = (part.tag() == "lrm_rsc_op").then_some((above, part));
     for (rsc, op) in below.chain(itself) {
-        if found.operations.len() >= NAMED {
+        if found.operations.len() >= MAX_LISTED_IDS {
             return;
         }
         let key = op.get("transition-key").map(str::parse::<TransitionKey>);
         let number = key.and_then(Result::ok).map(|key| key.transition);
         let number = number.filter(|number| *number >= 0);
         found.transitions.extend(number);
-        let done = done(op.get("on_node").unwrap_or_default(), rsc, op);
+        let done = operation_event(op.get("on_node").unwrap_or_default(), rsc, op);
         // The same operation is recorded as both the last operation and the last failure.
         if let Some(done) = done.filter(|done| !done.routine && !found.operations.contains(done)) {
             found.operations.push(done);
@@ -173,7 +175,7 @@ fn worked(found: &mut Happened, path: &str, part: &Element) {
 }
 
 /// Splits a path step such as `primitive[@id='vip']` into its tag and id.
-fn step(text: &str) -> (&str, Option<&str>) {
+fn split_path_step(text: &str) -> (&str, Option<&str>) {
     match text.split_once("[@id='") {
         Some((tag, id)) => (tag, id.strip_suffix("']")),
         None => (text, None),
@@ -205,12 +207,12 @@ mod tests {
         };
         let op = "<node_state id='2'><lrm id='2'><lrm_resources><lrm_resource id='vip'/></lrm_resources></lrm></node_state>";
         let vip = "<primitive id='vip'><meta_attributes id='vip-meta'/></primitive>";
-        let mut kept = Kept::default();
-        kept.begin(5);
-        kept.hear(&notice(6, &with("", ""), &with(vip, "")));
+        let mut kept = ChangeFeed::default();
+        kept.start_at(5);
+        kept.record(&notice(6, &with("", ""), &with(vip, "")));
         let empty = "<node_state id='2'><lrm id='2'><lrm_resources/></lrm></node_state>";
-        kept.hear(&notice(7, &with(vip, empty), &with(vip, op)));
-        let told = kept.after(5).expect("all are there");
+        kept.record(&notice(7, &with(vip, empty), &with(vip, op)));
+        let told = kept.changes_after(5).expect("all are there");
         let told: Vec<_> = told
             .iter()
             .map(|it| {
@@ -223,24 +225,28 @@ mod tests {
             })
             .collect();
         assert_eq!(told, [(true, 0, true, 1), (false, 1, true, 1)]);
-        assert_eq!(kept.after(6).map(|it| it.len()), Some(1));
-        assert_eq!(kept.after(7), Some(Vec::new()));
-        assert_eq!(kept.after(4), None, "nobody knows what came in between");
-        assert_eq!(kept.after(8), None, "that is another cluster's");
+        assert_eq!(kept.changes_after(6).map(|it| it.len()), Some(1));
+        assert_eq!(kept.changes_after(7), Some(Vec::new()));
+        assert_eq!(
+            kept.changes_after(4),
+            None,
+            "nobody knows what came in between"
+        );
+        assert_eq!(kept.changes_after(8), None, "that is another cluster's");
     }
 
     #[test]
     fn evicts_oldest_changes_and_reports_the_gap() {
-        let mut kept = Kept::default();
+        let mut kept = ChangeFeed::default();
         let text = |n: u64| write::compact(&Element::new("cib").with("epoch", n.to_string()));
-        for n in 1..=MOST as u64 + 1 {
-            kept.hear(&notice(n, &text(n - 1), &text(n)));
+        for n in 1..=MAX_CHANGES as u64 + 1 {
+            kept.record(&notice(n, &text(n - 1), &text(n)));
         }
-        assert_eq!(kept.after(0), None);
-        assert_eq!(kept.after(1).map(|it| it.len()), Some(MOST));
-        kept.begin(1);
-        assert!(kept.after(1).is_some(), "nothing was missed");
-        kept.begin(10_000);
-        assert_eq!(kept.after(5_000), None, "the daemon was away");
+        assert_eq!(kept.changes_after(0), None);
+        assert_eq!(kept.changes_after(1).map(|it| it.len()), Some(MAX_CHANGES));
+        kept.start_at(1);
+        assert!(kept.changes_after(1).is_some(), "nothing was missed");
+        kept.start_at(10_000);
+        assert_eq!(kept.changes_after(5_000), None, "the daemon was away");
     }
 }

@@ -7,18 +7,18 @@ use crate::rpc::ChangeNotice;
 use crate::xml::{Limits, parse};
 
 /// A change notice and its arrival time.
-pub(super) type News = (Mono, ChangeNotice);
+pub(super) type TimedNotice = (Mono, ChangeNotice);
 
 /// The latest known CIB, if any.
 #[derive(Default)]
-pub(super) struct Followed {
+pub(super) struct CibFollower {
     newest: Option<Cib>,
 }
 
-impl Followed {
+impl CibFollower {
     /// Applies the notices and returns each resulting CIB. After a patch that does not apply, the
     /// CIB is unknown until the next [`take`](Self::take).
-    pub(super) fn follow(&mut self, news: &[News]) -> Vec<(Mono, Cib)> {
+    pub(super) fn apply_notices(&mut self, news: &[TimedNotice]) -> Vec<(Mono, Cib)> {
         let mut states = Vec::new();
         for (at, notice) in news {
             let Some(known) = self.newest.take() else {
@@ -48,12 +48,12 @@ impl Followed {
     }
 
     /// Returns the latest CIB, if it is known.
-    pub(super) fn newest(&self) -> Option<&Cib> {
+    pub(super) fn latest(&self) -> Option<&Cib> {
         self.newest.as_ref()
     }
 
     /// Sets the CIB to which later notices are applied.
-    pub(super) fn take(&mut self, cib: Cib) {
+    pub(super) fn set_cib(&mut self, cib: Cib) {
         self.newest = Some(cib);
     }
 }
@@ -67,8 +67,8 @@ mod tests {
     #[test]
     fn yields_each_change_exactly_once() {
         let mut cib = Cib::empty();
-        let mut followed = Followed::default();
-        followed.take(cib.clone());
+        let mut followed = CibFollower::default();
+        followed.set_cib(cib.clone());
         let mut news = Vec::new();
         for id in ["a", "b", "c"] {
             let element = Element::new("primitive")
@@ -93,12 +93,12 @@ mod tests {
                 .filter_map(|(_, cib)| cib.section("resources"));
             resources.map(|all| all.children().count()).collect()
         };
-        assert_eq!(has(&followed.follow(&news[..2])), [1, 2]);
-        assert_eq!(has(&followed.follow(&news)), [3]);
-        assert_eq!(followed.newest().map(Cib::version), Some(cib.version()));
+        assert_eq!(has(&followed.apply_notices(&news[..2])), [1, 2]);
+        assert_eq!(has(&followed.apply_notices(&news)), [3]);
+        assert_eq!(followed.latest().map(Cib::version), Some(cib.version()));
         // One notice is missing.
-        followed.take(Cib::empty());
-        assert!(followed.follow(&news[1..]).is_empty());
-        assert!(followed.newest().is_none());
+        followed.set_cib(Cib::empty());
+        assert!(followed.apply_notices(&news[1..]).is_empty());
+        assert!(followed.latest().is_none());
     }
 }

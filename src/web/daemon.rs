@@ -5,30 +5,30 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::cib::{self, Cib, Command};
-use crate::rpc::{AdminAnswer, AdminCall, AdminRequest, Client, ClusterStatus, Measured};
+use crate::rpc::{AdminCall, AdminRequest, AdminResponse, Client, ClusterStatus, MetricsResponse};
 use crate::xml::Limits;
 
 /// Timeout after which the daemon is considered down.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The connection, if any, and the last CIB read over it.
-pub(super) struct Daemon {
+pub(super) struct DaemonClient {
     socket: PathBuf,
     client: Option<Client>,
     cib: Option<(String, Cib)>,
 }
 
 /// A snapshot of the daemon's state.
-pub(super) struct Seen {
+pub(super) struct DaemonSnapshot {
     /// The cluster as this node sees it.
     pub(super) status: ClusterStatus,
     /// The daemon's metrics.
-    pub(super) measured: Measured,
+    pub(super) measured: MetricsResponse,
     /// The local CIB.
     pub(super) cib: Cib,
 }
 
-impl Daemon {
+impl DaemonClient {
     /// Creates a client for the daemon at this socket.
     pub(super) fn new(socket: PathBuf) -> Self {
         Self {
@@ -42,27 +42,28 @@ impl Daemon {
     ///
     /// # Errors
     /// Why the daemon did not respond.
-    pub(super) async fn look(&mut self, known: Option<Cib>) -> Result<Seen, String> {
+    pub(super) async fn snapshot(&mut self, known: Option<Cib>) -> Result<DaemonSnapshot, String> {
         let had_one = self.client.is_some();
         let asked = async {
-            match self.ask(known.as_ref()).await {
+            match self.fetch_snapshot(known.as_ref()).await {
                 // The daemon may have restarted since the last request, so reconnect.
                 Err(_) if had_one => {
                     self.client = None;
-                    self.ask(known.as_ref()).await
+                    self.fetch_snapshot(known.as_ref()).await
                 }
                 answer => answer,
             }
         };
-        let answer = tokio::time::timeout(PATIENCE, asked).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")));
+        let answer = tokio::time::timeout(REQUEST_TIMEOUT, asked).await;
+        let answer =
+            answer.unwrap_or_else(|_| Err(format!("no answer within {REQUEST_TIMEOUT:?}")));
         if answer.is_err() {
             self.client = None;
         }
         answer
     }
 
-    async fn ask(&mut self, known: Option<&Cib>) -> Result<Seen, String> {
+    async fn fetch_snapshot(&mut self, known: Option<&Cib>) -> Result<DaemonSnapshot, String> {
         let client = match &mut self.client {
             Some(client) => client,
             none => {
@@ -73,18 +74,18 @@ impl Daemon {
         let (mut other, metrics) = (client.clone(), AdminCall::Metrics(()).into());
         let both = tokio::join!(client.call(&AdminRequest::Status), other.call(&metrics));
         let status = match both.0.map_err(|e| e.to_string())? {
-            AdminAnswer::Status(status) => *status,
-            other => return Err(refused(&other)),
+            AdminResponse::Status(status) => *status,
+            other => return Err(error_message(&other)),
         };
         // A daemon of the previous release does not support this request; continue without its
         // metrics.
         let measured = match both.1.map_err(|e| e.to_string())? {
-            AdminAnswer::Json(value) => serde_json::from_value(value).unwrap_or_default(),
-            _ => Measured::default(),
+            AdminResponse::Json(value) => serde_json::from_value(value).unwrap_or_default(),
+            _ => MetricsResponse::default(),
         };
         if let Some(cib) = known {
             self.cib = Some((cib.version().to_string(), cib.clone()));
-            return Ok(Seen {
+            return Ok(DaemonSnapshot {
                 status,
                 measured,
                 cib: cib.clone(),
@@ -94,10 +95,10 @@ impl Daemon {
         let known = known.filter(|(mark, _)| !mark.is_empty() && *mark == measured.cib);
         let cib = match known {
             Some((_, cib)) => cib,
-            None => read(client).await?,
+            None => read_cib(client).await?,
         };
         self.cib = Some((measured.cib.clone(), cib.clone()));
-        Ok(Seen {
+        Ok(DaemonSnapshot {
             status,
             measured,
             cib,
@@ -106,21 +107,21 @@ impl Daemon {
 }
 
 /// Reads the local CIB, which works without quorum.
-async fn read(client: &mut Client) -> Result<Cib, String> {
+async fn read_cib(client: &mut Client) -> Result<Cib, String> {
     let command = Command::new(cib::Op::Query, cib::Target::Whole, None);
     let query = AdminRequest::Query {
         local: true,
         command: Box::new(command),
     };
     match client.call(&query).await.map_err(|e| e.to_string())? {
-        AdminAnswer::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|e| e.to_string()),
-        other => Err(refused(&other)),
+        AdminResponse::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|e| e.to_string()),
+        other => Err(error_message(&other)),
     }
 }
 
-fn refused(answer: &AdminAnswer) -> String {
+fn error_message(answer: &AdminResponse) -> String {
     match answer {
-        AdminAnswer::Failed { message, .. } => message.clone(),
+        AdminResponse::Failed { message, .. } => message.clone(),
         _ => "unexpected response from the daemon".to_owned(),
     }
 }

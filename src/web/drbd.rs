@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::counts::Family;
-use crate::process::{self, How, Spec};
+use crate::counts::MetricFamily;
+use crate::process::{self, ProcessExit, ProcessSpec};
 
 /// Locations of `drbdsetup` in different distributions.
-const PROGRAM: [&str; 3] = [
+const DRBDSETUP_PATHS: [&str; 3] = [
     "/usr/sbin/drbdsetup",
     "/sbin/drbdsetup",
     "/usr/bin/drbdsetup",
 ];
 /// Directory and name prefix of the split-brain handler's files.
-const SPLIT: (&str, &str) = ("/run/drbd/splitbrain", "drbd-split-brain-detected-");
+const SPLIT_BRAIN_FILES: (&str, &str) = ("/run/drbd/splitbrain", "drbd-split-brain-detected-");
 /// Timeout for `drbdsetup`; the kernel normally responds immediately.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DRBDSETUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum output size, enough for hundreds of devices.
-const LONGEST: usize = 4 << 20;
+const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -73,42 +73,50 @@ struct PeerDevice {
 ///
 /// # Errors
 /// Why DRBD could not be queried.
-pub(super) async fn ask() -> Result<Vec<Family>, String> {
-    let program = PROGRAM.into_iter().find(|path| Path::new(path).exists());
+pub(super) async fn collect_metrics() -> Result<Vec<MetricFamily>, String> {
+    let program = DRBDSETUP_PATHS
+        .into_iter()
+        .find(|path| Path::new(path).exists());
     let Some(program) = program else {
         return Err(
             "drbdsetup is not installed; install drbd-utils, or remove drbd = true from [metrics]"
                 .into(),
         );
     };
-    let mut spec = Spec::new(program)
+    let mut spec = ProcessSpec::new(program)
         .arg("status")
         .arg("--json")
-        .timeout(PATIENCE);
-    spec.output_limit = LONGEST;
+        .timeout(DRBDSETUP_TIMEOUT);
+    spec.output_limit = MAX_OUTPUT_BYTES;
     // A process stuck in the kernel cannot be killed, and would block every scrape.
     let run = tokio::spawn(process::run(spec, std::future::pending()));
-    let Ok(Ok(ended)) = tokio::time::timeout(2 * PATIENCE, run).await else {
+    let Ok(Ok(ended)) = tokio::time::timeout(2 * DRBDSETUP_TIMEOUT, run).await else {
         return Err(format!("`{program} status --json` hangs"));
     };
-    if ended.how != How::Exited(0) {
+    if ended.how != ProcessExit::Exited(0) {
         return Err(format!(
             "`{program} status --json`: {:?}; {}",
             ended.how,
             ended.stderr.text().trim()
         ));
     }
-    let split = std::fs::read_dir(SPLIT.0).into_iter().flatten().flatten();
+    let split = std::fs::read_dir(SPLIT_BRAIN_FILES.0)
+        .into_iter()
+        .flatten()
+        .flatten();
     let split = split.map(|file| file.file_name().to_string_lossy().into_owned());
     let said = ended.stdout.text();
-    read(&said, split)
+    parse_status(&said, split)
         .map_err(|e| format!("failed to parse the output of `{program} status --json`: {e}"))
 }
 
 /// Converts the status output to metric families. `files` are the split-brain handler's files.
-fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, serde_json::Error> {
+fn parse_status(
+    json: &str,
+    files: impl Iterator<Item = String>,
+) -> Result<Vec<MetricFamily>, serde_json::Error> {
     let all: Vec<Resource> = serde_json::from_str(json)?;
-    let gauge = |name: &str, help| Family::gauge(&format!("ha_cluster_drbd_{name}"), help);
+    let gauge = |name: &str, help| MetricFamily::gauge(&format!("ha_cluster_drbd_{name}"), help);
     let mut resources = gauge("resources", "DRBD resources on this node, and their state.");
     type Number<T> = fn(&T) -> f64;
     let numbers: [(&str, &str, Number<Device>); 7] = [
@@ -203,7 +211,7 @@ fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, 
     );
     for file in files {
         if let Some((resource, volume)) = file
-            .strip_prefix(SPLIT.1)
+            .strip_prefix(SPLIT_BRAIN_FILES.1)
             .and_then(|it| it.rsplit_once('-'))
         {
             split.add(&[("resource", resource), ("volume", volume)], 1.0);
@@ -217,7 +225,7 @@ fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, 
 
 #[cfg(test)]
 mod tests {
-    use super::super::exposition::{Form, write};
+    use super::super::exposition::{ExpositionFormat, render_families};
     use super::*;
 
     /// The expected lines are the output of Debian's ha_cluster_exporter for the same input.
@@ -228,11 +236,14 @@ mod tests {
             "drbd-split-brain-detected-r0-0",
             "other",
         ];
-        let families = read(
+        let families = parse_status(
             include_str!("drbd/status.json"),
             files.into_iter().map(str::to_owned),
         );
-        let text = write(&families.expect("it is understood"), Form::Prometheus);
+        let text = render_families(
+            &families.expect("it is understood"),
+            ExpositionFormat::Prometheus,
+        );
         let mut ours: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         ours.sort_unstable();
         let theirs: Vec<&str> = include_str!("drbd/exporter.txt").lines().collect();

@@ -5,15 +5,15 @@
 //! Two things are added: members of cloned groups, and resources in bundles.
 
 use crate::cib::Cib;
-use crate::counts::Family;
-use crate::language::secret::{MASK, Secrets};
+use crate::counts::MetricFamily;
+use crate::language::secret::{MASK, SecretMasker};
 use crate::terms::{Score, text};
 use crate::xml::Element;
-use systole_admin::ops::membership::Ring;
-use systole_admin::show::monitor::{Form, Head, Look, Page};
+use systole_admin::ops::membership::MembershipView;
+use systole_admin::show::monitor::{HtmlHead, MonitorFormat, MonitorOptions, RenderedStatus};
 
 /// Node states, and the XML attribute of each.
-const NODE: [(&str, &str); 9] = [
+const NODE_STATES: [(&str, &str); 9] = [
     ("online", "online"),
     ("standby", "standby"),
     ("standby_onfail", "standby_onfail"),
@@ -26,56 +26,56 @@ const NODE: [(&str, &str); 9] = [
 ];
 
 /// Resource states, which are also their XML attribute names.
-const RESOURCE: [&str; 5] = ["active", "orphaned", "blocked", "failed", "failure_ignored"];
+const RESOURCE_STATES: [&str; 5] = ["active", "orphaned", "blocked", "failed", "failure_ignored"];
 
 /// Converts the `crm_mon` view of this CIB to metric families. `old_roles` selects the names
 /// `master` and `slave`.
-pub(super) fn pacemaker(cib: &Cib, old_roles: bool) -> Vec<Family> {
-    let look = Look {
-        form: Form::Xml,
-        ..Look::default()
+pub(super) fn pacemaker_metrics(cib: &Cib, old_roles: bool) -> Vec<MetricFamily> {
+    let look = MonitorOptions {
+        form: MonitorFormat::Xml,
+        ..MonitorOptions::default()
     };
-    let Ok(Page::Elements(page)) = look.page(cib, None, &Head::default()) else {
+    let Ok(RenderedStatus::Elements(page)) = look.page(cib, None, &HtmlHead::default()) else {
         return Vec::new();
     };
     let part = |tag: &str| page.iter().find(|element| element.is(tag));
-    let role = Role { old_roles };
+    let role = RoleFormatter { old_roles };
     let options = part("summary").and_then(|summary| summary.child("cluster_options"));
-    let option = |name| yes(options, name);
-    let (fail_count, threshold) = history(part("node_history"));
+    let option = |name| bool_attribute(options, name);
+    let (fail_count, threshold) = failure_metrics(part("node_history"));
     vec![
-        nodes(part("nodes")),
-        attributes(part("node_attributes")),
-        resources(part("resources"), &role),
-        Family::gauge(
+        node_metrics(part("nodes")),
+        attribute_metrics(part("node_attributes")),
+        resource_metrics(part("resources"), &role),
+        MetricFamily::gauge(
             "ha_cluster_pacemaker_stonith_enabled",
             "Whether or not stonith is enabled.",
         )
         .with(&[], option("stonith-enabled")),
-        Family::gauge(
+        MetricFamily::gauge(
             "ha_cluster_pacemaker_maintenance_mode_enabled",
             "Whether or not the whole cluster is in maintenance mode.",
         )
         .with(&[], option("maintenance-mode")),
         fail_count,
         threshold,
-        location(cib.root(), &role),
+        location_metrics(cib.root(), &role),
     ]
 }
 
 /// Returns 1 if the attribute is true, and 0 if it is false or missing.
-fn yes(element: Option<&Element>, name: &str) -> f64 {
+fn bool_attribute(element: Option<&Element>, name: &str) -> f64 {
     let value = element.and_then(|element| element.get(name));
     f64::from(u8::from(text::is_true(value)))
 }
 
 /// Formats roles in lower case, optionally with the names used before Pacemaker 2.1.
-struct Role {
+struct RoleFormatter {
     old_roles: bool,
 }
 
-impl Role {
-    fn word(&self, role: &str) -> String {
+impl RoleFormatter {
+    fn format(&self, role: &str) -> String {
         let word = role.to_lowercase();
         match (self.old_roles, word.as_str()) {
             (true, "promoted") => "master".to_owned(),
@@ -85,32 +85,32 @@ impl Role {
     }
 }
 
-fn nodes(list: Option<&Element>) -> Family {
-    let mut family = Family::gauge(
+fn node_metrics(list: Option<&Element>) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "ha_cluster_pacemaker_nodes",
         "Status of each node; one series per status, 1 if it applies.",
     );
     let nodes = list.into_iter().flat_map(|all| all.children_named("node"));
     for node in nodes {
         let of = |name: &str| node.get(name).unwrap_or_default();
-        for (status, attribute) in NODE {
+        for (status, attribute) in NODE_STATES {
             let labels = [
                 ("node", of("name")),
                 ("status", status),
                 ("type", of("type")),
             ];
-            family.add(&labels, yes(Some(node), attribute));
+            family.add(&labels, bool_attribute(Some(node), attribute));
         }
     }
     family
 }
 
-fn attributes(list: Option<&Element>) -> Family {
-    let mut family = Family::gauge(
+fn attribute_metrics(list: Option<&Element>) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "ha_cluster_pacemaker_node_attributes",
         "Node attributes, with their values as labels; always 1.",
     );
-    let secrets = Secrets::default();
+    let secrets = SecretMasker::default();
     let nodes = list.into_iter().flat_map(|all| all.children_named("node"));
     for node in nodes {
         for attribute in node.children_named("attribute") {
@@ -128,32 +128,37 @@ fn attributes(list: Option<&Element>) -> Family {
 
 /// The group and clone that contain a resource.
 #[derive(Clone, Copy, Default)]
-struct Within<'e> {
+struct ResourceParents<'e> {
     group: &'e str,
     clone: &'e str,
 }
 
-fn resources(list: Option<&Element>, role: &Role) -> Family {
-    let mut family = Family::gauge(
+fn resource_metrics(list: Option<&Element>, role: &RoleFormatter) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "ha_cluster_pacemaker_resources",
         "Status of each resource on each node; one series per status, 1 if it applies.",
     );
     for element in list.into_iter().flat_map(Element::children) {
-        resource(&mut family, element, Within::default(), role);
+        add_resource_samples(&mut family, element, ResourceParents::default(), role);
     }
     family
 }
 
-fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, role: &Role) {
+fn add_resource_samples<'e>(
+    family: &mut MetricFamily,
+    element: &'e Element,
+    within: ResourceParents<'e>,
+    role: &RoleFormatter,
+) {
     let of = |name: &str| element.get(name).unwrap_or_default();
     let id = element.id().unwrap_or_default();
     let inner = match element.tag() {
-        "group" => Within {
+        "group" => ResourceParents {
             // Strip the instance number of a cloned group, which varies between nodes.
             group: id.split_once(':').map_or(id, |(base, _)| base),
             ..within
         },
-        "clone" | "bundle" => Within {
+        "clone" | "bundle" => ResourceParents {
             clone: id,
             ..within
         },
@@ -163,9 +168,9 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
             let on: Vec<&str> = on.filter_map(|node| node.get("name")).collect();
             // A stopped resource has series too.
             let on = if on.is_empty() { vec![""] } else { on };
-            let word = role.word(of("role"));
+            let word = role.format(of("role"));
             for node in on {
-                for status in RESOURCE {
+                for status in RESOURCE_STATES {
                     let labels = [
                         ("agent", of("resource_agent")),
                         ("clone", within.clone),
@@ -176,7 +181,7 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
                         ("role", &word),
                         ("status", status),
                     ];
-                    family.add(&labels, yes(Some(element), status));
+                    family.add(&labels, bool_attribute(Some(element), status));
                 }
             }
             return;
@@ -184,17 +189,17 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
         _ => return,
     };
     for child in element.children() {
-        resource(family, child, inner, role);
+        add_resource_samples(family, child, inner, role);
     }
 }
 
 /// Returns the fail counts and migration thresholds of every resource that has a history on a node.
-fn history(list: Option<&Element>) -> (Family, Family) {
-    let mut counts = Family::gauge(
+fn failure_metrics(list: Option<&Element>) -> (MetricFamily, MetricFamily) {
+    let mut counts = MetricFamily::gauge(
         "ha_cluster_pacemaker_fail_count",
         "Fail count of each resource on each node; +Inf bans it from the node.",
     );
-    let mut thresholds = Family::gauge(
+    let mut thresholds = MetricFamily::gauge(
         "ha_cluster_pacemaker_migration_threshold",
         "Number of failures after which a resource is moved off a node.",
     );
@@ -213,8 +218,8 @@ fn history(list: Option<&Element>) -> (Family, Family) {
     (counts, thresholds)
 }
 
-fn location(cib: &Element, role: &Role) -> Family {
-    let mut family = Family::gauge(
+fn location_metrics(cib: &Element, role: &RoleFormatter) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "ha_cluster_pacemaker_location_constraints",
         "Scores of location constraints; a rule-based constraint has no node and the value 0.",
     );
@@ -229,7 +234,7 @@ fn location(cib: &Element, role: &Role) -> Family {
             Some(score) => f64::from(score.value()),
             None => 0.0,
         };
-        let word = role.word(of("role"));
+        let word = role.format(of("role"));
         let labels = [
             ("constraint", of("id")),
             ("node", of("node")),
@@ -242,9 +247,9 @@ fn location(cib: &Element, role: &Role) -> Family {
 }
 
 /// Returns the membership metrics that Corosync's tools would report.
-pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
+pub(super) fn corosync_metrics(ring: &MembershipView) -> Vec<MetricFamily> {
     let (expected, total) = ring.votes();
-    let mut votes = Family::gauge(
+    let mut votes = MetricFamily::gauge(
         "ha_cluster_corosync_quorum_votes",
         "Number of expected votes, reachable votes, and votes required for quorum.",
     );
@@ -256,22 +261,25 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     ] {
         votes.add(&[("type", kind)], count as f64);
     }
-    let mut members = Family::gauge(
+    let mut members = MetricFamily::gauge(
         "ha_cluster_corosync_member_votes",
         "Votes of each reachable member.",
     );
-    let here = ring.members().iter().filter(|member| ring.is_here(member));
+    let here = ring
+        .members()
+        .iter()
+        .filter(|member| ring.is_in_partition(member));
     for member in here {
         let labels = [
-            ("local", &*ring.is_me(member).to_string()),
+            ("local", &*ring.is_local(member).to_string()),
             ("node", member.name.as_str()),
             ("node_id", &member.id.to_string()),
         ];
         members.add(&labels, f64::from(u8::from(member.role.votes())));
     }
-    let (rings, errors) = rings(ring);
+    let (rings, errors) = ring_metrics(ring);
     vec![
-        Family::gauge(
+        MetricFamily::gauge(
             "ha_cluster_corosync_quorate",
             "Whether this node has quorum.",
         )
@@ -284,15 +292,18 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
 }
 
 /// Returns the ring metrics, treating each address of this node as a ring.
-fn rings(ring: &Ring) -> (Family, Family) {
-    let mut rings = Family::gauge(
+fn ring_metrics(ring: &MembershipView) -> (MetricFamily, MetricFamily) {
+    let mut rings = MetricFamily::gauge(
         "ha_cluster_corosync_rings",
         "Each address of this node; 1 if every reachable node can be reached through it.",
     );
-    let own = ring.me().map(|me| me.addresses.clone()).unwrap_or_default();
+    let own = ring
+        .local_member()
+        .map(|me| me.addresses.clone())
+        .unwrap_or_default();
     let mut faulty = 0;
     for (number, address) in own.iter().enumerate() {
-        let well = ring.is_sound(number);
+        let well = ring.is_link_healthy(number);
         faulty += usize::from(!well);
         let labels = [
             ("address", &*address.ip().to_string()),
@@ -304,7 +315,7 @@ fn rings(ring: &Ring) -> (Family, Family) {
         ];
         rings.add(&labels, f64::from(u8::from(well)));
     }
-    let errors = Family::gauge(
+    let errors = MetricFamily::gauge(
         "ha_cluster_corosync_ring_errors",
         "Number of faulty addresses of this node.",
     );

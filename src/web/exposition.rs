@@ -7,20 +7,20 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::counts::{Family, Kind, Spread, Value};
+use crate::counts::{HistogramData, MetricFamily, MetricKind, Value};
 
 /// A metrics exposition format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum ExpositionFormat {
     /// The Prometheus text format, version 0.0.4; the default.
     Prometheus,
     /// OpenMetrics 1.0.
     OpenMetrics,
 }
 
-impl Form {
+impl ExpositionFormat {
     /// Selects the format from an `Accept` header.
-    pub(super) fn wanted(accept: &str) -> Self {
+    pub(super) fn from_accept_header(accept: &str) -> Self {
         let is_wanted = |part: &str| {
             let mut words = part.split(';').map(str::trim);
             let name = words.next().unwrap_or_default();
@@ -45,7 +45,7 @@ impl Form {
     }
 
     /// Returns the trailer that follows all families.
-    pub(super) fn end(self) -> &'static str {
+    pub(super) fn trailer(self) -> &'static str {
         match self {
             Self::Prometheus => "",
             Self::OpenMetrics => "# EOF\n",
@@ -53,23 +53,23 @@ impl Form {
     }
 }
 
-/// Writes the families in order, each with its series sorted. The caller appends [`Form::end`]
+/// Writes the families in order, each with its series sorted. The caller appends [`ExpositionFormat::trailer`]
 /// after the last one.
-pub(super) fn write(families: &[Family], form: Form) -> String {
+pub(super) fn render_families(families: &[MetricFamily], form: ExpositionFormat) -> String {
     let mut out = String::new();
     for family in families {
-        one(&mut out, family, form);
+        write_family(&mut out, family, form);
     }
     out
 }
 
-fn one(out: &mut String, family: &Family, form: Form) {
+fn write_family(out: &mut String, family: &MetricFamily, form: ExpositionFormat) {
     let kind = match family.kind {
-        Kind::Gauge => "gauge",
-        Kind::Counter => "counter",
-        Kind::Histogram => "histogram",
+        MetricKind::Gauge => "gauge",
+        MetricKind::Counter => "counter",
+        MetricKind::Histogram => "histogram",
     };
-    let total = if family.kind == Kind::Counter {
+    let total = if family.kind == MetricKind::Counter {
         "_total"
     } else {
         ""
@@ -77,48 +77,48 @@ fn one(out: &mut String, family: &Family, form: Form) {
     let name = &family.name;
     // A counter's family name has the suffix in the Prometheus format, but not in OpenMetrics.
     let called = match form {
-        Form::Prometheus => format!("{name}{total}"),
-        Form::OpenMetrics => name.clone(),
+        ExpositionFormat::Prometheus => format!("{name}{total}"),
+        ExpositionFormat::OpenMetrics => name.clone(),
     };
-    let help = escaped(&family.help, form == Form::OpenMetrics);
+    let help = escape_text(&family.help, form == ExpositionFormat::OpenMetrics);
     let _ = writeln!(out, "# HELP {called} {help}\n# TYPE {called} {kind}");
     // Merge samples with equal labels: a duplicate series makes the scraper reject the whole
     // response.
     let mut lines: BTreeMap<String, &Value> = BTreeMap::new();
     for sample in &family.samples {
         let labels = sample.labels.iter();
-        let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value, true)));
+        let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escape_text(value, true)));
         let labels = labels.collect::<Vec<_>>().join(",");
         let known = lines.entry(labels).or_insert(&sample.value);
-        if greater(&sample.value, known) {
+        if is_greater(&sample.value, known) {
             *known = &sample.value;
         }
     }
     for (labels, value) in lines {
         match value {
             Value::Number(value) => {
-                let value = number(*value);
+                let value = format_number(*value);
                 let _ = match labels.is_empty() {
                     true => writeln!(out, "{name}{total} {value}"),
                     false => writeln!(out, "{name}{total}{{{labels}}} {value}"),
                 };
             }
-            Value::Spread(spread) => buckets(out, name, &labels, spread),
+            Value::Spread(spread) => write_buckets(out, name, &labels, spread),
         }
     }
 }
 
-fn greater(one: &Value, other: &Value) -> bool {
+fn is_greater(one: &Value, other: &Value) -> bool {
     matches!((one, other), (Value::Number(one), Value::Number(other)) if one > other)
 }
 
-fn buckets(out: &mut String, name: &str, labels: &str, spread: &Spread) {
+fn write_buckets(out: &mut String, name: &str, labels: &str, spread: &HistogramData) {
     let comma = if labels.is_empty() { "" } else { "," };
     let bounds = spread.bounds.iter().copied();
     let mut sum = 0;
     for (bound, count) in bounds.chain([f64::INFINITY]).zip(&spread.counts) {
         sum += count;
-        let bound = match number(bound) {
+        let bound = match format_number(bound) {
             // Use OpenMetrics notation in both formats, so that a series is the same in either.
             whole if !whole.contains(['.', 'I']) => format!("{whole}.0"),
             text => text,
@@ -129,14 +129,14 @@ fn buckets(out: &mut String, name: &str, labels: &str, spread: &Spread) {
         "" => String::new(),
         labels => format!("{{{labels}}}"),
     };
-    let total = number(spread.sum);
+    let total = format_number(spread.sum);
     let _ = writeln!(
         out,
         "{name}_sum{labels} {total}\n{name}_count{labels} {sum}"
     );
 }
 
-fn number(value: f64) -> String {
+fn format_number(value: f64) -> String {
     if value.is_infinite() {
         return if value > 0.0 { "+Inf" } else { "-Inf" }.to_owned();
     }
@@ -145,7 +145,7 @@ fn number(value: f64) -> String {
 
 /// Escapes text to a single line. Other control characters are replaced, since they are useless in
 /// a label and stop some parsers.
-fn escaped(text: &str, quotes: bool) -> String {
+fn escape_text(text: &str, quotes: bool) -> String {
     let mut out = String::with_capacity(text.len());
     for letter in text.chars() {
         match letter {
@@ -167,33 +167,40 @@ mod tests {
     #[test]
     fn openmetrics_is_used_only_on_request() {
         for (accept, form) in [
-            ("", Form::Prometheus),
-            ("*/*", Form::Prometheus),
-            ("text/plain;version=0.0.4", Form::Prometheus),
+            ("", ExpositionFormat::Prometheus),
+            ("*/*", ExpositionFormat::Prometheus),
+            ("text/plain;version=0.0.4", ExpositionFormat::Prometheus),
             (
                 "application/openmetrics-text;version=1.0.0,text/plain;q=0.2",
-                Form::OpenMetrics,
+                ExpositionFormat::OpenMetrics,
             ),
             (
                 "text/plain, Application/OpenMetrics-Text; version=1.0.0; q=0.5",
-                Form::OpenMetrics,
+                ExpositionFormat::OpenMetrics,
             ),
-            ("application/openmetrics-text;q=0", Form::Prometheus),
+            (
+                "application/openmetrics-text;q=0",
+                ExpositionFormat::Prometheus,
+            ),
         ] {
-            assert_eq!(Form::wanted(accept), form, "{accept}");
+            assert_eq!(
+                ExpositionFormat::from_accept_header(accept),
+                form,
+                "{accept}"
+            );
         }
     }
 
     #[test]
     fn merges_duplicate_series_and_escapes_labels() {
-        let mut family = Family::gauge("g", "With a \\ and\na line.");
+        let mut family = MetricFamily::gauge("g", "With a \\ and\na line.");
         let odd = "a\"b\\c\nd\re<f>{}";
         family.add(&[("rsc", odd)], 0.0);
         family.add(&[("rsc", "b")], f64::NEG_INFINITY);
         family.add(&[("rsc", odd)], 1.0);
         family.add(&[("rsc", odd)], 0.0);
         assert_eq!(
-            write(&[family], Form::Prometheus),
+            render_families(&[family], ExpositionFormat::Prometheus),
             "# HELP g With a \\\\ and\\na line.\n# TYPE g gauge\n\
              g{rsc=\"a\\\"b\\\\c\\nd\u{fffd}e<f>{}\"} 1\ng{rsc=\"b\"} -Inf\n"
         );
@@ -201,13 +208,13 @@ mod tests {
 
     #[test]
     fn counters_and_histograms_have_their_suffixes() {
-        let count = Family::new("c", "C.", Kind::Counter).with(&[], 3.0);
-        let spread = Spread {
+        let count = MetricFamily::new("c", "C.", MetricKind::Counter).with(&[], 3.0);
+        let spread = HistogramData {
             bounds: vec![0.25, 1.0],
             counts: vec![2, 0, 1],
             sum: 4.5,
         };
-        let mut times = Family::new("t", "T.", Kind::Histogram);
+        let mut times = MetricFamily::new("t", "T.", MetricKind::Histogram);
         times.samples.push(Sample {
             labels: vec![("a".into(), "x".into())],
             value: Value::Spread(spread),
@@ -217,11 +224,11 @@ mod tests {
                      t_bucket{a=\"x\",le=\"+Inf\"} 3\nt_sum{a=\"x\"} 4.5\nt_count{a=\"x\"} 3\n";
         let times = format!("# HELP t T.\n# TYPE t histogram\n{lines}");
         assert_eq!(
-            write(&both, Form::OpenMetrics),
+            render_families(&both, ExpositionFormat::OpenMetrics),
             format!("# HELP c C.\n# TYPE c counter\nc_total 3\n{times}")
         );
         assert_eq!(
-            write(&both, Form::Prometheus),
+            render_families(&both, ExpositionFormat::Prometheus),
             format!("# HELP c_total C.\n# TYPE c_total counter\nc_total 3\n{times}")
         );
     }

@@ -9,28 +9,28 @@ use tokio::sync::Mutex;
 
 use super::metrics::Metrics;
 use crate::clock::{self, Mono};
-use crate::counts::Family;
-use crate::rpc::{AdminAnswer, AdminCall, Client, NodeReport};
-use systole_admin::analysis::doctor::{Patient, Severity, examine, request};
+use crate::counts::MetricFamily;
+use crate::rpc::{AdminCall, AdminResponse, Client, NodeHealthReport};
+use systole_admin::analysis::doctor::{DoctorInput, Severity, checkup_request, examine};
 use systole_admin::ops::facts::facts_of;
 
 /// Interval for checking whether this node is the leader.
-const PAUSE: Duration = Duration::from_secs(60);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a result stays valid.
-const FRESH_MS: u64 = 3_600_000;
+const RESULT_TTL_MS: u64 = 3_600_000;
 /// Timeout for the checks, which wait for unreachable nodes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of dangers, warnings and notes.
-pub(super) type Found = [usize; 3];
+pub(super) type FindingCounts = [usize; 3];
 
 /// Refreshes the findings forever.
-pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
+pub(super) async fn refresh_forever(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
     let mut asked = None;
     loop {
-        tokio::time::sleep(PAUSE).await;
-        let is_fresh = asked.is_some_and(|at| Mono::now().since(at) < FRESH_MS);
-        match look(&metrics, socket, is_fresh).await {
+        tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+        let is_fresh = asked.is_some_and(|at| Mono::now().since(at) < RESULT_TTL_MS);
+        match run_checks(&metrics, socket, is_fresh).await {
             Some(Some(found)) => {
                 asked = Some(Mono::now());
                 metrics.lock().await.findings = Some(found);
@@ -46,8 +46,12 @@ pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
 
 /// Runs the checks. Returns `None` if this node is not the leader, and `Some(None)` while the last
 /// result is still valid.
-async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option<Option<Found>> {
-    let seen = metrics.lock().await.seen().await.ok()?;
+async fn run_checks(
+    metrics: &Mutex<Metrics>,
+    socket: &Path,
+    is_fresh: bool,
+) -> Option<Option<FindingCounts>> {
+    let seen = metrics.lock().await.snapshot().await.ok()?;
     let (status, cib) = (seen.status, seen.cib);
     if status.leader != Some(status.me) {
         return None;
@@ -56,19 +60,19 @@ async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option
         return Some(None);
     }
     let asked = tokio::task::spawn_blocking(move || {
-        let request = request(&facts_of(&cib), &status);
+        let request = checkup_request(&facts_of(&cib), &status);
         (request, cib, status)
     });
     let (request, cib, status) = asked.await.ok()?;
     let mut client = Client::connect(socket).await.ok()?;
     let call = AdminCall::Checkup(request).into();
-    let answer = tokio::time::timeout(PATIENCE, client.call(&call)).await;
-    let Ok(Ok(AdminAnswer::Json(reports))) = answer else {
+    let answer = tokio::time::timeout(CHECK_TIMEOUT, client.call(&call)).await;
+    let Ok(Ok(AdminResponse::Json(reports))) = answer else {
         return None;
     };
-    let nodes: Vec<NodeReport> = serde_json::from_value(reports).ok()?;
+    let nodes: Vec<NodeHealthReport> = serde_json::from_value(reports).ok()?;
     let examined = tokio::task::spawn_blocking(move || {
-        let found = examine(&Patient {
+        let found = examine(&DoctorInput {
             cib: &cib,
             facts: &facts_of(&cib),
             cluster: Some(&status),
@@ -82,8 +86,8 @@ async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option
 }
 
 /// Returns the findings as a metric family.
-pub(super) fn family(found: Found) -> Family {
-    let mut family = Family::gauge(
+pub(super) fn family(found: FindingCounts) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "systole_findings",
         "Number of `crm doctor` findings; updated hourly. Leader only.",
     );

@@ -6,29 +6,29 @@ use std::collections::BTreeMap;
 
 use crate::cib::Cib;
 use crate::clock::Mono;
-use crate::counts::Family;
+use crate::counts::MetricFamily;
 use crate::rpc::ClusterStatus;
-use systole_admin::analysis::forecast::Prospect;
+use systole_admin::analysis::forecast::WorstCase;
 
 /// Minimum interval between forecasts.
-const PAUSE_MS: u64 = 60_000;
+const MIN_INTERVAL_MS: u64 = 60_000;
 /// A forecast that takes longer than this switches to the longer interval.
-const LONG_MS: u64 = 5_000;
-const LONG_PAUSE_MS: u64 = 3_600_000;
+const SLOW_THRESHOLD_MS: u64 = 5_000;
+const SLOW_INTERVAL_MS: u64 = 3_600_000;
 
 /// The latest forecast and its inputs.
 #[derive(Debug, Default)]
-pub(super) struct Foresight {
+pub(super) struct ForecastMetrics {
     /// The configuration version and the online nodes.
     from: String,
     began: Option<Mono>,
     is_slow: bool,
-    found: BTreeMap<String, Prospect>,
+    found: BTreeMap<String, WorstCase>,
 }
 
-impl Foresight {
+impl ForecastMetrics {
     /// Returns whether a new forecast is due. If so, the caller must compute it.
-    pub(super) fn begin(&mut self, now: Mono, cib: &Cib, status: &ClusterStatus) -> bool {
+    pub(super) fn start_if_due(&mut self, now: Mono, cib: &Cib, status: &ClusterStatus) -> bool {
         if status.leader != Some(status.me) {
             *self = Self::default();
             return false;
@@ -47,9 +47,9 @@ impl Foresight {
             there.join(" ")
         );
         let pause_ms = if self.is_slow {
-            LONG_PAUSE_MS
+            SLOW_INTERVAL_MS
         } else {
-            PAUSE_MS
+            MIN_INTERVAL_MS
         };
         let waits = self.began.is_some_and(|at| now.since(at) < pause_ms);
         if waits || from == self.from {
@@ -60,19 +60,19 @@ impl Foresight {
     }
 
     /// Stores the result of a forecast.
-    pub(super) fn take(&mut self, found: BTreeMap<String, Prospect>) {
+    pub(super) fn store_result(&mut self, found: BTreeMap<String, WorstCase>) {
         let took_ms = self.began.map_or(0, |at| Mono::now().since(at));
-        (self.found, self.is_slow) = (found, took_ms > LONG_MS);
+        (self.found, self.is_slow) = (found, took_ms > SLOW_THRESHOLD_MS);
     }
 
     /// Returns the latest forecast as metric families.
-    pub(super) fn families(&self) -> [Family; 2] {
-        let mut survives = Family::gauge(
+    pub(super) fn families(&self) -> [MetricFamily; 2] {
+        let mut survives = MetricFamily::gauge(
             "systole_survives_one_loss",
             "Whether a resource keeps running or is recovered after the loss of any single node. \
              Leader only.",
         );
-        let mut away = Family::gauge(
+        let mut away = MetricFamily::gauge(
             "systole_expected_outage_seconds",
             "Worst-case recovery time after a single node's loss is proven, from measured \
              timings; +Inf if the resource cannot be recovered, -1 if an operation has no timing \

@@ -1,7 +1,7 @@
 //! Localization of the web UI: language selection, and tables of UI strings.
 //!
 //! To add a string, put it in its view's table in `page/words/`, once per language; it becomes a
-//! method of [`Tongue`]. A missing translation does not compile, and an unused placeholder is a
+//! method of [`Locale`]. A missing translation does not compile, and an unused placeholder is a
 //! warning.
 
 use std::fmt;
@@ -15,13 +15,13 @@ use serde::Deserialize;
 use super::remote_access::parse::{as_field, own_place};
 
 /// Name of the cookie that stores the chosen language.
-const COOKIE: &str = "systole_language";
+const LOCALE_COOKIE: &str = "systole_language";
 /// Path of the language switch.
-pub(super) const PATH: &str = "/language";
+pub(super) const LOCALE_SWITCH_PATH: &str = "/language";
 
 /// A UI language. Its methods return the UI strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Tongue {
+pub(super) enum Locale {
     /// English, which is also the language of all `crm` messages.
     #[default]
     En,
@@ -31,9 +31,9 @@ pub(super) enum Tongue {
     Zh,
 }
 
-impl Tongue {
+impl Locale {
     /// All languages, in menu order.
-    pub(super) const ALL: [Tongue; 3] = [Tongue::De, Tongue::En, Tongue::Zh];
+    pub(super) const ALL: [Locale; 3] = [Locale::De, Locale::En, Locale::Zh];
 
     /// Returns the language tag for browsers and screen readers.
     pub(super) fn lang(self) -> &'static str {
@@ -45,7 +45,7 @@ impl Tongue {
     }
 
     /// Returns the language's name in that language.
-    pub(super) fn own_name(self) -> &'static str {
+    pub(super) fn native_name(self) -> &'static str {
         match self {
             Self::En => "English",
             Self::De => "Deutsch",
@@ -54,7 +54,7 @@ impl Tongue {
     }
 
     /// Returns the language from the cookie, or else from `Accept-Language`.
-    pub(super) fn asked(headers: &HeaderMap) -> Self {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         let all = |name| {
             headers
                 .get_all(name)
@@ -62,34 +62,41 @@ impl Tongue {
                 .filter_map(|it| it.to_str().ok())
         };
         let cookies = all(header::COOKIE).flat_map(|it| it.split(';'));
-        let mut chosen = cookies.filter_map(|it| it.trim().strip_prefix(COOKIE)?.strip_prefix('='));
-        let chosen = chosen.find_map(Self::called);
+        let mut chosen =
+            cookies.filter_map(|it| it.trim().strip_prefix(LOCALE_COOKIE)?.strip_prefix('='));
+        let chosen = chosen.find_map(Self::from_tag);
         chosen.unwrap_or_else(|| {
             let wanted: Vec<&str> = all(header::ACCEPT_LANGUAGE).collect();
-            Self::accepted(&wanted.join(","))
+            Self::from_accept_language(&wanted.join(","))
         })
     }
 
     /// Renders the language links. They need no JavaScript or login, and return to `back`.
-    pub(super) fn choices(self, back: &str) -> Markup {
-        let link = |it: Self| format!("{PATH}?speak={}&back={}", it.lang(), as_field(back));
+    pub(super) fn render_language_links(self, back: &str) -> Markup {
+        let link = |it: Self| {
+            format!(
+                "{LOCALE_SWITCH_PATH}?speak={}&back={}",
+                it.lang(),
+                as_field(back)
+            )
+        };
         html! {
             nav.languages aria-label=(self.language()) {
                 @for it in Self::ALL {
-                    a href=(link(it)) lang=(it.lang()) aria-current=[(it == self).then_some("true")] { (it.own_name()) }
+                    a href=(link(it)) lang=(it.lang()) aria-current=[(it == self).then_some("true")] { (it.native_name()) }
                     " "
                 }
             }
         }
     }
 
-    fn called(lang: &str) -> Option<Self> {
+    fn from_tag(lang: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|it| it.lang() == lang)
     }
 
     /// Picks the best language from a header such as `de-AT, en;q=0.8, *;q=0.1`; the first wins a
     /// tie.
-    fn accepted(wanted: &str) -> Self {
+    fn from_accept_language(wanted: &str) -> Self {
         let mut best = (0.0, Self::default());
         for range in wanted.split(',') {
             let mut parts = range.split(';').map(str::trim);
@@ -113,14 +120,14 @@ impl Tongue {
 
 /// Query parameters of a language link.
 #[derive(Debug, Deserialize)]
-pub(super) struct Choice {
+pub(super) struct LocaleQuery {
     speak: String,
     back: Option<String>,
 }
 
 /// Stores the chosen language in a cookie and redirects back. Needs no JavaScript.
-pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
-    let Some(tongue) = Tongue::called(&choice.speak) else {
+pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response {
+    let Some(tongue) = Locale::from_tag(&choice.speak) else {
         return (StatusCode::NOT_FOUND, "unsupported language\n").into_response();
     };
     let back = choice.back.as_deref().and_then(own_place);
@@ -130,7 +137,7 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
         (
             header::SET_COOKIE,
             format!(
-                "{COOKIE}={}; Path=/; Max-Age=31536000; SameSite=Lax",
+                "{LOCALE_COOKIE}={}; Path=/; Max-Age=31536000; SameSite=Lax",
                 tongue.lang()
             ),
         ),
@@ -138,7 +145,7 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
     (StatusCode::SEE_OTHER, headers).into_response()
 }
 
-/// Defines a table of UI strings. Each becomes a method of [`Tongue`]:
+/// Defines a table of UI strings. Each becomes a method of [`Locale`]:
 ///
 /// ```text
 /// texts! {
@@ -157,7 +164,7 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
 /// names the argument that selects one.
 macro_rules! texts {
     ($($(#[$note:meta])* $key:ident $(($($put:tt)*))? $(-> $out:ident)? { en $en:tt de $de:tt zh $zh:tt })+) => {
-        impl $crate::i18n::Tongue {
+        impl $crate::i18n::Locale {
             $($crate::i18n::texts! { @text $key [$(#[$note])*] ($($($put)*)?) [$($out)?] $en $de $zh })+
         }
     };
@@ -207,20 +214,20 @@ macro_rules! texts {
         match $by { $($form => $crate::i18n::texts!(@put $names $text)),+ }
     };
     (@markup ($($name:ident)+) $text:literal) => {{
-        $(let $name = $crate::i18n::Put(&$name);)+
+        $(let $name = $crate::i18n::PlaceholderValue(&$name);)+
         maud::PreEscaped(format!($text))
     }};
     (@put ($($name:ident)+) $text:literal) => {{
-        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::i18n::Put(&$name);)+
+        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::i18n::PlaceholderValue(&$name);)+
         maud::PreEscaped(format!($text))
     }};
 }
 pub(super) use texts;
 
 /// A placeholder value in markup, escaped unless it is markup itself.
-pub(super) struct Put<T>(pub(super) T);
+pub(super) struct PlaceholderValue<T>(pub(super) T);
 
-impl<T: Render> fmt::Display for Put<T> {
+impl<T: Render> fmt::Display for PlaceholderValue<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.render().into_string())
     }
@@ -233,29 +240,29 @@ mod tests {
     #[test]
     fn selects_the_most_preferred_language() {
         for (wanted, expected) in [
-            ("", Tongue::En),
-            ("de", Tongue::De),
-            ("de-AT, en;q=0.9", Tongue::De),
-            ("fr, de;q=0.4, zh-CN;q=0.7, en;q=0.5", Tongue::Zh),
-            ("en;q=0.8,de;q=0.8", Tongue::En),
-            ("de;q=0, zh;q=0.1", Tongue::Zh),
-            ("zh-Hant-TW", Tongue::Zh),
-            ("fr", Tongue::En),
-            ("*, de;q=0.9", Tongue::En),
-            ("de;q=x, ;;, =", Tongue::En),
+            ("", Locale::En),
+            ("de", Locale::De),
+            ("de-AT, en;q=0.9", Locale::De),
+            ("fr, de;q=0.4, zh-CN;q=0.7, en;q=0.5", Locale::Zh),
+            ("en;q=0.8,de;q=0.8", Locale::En),
+            ("de;q=0, zh;q=0.1", Locale::Zh),
+            ("zh-Hant-TW", Locale::Zh),
+            ("fr", Locale::En),
+            ("*, de;q=0.9", Locale::En),
+            ("de;q=x, ;;, =", Locale::En),
         ] {
-            assert_eq!(Tongue::accepted(wanted), expected, "{wanted}");
+            assert_eq!(Locale::from_accept_language(wanted), expected, "{wanted}");
         }
     }
 
     #[tokio::test]
     async fn language_choice_is_stored_and_redirects_back() {
-        for tongue in Tongue::ALL {
-            let choice = Choice {
+        for tongue in Locale::ALL {
+            let choice = LocaleQuery {
                 speak: tongue.lang().to_owned(),
                 back: Some("/nodes/h%201?x=1".to_owned()),
             };
-            let answer = choose(Query(choice)).await;
+            let answer = switch_locale(Query(choice)).await;
             assert_eq!(answer.headers()[header::LOCATION], "/nodes/h%201?x=1");
             let cookie = answer.headers()[header::SET_COOKIE].to_str().expect("text");
             let mut headers = HeaderMap::new();
@@ -266,14 +273,14 @@ mod tests {
                 header::ACCEPT_LANGUAGE,
                 "de, zh;q=0.9".parse().expect("a header"),
             );
-            assert_eq!(Tongue::asked(&headers), tongue);
+            assert_eq!(Locale::from_headers(&headers), tongue);
         }
         for back in ["//evil.example", "https://evil.example"] {
-            let choice = Choice {
+            let choice = LocaleQuery {
                 speak: "de".to_owned(),
                 back: Some(back.to_owned()),
             };
-            let answer = choose(Query(choice)).await;
+            let answer = switch_locale(Query(choice)).await;
             assert_eq!(answer.headers()[header::LOCATION], "/");
         }
     }

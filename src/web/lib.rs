@@ -49,16 +49,16 @@ use crate::terms::CrmExit;
 pub const PORT: u16 = 9664;
 
 /// Alert rules for Prometheus.
-const RULES: &str = include_str!("assets/rules.yml");
+const PROMETHEUS_RULES: &str = include_str!("assets/rules.yml");
 /// A dashboard for Grafana.
-const DASHBOARD: &str = include_str!("assets/dashboard.json");
+const GRAFANA_DASHBOARD: &str = include_str!("assets/dashboard.json");
 
 /// `systole web`.
 #[derive(Debug, Args)]
-pub struct Web {
+pub struct WebArgs {
     /// Print monitoring configuration for this release instead of starting the server
     #[command(subcommand)]
-    command: Option<Print>,
+    command: Option<PrintCommand>,
     /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
@@ -73,7 +73,7 @@ pub struct Web {
 
 /// Subcommands that print monitoring configuration.
 #[derive(Debug, Subcommand)]
-enum Print {
+enum PrintCommand {
     /// Print alert rules for Prometheus
     #[command(after_help = "Example:\n  systole web rules > /etc/prometheus/systole.yml")]
     Rules,
@@ -83,19 +83,19 @@ enum Print {
 }
 
 /// Serves until terminated, or prints the requested file.
-pub fn run(web: &Web) -> ExitCode {
+pub fn run(web: &WebArgs) -> ExitCode {
     let text = match &web.command {
-        Some(Print::Rules) => RULES,
-        Some(Print::Dashboard) => DASHBOARD,
-        None => return serving(web),
+        Some(PrintCommand::Rules) => PROMETHEUS_RULES,
+        Some(PrintCommand::Dashboard) => GRAFANA_DASHBOARD,
+        None => return run_server(web),
     };
     match std::io::stdout().write_all(text.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(_) => exit(CrmExit::CANNOT_CREATE),
+        Err(_) => to_exit_code(CrmExit::CANNOT_CREATE),
     }
 }
 
-fn serving(web: &Web) -> ExitCode {
+fn run_server(web: &WebArgs) -> ExitCode {
     let paths = Paths::of(web.dir.as_deref());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -115,15 +115,17 @@ fn serving(web: &Web) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
             tracing::error!("{why}");
-            exit(CrmExit::OS)
+            to_exit_code(CrmExit::OS)
         }
     }
 }
 
-fn exit(exit: CrmExit) -> ExitCode {
+fn to_exit_code(exit: CrmExit) -> ExitCode {
     ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::WebArgs as Web;
 #[doc(hidden)]
 pub use remote_access as outside;

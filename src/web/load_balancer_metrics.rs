@@ -4,27 +4,27 @@
 use std::net::SocketAddr;
 
 use crate::balance::status::Picture;
-use crate::counts::Family;
+use crate::counts::MetricFamily;
 use crate::vrrp::status::Story;
-use systole_admin::show::service_states::{Said, States};
+use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 
 /// All states of a VRRP speaker.
-const STATES: [&str; 4] = ["master", "backup", "contested", "fault"];
+const SPEAKER_STATES: [&str; 4] = ["master", "backup", "contested", "fault"];
 
-fn flag(yes: bool) -> f64 {
+fn bool_value(yes: bool) -> f64 {
     f64::from(u8::from(yes))
 }
 
 /// Builds the metric families from the states that the nodes report.
-pub(super) fn of(states: &States) -> Vec<Family> {
-    let mut found = Families::new();
+pub(super) fn build_families(states: &LoadBalancerStates) -> Vec<MetricFamily> {
+    let mut found = BalancerFamilies::new();
     for (said, servers) in &states.virtual_servers {
-        found.virtual_server(said, servers);
+        found.add_virtual_server(said, servers);
     }
     for said in &states.speakers {
-        found.speaker(said);
+        found.add_speaker(said);
     }
-    let Families {
+    let BalancerFamilies {
         running,
         quorum,
         up,
@@ -34,70 +34,70 @@ pub(super) fn of(states: &States) -> Vec<Family> {
     vec![running, quorum, up, weight, state]
 }
 
-struct Families {
-    running: Family,
-    quorum: Family,
-    up: Family,
-    weight: Family,
-    state: Family,
+struct BalancerFamilies {
+    running: MetricFamily,
+    quorum: MetricFamily,
+    up: MetricFamily,
+    weight: MetricFamily,
+    state: MetricFamily,
 }
 
-impl Families {
+impl BalancerFamilies {
     fn new() -> Self {
         Self {
-            running: Family::gauge(
+            running: MetricFamily::gauge(
                 "systole_virtual_server_running",
                 "Whether a node is health-checking the real servers of a virtual server.",
             ),
-            quorum: Family::gauge(
+            quorum: MetricFamily::gauge(
                 "systole_virtual_server_quorum",
                 "Whether a node sees enough available real servers.",
             ),
-            up: Family::gauge(
+            up: MetricFamily::gauge(
                 "systole_real_server_up",
                 "Whether a real server passes all health checks of a node.",
             ),
-            weight: Family::gauge(
+            weight: MetricFamily::gauge(
                 "systole_real_server_weight",
                 "Weight that a node gives a real server for new connections; 0 if it gets none.",
             ),
-            state: Family::gauge(
+            state: MetricFamily::gauge(
                 "systole_vrrp_state",
                 "State of a VRRP speaker on its node; 1 for the current state.",
             ),
         }
     }
 
-    fn virtual_server(&mut self, said: &Said<Picture>, servers: &[SocketAddr]) {
+    fn add_virtual_server(&mut self, said: &PerNodeStatus<Picture>, servers: &[SocketAddr]) {
         for (node, picture) in &said.nodes {
             let labels = [("node", node.as_str()), ("resource", &said.id)];
             let picture = picture.as_ref();
-            self.running.add(&labels, flag(picture.is_some()));
+            self.running.add(&labels, bool_value(picture.is_some()));
             let has_quorum = picture.is_some_and(|it| it.quorum);
-            self.quorum.add(&labels, flag(has_quorum));
+            self.quorum.add(&labels, bool_value(has_quorum));
             for at in servers {
                 let mut all = picture.iter().flat_map(|it| &it.servers);
                 let server = all.find(|server| server.at == *at);
                 let at = at.to_string();
                 let labels = [labels[0], labels[1], ("server", &at)];
                 let is_up = server.is_some_and(|it| it.trouble.is_none());
-                self.up.add(&labels, flag(is_up));
+                self.up.add(&labels, bool_value(is_up));
                 let weight = server.map_or(0, |it| it.weight);
                 self.weight.add(&labels, f64::from(weight));
             }
         }
     }
 
-    fn speaker(&mut self, said: &Said<Story>) {
+    fn add_speaker(&mut self, said: &PerNodeStatus<Story>) {
         for (node, story) in &said.nodes {
-            for state in STATES {
+            for state in SPEAKER_STATES {
                 let labels = [
                     ("node", node.as_str()),
                     ("resource", &said.id),
                     ("state", state),
                 ];
                 let is_so = story.as_ref().is_some_and(|it| it.state == state);
-                self.state.add(&labels, flag(is_so));
+                self.state.add(&labels, bool_value(is_so));
             }
         }
     }
@@ -120,9 +120,9 @@ mod tests {
             </clone><primitive id='gw' class='ocf' provider='systole' type='vrrp'/></resources><constraints/></configuration>\
             <status/></cib>";
         let cib = Cib::new(parse(text.as_bytes(), &Limits::CIB).expect("well-formed"));
-        let text = crate::exposition::write(
-            &of(&States::all(&facts_of(&cib))),
-            crate::exposition::Form::Prometheus,
+        let text = crate::exposition::render_families(
+            &build_families(&LoadBalancerStates::all(&facts_of(&cib))),
+            crate::exposition::ExpositionFormat::Prometheus,
         );
         for line in [
             "systole_virtual_server_running{node=\"n2\",resource=\"lb\"} 0",

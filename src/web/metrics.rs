@@ -2,80 +2,80 @@
 //! from the CIB, cached until it changes, with the daemon's current values and what this process
 //! has observed. If the daemon is down, it reports that instead.
 
-use super::cib_follower::{Followed, News};
-use super::daemon::{Daemon, Seen};
-use super::event_log::Diary;
-use super::exposition::{self, Form};
-use super::findings::{self, Found};
-use super::forecast::Foresight;
-use super::outages::Outages;
+use super::cib_follower::{CibFollower, TimedNotice};
+use super::daemon::{DaemonClient, DaemonSnapshot};
+use super::event_log::EventLog;
+use super::exposition::{self, ExpositionFormat};
+use super::findings::{self, FindingCounts};
+use super::forecast::ForecastMetrics;
+use super::outages::OutageTracker;
 use super::{drbd, exporter, systole_metrics};
 use crate::cib::Cib;
 use crate::clock::Mono;
-use crate::counts::Family;
+use crate::counts::MetricFamily;
 use crate::process::Usage;
-use crate::rpc::{ClusterStatus, MetricsSettings, Paths, Tellers};
-use systole_admin::analysis::service::services;
+use crate::rpc::{ClusterMetricsExporters, ClusterStatus, MetricsSettings, Paths};
+use systole_admin::analysis::service::service_states;
 use systole_admin::ops::facts::facts_of;
-use systole_admin::ops::membership::Ring;
+use systole_admin::ops::membership::MembershipView;
 
 /// Scrapes within this time share one response, so ten scrapers cost as much as one.
-const SHARED_MS: u64 = 1_000;
+const SCRAPE_CACHE_MS: u64 = 1_000;
 /// Maximum age of CIB-derived metrics. Time alone changes few of them: a rule takes effect, or a
 /// failure expires.
-const KEPT_MS: u64 = 30_000;
+const CIB_METRICS_TTL_MS: u64 = 30_000;
 /// If processing queued changes one by one would take longer than this, only the last is processed.
-const BEHIND_MS: u64 = 2_000;
+const MAX_BACKLOG_MS: u64 = 2_000;
 /// Number of series per node above which a warning about scrape size is logged.
-const MANY: usize = 20_000;
+const SERIES_WARNING_THRESHOLD: usize = 20_000;
 /// Collector names, as used by ha_cluster_exporter.
 const COLLECTORS: [&str; 2] = ["corosync", "pacemaker"];
 
 /// Metric families and their lazily rendered text.
 #[derive(Default)]
-struct Part {
-    families: Vec<Family>,
+struct RenderedFamilies {
+    families: Vec<MetricFamily>,
     texts: [Option<String>; 2],
 }
 
-impl Part {
-    fn new(families: Vec<Family>) -> Self {
+impl RenderedFamilies {
+    fn new(families: Vec<MetricFamily>) -> Self {
         Self {
             families,
             texts: [None, None],
         }
     }
 
-    fn text(&mut self, form: Form) -> &str {
-        let place = &mut self.texts[usize::from(form == Form::OpenMetrics)];
-        place.get_or_insert_with(|| exposition::write(&self.families, form))
+    fn text(&mut self, form: ExpositionFormat) -> &str {
+        let place = &mut self.texts[usize::from(form == ExpositionFormat::OpenMetrics)];
+        place.get_or_insert_with(|| exposition::render_families(&self.families, form))
     }
 }
 
 /// The metrics derived from one CIB.
-struct OfCib {
+struct CibMetrics {
     mark: String,
     old_roles: bool,
     made: Mono,
     took_ms: u64,
-    part: Part,
+    part: RenderedFamilies,
 }
 
 /// State of the metrics endpoint.
 pub(super) struct Metrics {
-    daemon: Daemon,
-    of_cib: Option<OfCib>,
-    now: Option<(Mono, Part)>,
-    followed: Followed,
+    daemon: DaemonClient,
+    of_cib: Option<CibMetrics>,
+    now: Option<(Mono, RenderedFamilies)>,
+    followed: CibFollower,
     /// Time taken to analyse one CIB for outages.
     step_ms: u64,
-    outages: Outages,
+    outages: OutageTracker,
     /// The observed events.
-    pub(super) diary: Diary,
+    pub(super) diary: EventLog,
     /// The node loss forecast.
-    pub(super) foresight: Foresight,
+    pub(super) foresight: ForecastMetrics,
     /// The findings of `crm doctor`, if this node ran the checks.
-    pub(super) findings: Option<Found>,
+    pub(super) findings: Option<FindingCounts>,
     /// The last DRBD error that was logged.
     drbd_trouble: Option<String>,
     /// Whether the warning about scrape size has been logged.
@@ -86,14 +86,14 @@ impl Metrics {
     /// Creates the metrics of the node with these paths.
     pub(super) fn new(paths: &Paths) -> Self {
         Self {
-            daemon: Daemon::new(paths.socket.clone()),
+            daemon: DaemonClient::new(paths.socket.clone()),
             of_cib: None,
             now: None,
-            followed: Followed::default(),
+            followed: CibFollower::default(),
             step_ms: 0,
-            outages: Outages::default(),
-            diary: Diary::default(),
-            foresight: Foresight::default(),
+            outages: OutageTracker::default(),
+            diary: EventLog::default(),
+            foresight: ForecastMetrics::default(),
             findings: None,
             drbd_trouble: None,
             is_long: false,
@@ -101,14 +101,18 @@ impl Metrics {
     }
 
     /// Renders the metrics.
-    pub(super) async fn text(&mut self, form: Form, settings: &MetricsSettings) -> String {
-        let fresh = |(at, _): &(Mono, Part)| Mono::now().since(*at) < SHARED_MS;
+    pub(super) async fn render(
+        &mut self,
+        form: ExpositionFormat,
+        settings: &MetricsSettings,
+    ) -> String {
+        let fresh = |(at, _): &(Mono, RenderedFamilies)| Mono::now().since(*at) < SCRAPE_CACHE_MS;
         if !self.now.as_ref().is_some_and(fresh) {
-            let mut families = self.look(settings).await;
+            let mut families = self.collect(settings).await;
             if settings.drbd {
                 self.add_drbd(&mut families).await;
             }
-            let part = Part::new(families);
+            let part = RenderedFamilies::new(families);
             self.now = Some((Mono::now(), part));
         }
         let mut out = String::new();
@@ -118,7 +122,7 @@ impl Metrics {
         if let Some((_, part)) = &mut self.now {
             out.push_str(part.text(form));
         }
-        out.push_str(form.end());
+        out.push_str(form.trailer());
         out
     }
 
@@ -126,18 +130,21 @@ impl Metrics {
     ///
     /// # Errors
     /// Why the daemon did not respond.
-    pub(super) async fn seen(&mut self) -> Result<Seen, String> {
-        self.daemon.look(None).await
+    pub(super) async fn snapshot(&mut self) -> Result<DaemonSnapshot, String> {
+        self.daemon.snapshot(None).await
     }
 
     /// Processes change notices. Returns the input for a new forecast if one is due.
-    pub(super) async fn changed(&mut self, news: &[News]) -> Option<(Cib, ClusterStatus)> {
-        let mut states = self.followed.follow(news);
-        let known = self.followed.newest().cloned();
-        let seen = self.daemon.look(known).await.ok()?;
+    pub(super) async fn process_changes(
+        &mut self,
+        news: &[TimedNotice],
+    ) -> Option<(Cib, ClusterStatus)> {
+        let mut states = self.followed.apply_notices(news);
+        let known = self.followed.latest().cloned();
+        let seen = self.daemon.snapshot(known).await.ok()?;
         let answered = Mono::now();
-        if self.followed.newest().is_none() {
-            self.followed.take(seen.cib.clone());
+        if self.followed.latest().is_none() {
+            self.followed.set_cib(seen.cib.clone());
             states.push((Mono::now(), seen.cib.clone()));
         }
         // To a partitioned node, all other nodes and their resources appear to be down.
@@ -145,12 +152,12 @@ impl Metrics {
             return None;
         }
         // After a burst of changes in a large cluster, process only the final state.
-        let late = self.step_ms.saturating_mul(states.len() as u64) > BEHIND_MS;
+        let late = self.step_ms.saturating_mul(states.len() as u64) > MAX_BACKLOG_MS;
         let states = states.split_off(if late { states.len() - 1 } else { 0 });
         let (began, count) = (Mono::now(), states.len().max(1) as u64);
         let found = tokio::task::spawn_blocking(move || {
             let states = states.into_iter();
-            let found = states.map(|(at, cib)| (at, services(&cib, &facts_of(&cib)), cib));
+            let found = states.map(|(at, cib)| (at, service_states(&cib, &facts_of(&cib)), cib));
             found.collect::<Vec<_>>()
         });
         let found = found.await.ok()?;
@@ -163,28 +170,28 @@ impl Metrics {
         };
         let mut diary = std::mem::take(&mut self.diary);
         for (at, found, cib) in found {
-            diary.look(at, &cib, &found.1, heard);
-            self.outages.look(at, found, heard);
-            diary.away(self.outages.over());
+            diary.observe(at, &cib, &found.1, heard);
+            self.outages.observe(at, found, heard);
+            diary.record_outages(self.outages.take_ended());
         }
         // Explaining a decision takes as long as making it, so do not block the runtime.
         let decided = tokio::task::spawn_blocking(move || {
-            diary.decide();
+            diary.record_decision();
             diary
         });
         self.diary = decided.await.unwrap_or_default();
-        let wanted = self.foresight.begin(now, &seen.cib, &seen.status);
+        let wanted = self.foresight.start_if_due(now, &seen.cib, &seen.status);
         wanted.then_some((seen.cib, seen.status))
     }
 
     /// Queries the daemon. If it does not respond, the cluster metrics are dropped, so that
     /// scrapers never see stale values.
-    async fn look(&mut self, settings: &MetricsSettings) -> Vec<Family> {
+    async fn collect(&mut self, settings: &MetricsSettings) -> Vec<MetricFamily> {
         let began = Mono::now();
         let usage = Usage::families([("web", Usage::own())]);
-        match self.daemon.look(None).await {
+        match self.daemon.snapshot(None).await {
             Ok(seen) => {
-                let mut families = self.of(seen, began, settings).await;
+                let mut families = self.build_families(seen, began, settings).await;
                 for family in usage {
                     match families.iter_mut().find(|it| it.name == family.name) {
                         // All samples of a family must be adjacent.
@@ -197,8 +204,8 @@ impl Metrics {
             Err(why) => {
                 tracing::debug!("cluster metrics are unavailable: {why}");
                 self.of_cib = None;
-                let mut families = vec![up(false)];
-                families.extend(scraped(false, [Mono::now().since(began); 2]));
+                let mut families = vec![up_metric(false)];
+                families.extend(scrape_metrics(false, [Mono::now().since(began); 2]));
                 families.extend(usage);
                 families
             }
@@ -206,9 +213,9 @@ impl Metrics {
     }
 
     /// Adds the DRBD metrics, which are local and available without the daemon.
-    async fn add_drbd(&mut self, families: &mut Vec<Family>) {
+    async fn add_drbd(&mut self, families: &mut Vec<MetricFamily>) {
         let began = Mono::now();
-        let (disks, trouble) = match drbd::ask().await {
+        let (disks, trouble) = match drbd::collect_metrics().await {
             Ok(disks) => (disks, None),
             Err(why) => (Vec::new(), Some(why)),
         };
@@ -229,36 +236,42 @@ impl Metrics {
         self.drbd_trouble = trouble;
     }
 
-    async fn of(&mut self, seen: Seen, began: Mono, settings: &MetricsSettings) -> Vec<Family> {
-        let Seen {
+    async fn build_families(
+        &mut self,
+        seen: DaemonSnapshot,
+        began: Mono,
+        settings: &MetricsSettings,
+    ) -> Vec<MetricFamily> {
+        let DaemonSnapshot {
             status,
             measured,
             cib,
         } = seen;
         let asked_ms = Mono::now().since(began);
-        let took_ms = if tells(settings.cluster, &status) {
-            self.read(&measured.cib, &cib, settings.old_roles).await
+        let took_ms = if serves_cluster_metrics(settings.cluster, &status) {
+            self.refresh_cib_metrics(&measured.cib, &cib, settings.old_roles)
+                .await
         } else {
             self.of_cib = None;
             0
         };
-        self.tell_of_length(settings.cluster);
-        let mut families = vec![up(true)];
-        families.extend(scraped(true, [asked_ms, took_ms]));
+        self.warn_if_large(settings.cluster);
+        let mut families = vec![up_metric(true)];
+        families.extend(scrape_metrics(true, [asked_ms, took_ms]));
         if let Some(changed_s) = measured.changed_s {
-            let family = Family::gauge(
+            let family = MetricFamily::gauge(
                 "ha_cluster_pacemaker_config_last_change",
                 "Unix time of the last configuration change, in seconds.",
             );
             families.push(family.with(&[], changed_s as f64));
         }
-        families.extend(systole_metrics::of_status(&status));
-        families.extend(systole_metrics::configured(
+        families.extend(systole_metrics::status_metrics(&status));
+        families.extend(systole_metrics::align_with_configuration(
             measured.families,
             &status,
             &cib,
         ));
-        families.extend(exporter::corosync(&Ring { status }));
+        families.extend(exporter::corosync_metrics(&MembershipView { status }));
         families.extend(self.outages.families(Mono::now()));
         families.extend(self.foresight.families());
         families.extend(self.findings.map(findings::family));
@@ -267,10 +280,13 @@ impl Metrics {
     }
 
     /// Warns once if every node serves the same large set of metrics.
-    fn tell_of_length(&mut self, tellers: Tellers) {
+    fn warn_if_large(&mut self, tellers: ClusterMetricsExporters) {
         let families = self.of_cib.iter().flat_map(|it| &it.part.families);
         let lines: usize = families.map(|family| family.samples.len()).sum();
-        if lines >= MANY && tellers == Tellers::All && !self.is_long {
+        if lines >= SERIES_WARNING_THRESHOLD
+            && tellers == ClusterMetricsExporters::All
+            && !self.is_long
+        {
             self.is_long = true;
             tracing::warn!(
                 "each node serves {lines} cluster-wide series: set `cluster = \"leader\"` in \
@@ -280,29 +296,31 @@ impl Metrics {
     }
 
     /// Refreshes the CIB-derived metrics if needed, and returns how long computing them took.
-    async fn read(&mut self, mark: &str, cib: &Cib, old_roles: bool) -> u64 {
+    async fn refresh_cib_metrics(&mut self, mark: &str, cib: &Cib, old_roles: bool) -> u64 {
         let now = Mono::now();
         let known = self.of_cib.as_ref().filter(|known| {
-            known.mark == mark && known.old_roles == old_roles && now.since(known.made) < KEPT_MS
+            known.mark == mark
+                && known.old_roles == old_roles
+                && now.since(known.made) < CIB_METRICS_TTL_MS
         });
         if let Some(known) = known {
             return known.took_ms;
         }
         let cib = cib.clone();
         let made = tokio::task::spawn_blocking(move || {
-            let mut families = exporter::pacemaker(&cib, old_roles);
-            families.extend(systole_metrics::of_cib(&cib));
+            let mut families = exporter::pacemaker_metrics(&cib, old_roles);
+            families.extend(systole_metrics::cib_metrics(&cib));
             families
         });
         let part = match made.await {
-            Ok(families) => Part::new(families),
+            Ok(families) => RenderedFamilies::new(families),
             Err(e) => {
                 tracing::error!("failed to compute metrics from the CIB: {e}");
-                Part::default()
+                RenderedFamilies::default()
             }
         };
         let took_ms = Mono::now().since(now);
-        self.of_cib = Some(OfCib {
+        self.of_cib = Some(CibMetrics {
             mark: mark.to_owned(),
             old_roles,
             made: now,
@@ -315,21 +333,22 @@ impl Metrics {
 
 /// Returns whether this node serves cluster-wide metrics. Without a leader every node does, so that
 /// they do not disappear without quorum.
-fn tells(tellers: Tellers, status: &ClusterStatus) -> bool {
-    tellers == Tellers::All || status.leader.is_none_or(|leader| leader == status.me)
+fn serves_cluster_metrics(tellers: ClusterMetricsExporters, status: &ClusterStatus) -> bool {
+    tellers == ClusterMetricsExporters::All
+        || status.leader.is_none_or(|leader| leader == status.me)
 }
 
-fn up(yes: bool) -> Family {
+fn up_metric(yes: bool) -> MetricFamily {
     let help = "Whether this node's daemon is responding.";
-    Family::gauge("systole_up", help).with(&[], f64::from(u8::from(yes)))
+    MetricFamily::gauge("systole_up", help).with(&[], f64::from(u8::from(yes)))
 }
 
-fn scraped(success: bool, took_ms: [u64; 2]) -> [Family; 2] {
-    let mut successes = Family::gauge(
+fn scrape_metrics(success: bool, took_ms: [u64; 2]) -> [MetricFamily; 2] {
+    let mut successes = MetricFamily::gauge(
         "ha_cluster_scrape_success",
         "Whether the daemon provided the data for this collector.",
     );
-    let mut durations = Family::gauge(
+    let mut durations = MetricFamily::gauge(
         "ha_cluster_scrape_duration_seconds",
         "Time taken to query the daemon and process its response.",
     );
@@ -356,10 +375,22 @@ mod tests {
             ..ClusterStatus::default()
         };
         for leader in [None, Some(NodeId(1)), Some(NodeId(2))] {
-            assert!(tells(Tellers::All, &seen(leader)));
+            assert!(serves_cluster_metrics(
+                ClusterMetricsExporters::All,
+                &seen(leader)
+            ));
         }
-        assert!(tells(Tellers::Leader, &seen(Some(NodeId(2)))));
-        assert!(!tells(Tellers::Leader, &seen(Some(NodeId(1)))));
-        assert!(tells(Tellers::Leader, &seen(None)), "without quorum");
+        assert!(serves_cluster_metrics(
+            ClusterMetricsExporters::Leader,
+            &seen(Some(NodeId(2)))
+        ));
+        assert!(!serves_cluster_metrics(
+            ClusterMetricsExporters::Leader,
+            &seen(Some(NodeId(1)))
+        ));
+        assert!(
+            serves_cluster_metrics(ClusterMetricsExporters::Leader, &seen(None)),
+            "without quorum"
+        );
     }
 }

@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Mono;
-use crate::counts::{Family, Kind};
-use systole_admin::analysis::service::Service;
+use crate::counts::{MetricFamily, MetricKind};
+use systole_admin::analysis::service::ServiceState;
 
 /// Outage state of every configured service.
 #[derive(Debug, Default)]
-pub(super) struct Outages {
-    known: BTreeMap<String, Known>,
+pub(super) struct OutageTracker {
+    known: BTreeMap<String, ServiceOutageState>,
     over: Vec<Outage>,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Outage {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct ServiceOutageState {
     away_since: Option<Mono>,
     /// Total duration of the outages that have ended.
     sum_ms: u64,
@@ -37,13 +37,13 @@ struct Known {
     on: Vec<String>,
 }
 
-impl Outages {
+impl OutageTracker {
     /// Updates the state from a new observation. `heard` returns when a node was last heard, if
     /// known.
-    pub(super) fn look(
+    pub(super) fn observe(
         &mut self,
         now: Mono,
-        (services, gone): (BTreeMap<String, Service>, BTreeSet<String>),
+        (services, gone): (BTreeMap<String, ServiceState>, BTreeSet<String>),
         heard: impl Fn(&str) -> Option<Mono>,
     ) {
         self.known.retain(|id, _| services.contains_key(id));
@@ -73,21 +73,21 @@ impl Outages {
     }
 
     /// Returns the outages that ended since the last call.
-    pub(super) fn over(&mut self) -> Vec<Outage> {
+    pub(super) fn take_ended(&mut self) -> Vec<Outage> {
         std::mem::take(&mut self.over)
     }
 
     /// Returns the current values as metric families.
-    pub(super) fn families(&self, now: Mono) -> [Family; 2] {
-        let mut away = Family::gauge(
+    pub(super) fn families(&self, now: Mono) -> [MetricFamily; 2] {
+        let mut away = MetricFamily::gauge(
             "systole_resource_down_seconds",
             "Duration of the current outage of a resource that should be running; 0 if it runs or \
              should not.",
         );
-        let mut sum = Family::new(
+        let mut sum = MetricFamily::new(
             "systole_outage_seconds",
             "Total outage time of a resource since this process started.",
-            Kind::Counter,
+            MetricKind::Counter,
         );
         for (id, known) in &self.known {
             let ms = known.away_since.map_or(0, |since| now.since(since));
@@ -104,8 +104,8 @@ mod tests {
     use super::*;
     use crate::counts::Value;
 
-    fn look(outages: &mut Outages, at: u64, wanted: bool, on: &[&str], gone: &[&str]) {
-        let service = Service {
+    fn look(outages: &mut OutageTracker, at: u64, wanted: bool, on: &[&str], gone: &[&str]) {
+        let service = ServiceState {
             wanted,
             runs: !on.is_empty(),
             on: on.iter().map(ToString::to_string).collect(),
@@ -113,10 +113,10 @@ mod tests {
         let gone = gone.iter().map(ToString::to_string).collect();
         let services = BTreeMap::from([("db".to_owned(), service)]);
         let heard = |node: &str| (node == "h1").then_some(Mono(9_400));
-        outages.look(Mono(at), (services, gone), heard);
+        outages.observe(Mono(at), (services, gone), heard);
     }
 
-    fn seconds(outages: &Outages, now: u64) -> [f64; 2] {
+    fn seconds(outages: &OutageTracker, now: u64) -> [f64; 2] {
         outages.families(Mono(now)).map(|family| {
             let Value::Number(value) = family.samples[0].value else {
                 panic!("it is a number");
@@ -127,15 +127,15 @@ mod tests {
 
     #[test]
     fn outage_starts_when_the_node_was_last_heard() {
-        let mut outages = Outages::default();
+        let mut outages = OutageTracker::default();
         look(&mut outages, 5_000, true, &["h1"], &[]);
         assert_eq!(seconds(&outages, 9_000), [0.0, 0.0]);
         look(&mut outages, 10_000, true, &[], &["h1"]);
         assert_eq!(seconds(&outages, 10_400), [1.0, 1.0]);
-        assert_eq!(outages.over(), []);
+        assert_eq!(outages.take_ended(), []);
         look(&mut outages, 11_400, true, &["h2"], &["h1"]);
         assert_eq!(seconds(&outages, 20_000), [0.0, 2.0]);
-        let [over] = &outages.over()[..] else {
+        let [over] = &outages.take_ended()[..] else {
             panic!("it was away once");
         };
         assert_eq!((over.from, over.until), (Mono(9_400), Mono(11_400)));
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn requested_stop_is_not_an_outage() {
-        let mut outages = Outages::default();
+        let mut outages = OutageTracker::default();
         look(&mut outages, 1_000, true, &[], &[]);
         look(&mut outages, 2_000, false, &[], &[]);
         assert_eq!(seconds(&outages, 9_000), [0.0, 1.0]);

@@ -7,29 +7,29 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use tokio::sync::{Mutex, Notify, watch};
 
-use super::change_feed::{Happened, Kept};
-use super::daemon::Seen;
+use super::change_feed::{ChangeFeed, FeedEntry};
+use super::daemon::DaemonSnapshot;
 use super::metrics::Metrics;
 use crate::rpc::ChangeNotice;
 
 /// Polling interval for state that is not in the CIB.
-const PULSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long shutdown waits for slow subscribers.
-const FAREWELL: Duration = Duration::from_secs(1);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 /// Maximum number of subscribers.
-const PAGES: usize = 64;
+const MAX_SUBSCRIBERS: usize = 64;
 
 /// The notification hub for open pages and event streams.
-pub(super) struct Pages {
+pub(super) struct SubscriberHub {
     number: watch::Sender<u64>,
     first: Notify,
     /// The final message, set when the process is about to exit.
     farewell: watch::Sender<Option<String>>,
     own: Lock<Map<String, Value>>,
-    kept: Lock<Kept>,
+    kept: Lock<ChangeFeed>,
 }
 
-impl Pages {
+impl SubscriberHub {
     /// Creates a hub without subscribers.
     pub(super) fn new() -> Self {
         Self {
@@ -42,65 +42,65 @@ impl Pages {
     }
 
     /// Records that all changes after this log index will be received.
-    pub(super) fn begin(&self, index: u64) {
-        self.kept().begin(index);
+    pub(super) fn start_at(&self, index: u64) {
+        self.lock_feed().start_at(index);
     }
 
     /// Records these changes.
-    pub(super) fn hear<'n>(&self, notices: impl Iterator<Item = &'n ChangeNotice>) {
-        let mut kept = self.kept();
-        notices.for_each(|notice| kept.hear(notice));
+    pub(super) fn record<'n>(&self, notices: impl Iterator<Item = &'n ChangeNotice>) {
+        let mut kept = self.lock_feed();
+        notices.for_each(|notice| kept.record(notice));
     }
 
     /// Returns the changes after this log index, or `None` if they are not retained.
-    pub(super) fn after(&self, index: u64) -> Option<Vec<Happened>> {
-        self.kept().after(index)
+    pub(super) fn changes_after(&self, index: u64) -> Option<Vec<FeedEntry>> {
+        self.lock_feed().changes_after(index)
     }
 
     /// Returns the log index of the latest change.
-    pub(super) fn until(&self) -> u64 {
-        self.kept().until()
+    pub(super) fn latest_index(&self) -> u64 {
+        self.lock_feed().latest_index()
     }
 
-    fn kept(&self) -> std::sync::MutexGuard<'_, Kept> {
+    fn lock_feed(&self) -> std::sync::MutexGuard<'_, ChangeFeed> {
         // A panic cannot leave a partial change behind.
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns this node's most recently polled quorum, lease and network paths.
-    pub(super) fn own(&self) -> Map<String, Value> {
+    pub(super) fn local_state(&self) -> Map<String, Value> {
         let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         own.clone()
     }
 
     /// Returns the number of notifications so far.
-    pub(super) fn number(&self) -> u64 {
+    pub(super) fn notification_count(&self) -> u64 {
         *self.number.borrow()
     }
 
     /// Tells all subscribers that this process is exiting and where to reconnect, then waits for
     /// them to disconnect.
-    pub(super) async fn leave(&self, word: String) {
+    pub(super) async fn announce_shutdown(&self, word: String) {
         self.farewell.send_replace(Some(word));
-        let end = tokio::time::Instant::now() + FAREWELL;
+        let end = tokio::time::Instant::now() + SHUTDOWN_GRACE;
         while self.number.receiver_count() > 0 && tokio::time::Instant::now() < end {
-            tokio::time::sleep(FAREWELL / 20).await;
+            tokio::time::sleep(SHUTDOWN_GRACE / 20).await;
         }
     }
 
     /// Returns a receiver for the final message.
-    pub(super) fn farewell(&self) -> watch::Receiver<Option<String>> {
+    pub(super) fn shutdown_receiver(&self) -> watch::Receiver<Option<String>> {
         self.farewell.subscribe()
     }
 
     /// Notifies subscribers of a change.
-    pub(super) fn tell(&self) {
+    pub(super) fn notify(&self) {
         self.number.send_modify(|number| *number += 1);
     }
 
     /// Subscribes to notifications. Returns `None` if there are too many subscribers.
-    pub(super) fn listen(&self) -> Option<watch::Receiver<u64>> {
-        if self.number.receiver_count() >= PAGES {
+    pub(super) fn subscribe(&self) -> Option<watch::Receiver<u64>> {
+        if self.number.receiver_count() >= MAX_SUBSCRIBERS {
             return None;
         }
         let listener = self.number.subscribe();
@@ -110,27 +110,27 @@ impl Pages {
 
     /// While there are subscribers, polls for changes in the daemon's availability, quorum and
     /// network paths.
-    pub(super) async fn keep(&self, metrics: Arc<Mutex<Metrics>>) {
+    pub(super) async fn poll_local_state(&self, metrics: Arc<Mutex<Metrics>>) {
         let mut known = String::new();
         loop {
             if self.number.receiver_count() == 0 {
                 self.first.notified().await;
             }
-            tokio::time::sleep(PULSE).await;
-            let seen = metrics.lock().await.seen().await;
-            *self.own.lock().unwrap_or_else(PoisonError::into_inner) = own(&seen);
-            let now = pulse(&seen);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let seen = metrics.lock().await.snapshot().await;
+            *self.own.lock().unwrap_or_else(PoisonError::into_inner) = extract_local_state(&seen);
+            let now = state_fingerprint(&seen);
             if now != known {
                 known = now;
-                self.tell();
+                self.notify();
             }
         }
     }
 }
 
 /// Returns the node's local state; empty if the daemon is down.
-fn own(seen: &Result<Seen, String>) -> Map<String, Value> {
-    let Ok(Seen { status, .. }) = seen else {
+fn extract_local_state(seen: &Result<DaemonSnapshot, String>) -> Map<String, Value> {
+    let Ok(DaemonSnapshot { status, .. }) = seen else {
         return Map::new();
     };
     let fields = [
@@ -149,8 +149,8 @@ fn own(seen: &Result<Seen, String>) -> Map<String, Value> {
 }
 
 /// Returns a fingerprint of the displayed state that is not in the CIB.
-fn pulse(seen: &Result<Seen, String>) -> String {
-    let Ok(Seen { status, .. }) = seen else {
+fn state_fingerprint(seen: &Result<DaemonSnapshot, String>) -> String {
+    let Ok(DaemonSnapshot { status, .. }) = seen else {
         return "gone".to_owned();
     };
     let trial = status.trial.as_ref().map(|trial| trial.number);

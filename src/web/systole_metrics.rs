@@ -8,60 +8,60 @@ use super::load_balancer_metrics;
 use crate::cib::Cib;
 use crate::cib::config::moves::Move;
 use crate::clock;
-use crate::counts::{Family, Kind};
+use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
 
 /// All mechanisms that can protect a node.
-const PROTECTION: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];
+const PROTECTION_MECHANISMS: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];
 
-fn flag(yes: bool) -> f64 {
+fn bool_value(yes: bool) -> f64 {
     f64::from(u8::from(yes))
 }
 
-fn seconds(ms: f64) -> f64 {
+fn ms_to_seconds(ms: f64) -> f64 {
     ms / 1000.0
 }
 
 /// Returns the metrics derived from the CIB alone.
-pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
+pub(super) fn cib_metrics(cib: &Cib) -> Vec<MetricFamily> {
     let facts = facts_of(cib);
-    let mut protection = Family::gauge(
+    let mut protection = MetricFamily::gauge(
         "systole_node_protection",
         "Mechanism that stops a lost node before its resources are recovered; 1 for the one in \
          effect.",
     );
     for node in show::protections(cib, &facts) {
-        for by in PROTECTION {
+        for by in PROTECTION_MECHANISMS {
             let labels = [("by", by), ("node", node.node.as_str())];
-            protection.add(&labels, flag(by == node.by));
+            protection.add(&labels, bool_value(by == node.by));
         }
     }
-    let mut devices = Family::gauge(
+    let mut devices = MetricFamily::gauge(
         "systole_fence_device_ok",
         "Whether a fence device is monitored and its last monitor succeeded.",
     );
     for (device, well) in show::fence_device_states(&facts) {
-        devices.add(&[("device", &device)], flag(well));
+        devices.add(&[("device", &device)], bool_value(well));
     }
     let moves = Move::all(cib.root(), clock::wall_s());
     let limited = moves.iter().filter(|it| it.until_s.is_some()).count();
-    let moves = Family::gauge(
+    let moves = MetricFamily::gauge(
         "systole_moves",
         "Number of active moves and bans, by whether they expire.",
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
     let mut families = vec![protection, devices, moves];
-    families.extend(load_balancer_metrics::of(
-        &show::service_states::States::all(&facts),
+    families.extend(load_balancer_metrics::build_families(
+        &show::service_states::LoadBalancerStates::all(&facts),
     ));
     families
 }
 
 /// Returns the metrics from the daemon's status of itself and its peers.
-pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
+pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
     let more = &status.more;
     let me = status.members.iter().find(|it| it.id == status.me);
     let me = me.map_or_else(|| status.me.to_string(), |me| me.name.to_string());
@@ -71,13 +71,13 @@ pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
         ("node", &me),
         ("version", version),
     ];
-    let gauge = |name, help, value| Family::gauge(name, help).with(&[], value);
+    let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
     let lease = &more["lease"];
     let in_vain = more["coordinator"]["in_vain"]
         .as_array()
         .map_or(0, Vec::len);
     let mut families = vec![
-        Family::gauge(
+        MetricFamily::gauge(
             "systole_cluster_info",
             "Cluster name, node name and version; always 1.",
         )
@@ -85,38 +85,38 @@ pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
         gauge(
             "systole_quorate",
             "Whether this node has quorum.",
-            flag(status.quorate),
+            bool_value(status.quorate),
         ),
         gauge(
             "systole_alone",
             "Whether this node is acting on its own under no-quorum-policy.",
-            flag(more["alone"] == true),
+            bool_value(more["alone"] == true),
         ),
         gauge(
             "systole_leader",
             "Whether this node is the leader.",
-            flag(status.leader == Some(status.me)),
+            bool_value(status.leader == Some(status.me)),
         ),
         gauge(
             "systole_stopping",
             "Whether this node is shutting down.",
-            flag(!more["leaving"].is_null()),
+            bool_value(!more["leaving"].is_null()),
         ),
-        Family::new(
+        MetricFamily::new(
             "systole_lease_near_misses",
             "Number of renewals at which less than a third of the run lease was left.",
-            Kind::Counter,
+            MetricKind::Counter,
         )
         .with(&[], number(&lease["near_misses"])),
         gauge(
             "systole_longest_pause_seconds",
             "Longest scheduling delay of the thread that renews the run lease.",
-            seconds(number(&lease["longest_pause_ms"])),
+            ms_to_seconds(number(&lease["longest_pause_ms"])),
         ),
         gauge(
             "systole_disk_busy_seconds",
             "Time for which a disk write has been pending without progress.",
-            seconds(number(&more["disk_busy_ms"])),
+            ms_to_seconds(number(&more["disk_busy_ms"])),
         ),
         gauge(
             "systole_in_vain_actions",
@@ -129,9 +129,9 @@ pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
             status.trial.as_ref().map_or(0.0, |it| it.until_s as f64),
         ),
     ];
-    families.extend(paths(status));
-    families.push(certificates(status));
-    families.extend(watchdog(&more["watchdog"]));
+    families.extend(path_metrics(status));
+    families.push(certificate_metrics(status));
+    families.extend(watchdog_metrics(&more["watchdog"]));
     families
 }
 
@@ -141,7 +141,7 @@ fn number(value: &Value) -> f64 {
 
 /// Counters that are initialized to 0, so that their first increment shows as an increase. Each has
 /// its name, the label for the configured object, and a second label with its values.
-const STARTS: [(&str, &str, &str, &[&str]); 8] = [
+const ZERO_INITIALIZED_COUNTERS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_fencing", "node", "result", &["success", "failed"]),
     (
         "systole_node_losses",
@@ -174,17 +174,17 @@ const STARTS: [(&str, &str, &str, &[&str]); 8] = [
 
 /// Aligns the daemon's counters with the configuration: configured objects start at 0, and deleted
 /// ones are dropped.
-pub(super) fn configured(
-    mut families: Vec<Family>,
+pub(super) fn align_with_configuration(
+    mut families: Vec<MetricFamily>,
     status: &ClusterStatus,
     cib: &Cib,
-) -> Vec<Family> {
+) -> Vec<MetricFamily> {
     let resources = cib.section("resources").into_iter();
     let ids = resources.flat_map(|all| all.descendants());
     let ids = ids.filter(|it| matches!(it.tag(), "primitive" | "bundle"));
     let ids: BTreeSet<&str> = ids.filter_map(|it| it.id()).collect();
     let nodes: Vec<&str> = status.members.iter().map(|it| it.name.as_str()).collect();
-    let me = name_of(status, status.me);
+    let me = node_name(status, status.me);
     for family in &mut families {
         family.samples.retain(|sample| {
             let mut labels = sample.labels.iter();
@@ -196,7 +196,10 @@ pub(super) fn configured(
             };
             named.is_none_or(|(_, id)| ids.contains(id.as_str()) || made(id))
         });
-        let Some((_, own, other, words)) = STARTS.iter().find(|it| it.0 == family.name) else {
+        let Some((_, own, other, words)) = ZERO_INITIALIZED_COUNTERS
+            .iter()
+            .find(|it| it.0 == family.name)
+        else {
             continue;
         };
         let owners: Vec<&str> = match *own {
@@ -232,12 +235,12 @@ const RENAMED: [(&str, &str); 4] = [
 
 /// Adds a copy of each renamed family under its new name, and marks the original as deprecated. The
 /// exporter does this, so that the new names also exist with a daemon of an earlier release.
-pub(super) fn add_standard_names(families: &mut Vec<Family>) {
+pub(super) fn add_standard_names(families: &mut Vec<MetricFamily>) {
     for (old_name, new_name) in RENAMED {
         let Some(old) = families.iter_mut().find(|it| it.name == old_name) else {
             continue;
         };
-        let mut new = Family {
+        let mut new = MetricFamily {
             name: new_name.to_owned(),
             ..old.clone()
         };
@@ -249,7 +252,7 @@ pub(super) fn add_standard_names(families: &mut Vec<Family>) {
                 "rolled_back".clone_into(value);
             }
         }
-        let suffix = if old.kind == Kind::Counter {
+        let suffix = if old.kind == MetricKind::Counter {
             "_total"
         } else {
             ""
@@ -259,26 +262,26 @@ pub(super) fn add_standard_names(families: &mut Vec<Family>) {
     }
 }
 
-fn name_of(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
+fn node_name(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
     let member = status.members.iter().find(|it| it.id == id);
     member.map_or_else(|| id.to_string(), |it| it.name.to_string())
 }
 
-fn paths(status: &ClusterStatus) -> [Family; 2] {
-    let mut up = Family::gauge(
+fn path_metrics(status: &ClusterStatus) -> [MetricFamily; 2] {
+    let mut up = MetricFamily::gauge(
         "systole_path_up",
         "Whether a peer responds at this address.",
     );
-    let mut round_trip = Family::gauge(
+    let mut round_trip = MetricFamily::gauge(
         "systole_path_round_trip_seconds",
         "Round-trip time of this network path.",
     );
     for link in &status.links {
-        let (peer, address) = (name_of(status, link.node), link.remote.ip().to_string());
+        let (peer, address) = (node_name(status, link.node), link.remote.ip().to_string());
         let labels = [("address", address.as_str()), ("peer", &peer)];
         // A path that has not been tried yet has no state to report.
         if link.state != PathState::Unknown {
-            up.add(&labels, flag(link.state == PathState::Up));
+            up.add(&labels, bool_value(link.state == PathState::Up));
         }
         if let Some(us) = link.round_trip_us {
             round_trip.add(&labels, us as f64 / 1e6);
@@ -287,13 +290,13 @@ fn paths(status: &ClusterStatus) -> [Family; 2] {
     [up, round_trip]
 }
 
-fn certificates(status: &ClusterStatus) -> Family {
-    let mut family = Family::gauge(
+fn certificate_metrics(status: &ClusterStatus) -> MetricFamily {
+    let mut family = MetricFamily::gauge(
         "systole_certificate_expiry_timestamp_seconds",
         "Expiry time of a certificate.",
     );
     for certificate in &status.certificates {
-        let node = name_of(status, certificate.node);
+        let node = node_name(status, certificate.node);
         family.add(
             &[("kind", "node"), ("node", &node)],
             certificate.until_s as f64,
@@ -303,17 +306,17 @@ fn certificates(status: &ClusterStatus) -> Family {
 }
 
 /// Returns the watchdog metrics; empty if there is no watchdog.
-fn watchdog(dog: &Value) -> Vec<Family> {
+fn watchdog_metrics(dog: &Value) -> Vec<MetricFamily> {
     if dog.is_null() {
         return Vec::new();
     }
-    let timeout_s = seconds(number(&dog["timeout_ms"]));
-    let gauge = |name, help, value| Family::gauge(name, help).with(&[], value);
+    let timeout_s = ms_to_seconds(number(&dog["timeout_ms"]));
+    let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
     vec![
         gauge(
             "systole_watchdog_armed",
             "Whether the watchdog is armed to reset this node.",
-            flag(timeout_s > 0.0),
+            bool_value(timeout_s > 0.0),
         ),
         gauge(
             "systole_watchdog_timeout_seconds",
@@ -321,16 +324,16 @@ fn watchdog(dog: &Value) -> Vec<Family> {
              armed.",
             timeout_s,
         ),
-        Family::new(
+        MetricFamily::new(
             "systole_watchdog_near_misses",
             "Number of watchdog keepalives sent after more than half of the timeout.",
-            Kind::Counter,
+            MetricKind::Counter,
         )
         .with(&[], number(&dog["near_misses"])),
         gauge(
             "systole_watchdog_longest_gap_seconds",
             "Longest interval between two watchdog keepalives.",
-            seconds(number(&dog["longest_gap_ms"])),
+            ms_to_seconds(number(&dog["longest_gap_ms"])),
         ),
     ]
 }
@@ -338,15 +341,15 @@ fn watchdog(dog: &Value) -> Vec<Family> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exposition::{Form, write};
+    use crate::exposition::{ExpositionFormat, render_families};
 
     #[test]
     fn renamed_metrics_are_exported_under_both_names() {
-        let mut families = of_status(&ClusterStatus::default());
-        let trials = Family::new("systole_trials", "Changes.", Kind::Counter);
+        let mut families = status_metrics(&ClusterStatus::default());
+        let trials = MetricFamily::new("systole_trials", "Changes.", MetricKind::Counter);
         families.push(trials.with(&[("end", "returned")], 2.0));
         add_standard_names(&mut families);
-        let text = write(&families, Form::Prometheus);
+        let text = render_families(&families, ExpositionFormat::Prometheus);
         for (old, new) in RENAMED {
             let help = |name| &families.iter().find(|it| it.name == name).unwrap().help;
             assert!(

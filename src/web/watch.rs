@@ -8,31 +8,35 @@ use futures_util::StreamExt as _;
 use tokio::sync::{Mutex, mpsc};
 
 use super::metrics::Metrics;
-use super::subscribers::Pages;
+use super::subscribers::SubscriberHub;
 use crate::clock::Mono;
-use crate::rpc::{AdminAnswer, AdminRequest, Client};
-use systole_admin::analysis::forecast::single_losses;
+use crate::rpc::{AdminRequest, AdminResponse, Client};
+use systole_admin::analysis::forecast::worst_cases;
 
 /// Delay before reconnecting to the daemon.
-const AGAIN: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// Interval for checking without a change, since rate-limited work may be pending.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after each pass, as a multiple of its duration, so that a large, busy cluster does not
 /// saturate a processor.
-const REST: u32 = 4;
+const PAUSE_FACTOR: u32 = 4;
 /// Maximum number of changes processed in one pass.
-const MOST: usize = 256;
+const MAX_CHANGES_PER_PASS: usize = 256;
 
 /// Follows changes forever, reconnecting as needed.
-pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
+pub(super) async fn follow_forever(
+    metrics: Arc<Mutex<Metrics>>,
+    socket: &Path,
+    pages: &SubscriberHub,
+) {
     loop {
         follow(&metrics, socket, pages).await;
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RECONNECT_DELAY).await;
     }
 }
 
 /// Follows changes until the daemon disconnects.
-async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
+async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &SubscriberHub) {
     let Ok(mut client) = Client::connect(socket).await else {
         return;
     };
@@ -40,8 +44,8 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
         return;
     };
     // Changes before this response may be delivered again; none after it are missed.
-    if let Ok(AdminAnswer::Status(status)) = client.call(&AdminRequest::Status).await {
-        pages.begin(status.index);
+    if let Ok(AdminResponse::Status(status)) = client.call(&AdminRequest::Status).await {
+        pages.start_at(status.index);
     }
     let (arrived, mut arriving) = mpsc::unbounded_channel();
     // Timestamp each change on arrival, not when it is processed.
@@ -56,21 +60,21 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
     let mut news = Vec::new();
     loop {
         let began = Mono::now();
-        if let Some((cib, status)) = metrics.lock().await.changed(&news).await {
+        if let Some((cib, status)) = metrics.lock().await.process_changes(&news).await {
             let metrics = Arc::clone(metrics);
             tokio::spawn(async move {
-                let found = tokio::task::spawn_blocking(move || single_losses(&cib, &status));
+                let found = tokio::task::spawn_blocking(move || worst_cases(&cib, &status));
                 if let Ok(Ok(found)) = found.await {
-                    metrics.lock().await.foresight.take(found);
+                    metrics.lock().await.foresight.store_result(found);
                 }
             });
         }
-        pages.hear(news.iter().map(|(_, notice)| notice));
-        pages.tell();
-        tokio::time::sleep(Duration::from_millis(Mono::now().since(began)) * REST).await;
+        pages.record(news.iter().map(|(_, notice)| notice));
+        pages.notify();
+        tokio::time::sleep(Duration::from_millis(Mono::now().since(began)) * PAUSE_FACTOR).await;
         news.clear();
-        let next = arriving.recv_many(&mut news, MOST);
-        if tokio::time::timeout(IDLE, next).await == Ok(0) {
+        let next = arriving.recv_many(&mut news, MAX_CHANGES_PER_PASS);
+        if tokio::time::timeout(IDLE_POLL_INTERVAL, next).await == Ok(0) {
             break;
         }
     }

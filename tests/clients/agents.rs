@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use systole::clock::wall_ms;
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, Plan};
+use systole::demo::lab::{CLIENT, Lab, LabConfig};
 
 use crate::lab::{PROGRAM, Ran, Stage, furnish, machine};
 
@@ -42,7 +42,7 @@ order promoted-then-vip Mandatory: db-clone:promote vip:start symmetrical=false
 
 fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: 3,
         program: PathBuf::from(PROGRAM),
         fence_delay: Duration::from_millis(5),

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use nix::mount::{MsFlags, mount};
 use systole::cli::links;
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, Plan};
+use systole::demo::lab::{Lab, LabConfig};
 use systole::xml::{self, Element, Limits, XPath};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[("lab::hold", "/", hold)];
@@ -60,7 +60,7 @@ pub(crate) struct Stage<'a> {
 /// Sets up the machine, starts the cluster, and calls `play` once all three hosts are online.
 pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: 3,
         program: PathBuf::from(PROGRAM),
         fence_delay: Duration::from_millis(5),

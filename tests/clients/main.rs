@@ -24,7 +24,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::namespaces::{Side, enclose};
+use systole::demo::namespaces::{NamespaceSide, enclose};
 
 mod agents;
 mod crmsh;
@@ -129,8 +129,8 @@ fn run_in_child(name: &str) -> Result<(), Failed> {
 
 fn inside(name: &str) -> ExitCode {
     match enclose() {
-        Ok(Side::Outside(code)) => return ExitCode::from(code),
-        Ok(Side::Inside) => {}
+        Ok(NamespaceSide::Outside(code)) => return ExitCode::from(code),
+        Ok(NamespaceSide::Inside) => {}
         Err(e) => {
             eprintln!("{e}");
             return ExitCode::from(77);

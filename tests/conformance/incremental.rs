@@ -1,7 +1,7 @@
 //! Checks that incremental scheduling, which reuses cached state, gives the same result as a full
 //! run.
 
-use systole::policy::{Input, Kept, Outcome, schedule, schedule_again};
+use systole::policy::{Input, Outcome, SchedulerCache, schedule, schedule_again};
 use systole::xml::Element;
 
 /// Schedules the CIB, several small variations of it, and the CIB again, each both incrementally
@@ -19,7 +19,7 @@ pub(crate) fn decided_alike(cib: &Element) -> Result<(), String> {
         ("without its last resource", without_last(cib, "resources")),
         ("as recorded once more", cib.clone()),
     ];
-    let mut kept = Kept::default();
+    let mut kept = SchedulerCache::default();
     for (turn, (what, cib)) in (0..).zip(&steps) {
         // Advance the time, and record causes in some runs.
         let input = Input {

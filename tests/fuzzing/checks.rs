@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use systole::cib::{Cib, schema};
 use systole::graph::{self, ActionKind, Graph, Rule};
-use systole::policy::{self, Kept, Outcome};
-use systole::simulate::{Draft, Ending, Known, execute};
+use systole::policy::{self, Outcome, SchedulerCache};
+use systole::simulate::{KnownResources, TransitionEnd, WorkingCib, execute};
 use systole::xml::{Element, write};
 
 use crate::generate::input;
@@ -55,7 +55,7 @@ pub(crate) fn hold(cib: &Element) -> Result<(), Problem> {
 
 fn unguarded(cib: &Element) -> Result<(), Problem> {
     let outcome = policy::schedule(cib, &input(cib));
-    let mut kept = Kept::default();
+    let mut kept = SchedulerCache::default();
     drop(policy::schedule_again(cib, &input(cib), &mut kept));
     let again = policy::schedule_again(cib, &input(cib), &mut kept);
     let (first, second) = (spoken(&outcome), spoken(&again));
@@ -159,7 +159,7 @@ fn deeds(graph: &Graph) -> Vec<String> {
 }
 
 /// Checks that repeatedly executing the transitions converges.
-fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem> {
+fn settles(cib: &Element, first: Outcome, kept: &mut SchedulerCache) -> Result<(), Problem> {
     let mut outcome = first;
     let mut cib = cib.clone();
     let mut seen: Vec<Vec<String>> = Vec::new();
@@ -171,9 +171,9 @@ fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem
         seen.push(now);
         // Advance the time each round: across nodes, call IDs cannot order operations with equal
         // timestamps.
-        let mut draft = Draft::new(&cib, crate::status::NOW_S + 1 + round);
+        let mut draft = WorkingCib::new(&cib, crate::status::NOW_S + 1 + round);
         draft.forgets = true;
-        let known = Known::of(&outcome.facts);
+        let known = KnownResources::of(&outcome.facts);
         let circle = has_circle(&outcome.graph);
         match execute(&outcome.graph, &mut draft, &known, &[]) {
             // The status lists a node twice, so it cannot be simulated.
@@ -181,7 +181,7 @@ fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem
             // The cycle comes from contradictory ordering constraints; any other would have been
             // reported above.
             Ok(_) if circle => return Ok(()),
-            Ok(done) if done.ending == Ending::Terminated => {
+            Ok(done) if done.ending == TransitionEnd::Terminated => {
                 return Err(Problem::new(
                     &format!("{STUCK} terminated"),
                     format!("{:#?}", seen.last()),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use systole::graph::ActionKind;
 use systole::policy::{self, Input};
-use systole::simulate::{Draft, Injections, Known, OpSpec, execute, inject};
+use systole::simulate::{Injections, KnownResources, OpSpec, WorkingCib, execute, inject};
 use systole::xml::{self, Element, Limits, Node};
 
 use crate::config::{self, Flavour};
@@ -49,7 +49,7 @@ pub(crate) fn cib(seed: u64, flavour: Flavour) -> Element {
 /// event.
 fn live(dice: &mut Dice, cib: Element) -> Element {
     let outcome = policy::schedule(&cib, &input(&cib));
-    let mut draft = Draft::new(&cib, NOW_S);
+    let mut draft = WorkingCib::new(&cib, NOW_S);
     let mut failures = Vec::new();
     for action in outcome.graph.actions() {
         let Some(node) = &action.node else { continue };
@@ -65,7 +65,7 @@ fn live(dice: &mut Dice, cib: Element) -> Element {
     if execute(
         &outcome.graph,
         &mut draft,
-        &Known::of(&outcome.facts),
+        &KnownResources::of(&outcome.facts),
         &failures,
     )
     .is_err()

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use systole::cli::watch::{Answer, Case, in_older_words, rows};
+use systole::cli::watch::{ComparisonCase, SchedulerResult, in_older_words, rows};
 use systole::xml::{Element, write};
 
 use crate::checks::Problem;
@@ -95,7 +95,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
     )
     .unwrap_or_default();
 
-    let [theirs, ours] = [theirs, ours].map(|answer| Answer {
+    let [theirs, ours] = [theirs, ours].map(|answer| SchedulerResult {
         graph: rows(cib, answer.graph),
         ..answer
     });
@@ -103,7 +103,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
         count("agree");
         return Ok(());
     };
-    let case = Case::new(cib, &input(cib), theirs, ours);
+    let case = ComparisonCase::new(cib, &input(cib), theirs, ours);
     match case.explained() {
         Some(why) => {
             count(&why);
@@ -117,7 +117,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
 }
 
 /// Compares two results and returns the first difference as an error.
-fn compare(theirs: &Answer, ours: &Answer) -> Result<(), Problem> {
+fn compare(theirs: &SchedulerResult, ours: &SchedulerResult) -> Result<(), Problem> {
     same("summary", &theirs.summary, &ours.summary)
         .and_then(|()| same("scores", &theirs.scores, &ours.scores))
         .and_then(|()| same("graph", &theirs.graph, &ours.graph))
@@ -183,7 +183,7 @@ fn answer(
     run: &dyn Fn(&[OsString]) -> Option<String>,
     input: &Path,
     graph: &Path,
-) -> Option<Answer> {
+) -> Option<SchedulerResult> {
     let text = run(&[
         "-x".into(),
         input.into(),
@@ -207,7 +207,7 @@ fn answer(
         .lines()
         .filter(|line| line.contains(" score on "))
         .collect();
-    Some(Answer {
+    Some(SchedulerResult {
         summary,
         scores: crate::compare::score_lines(&scores.join("\n"))
             .into_iter()

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use systole::clock::boot_us;
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, Plan};
+use systole::demo::lab::{Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -201,7 +201,7 @@ fn hosts(count: u8) -> Option<Lab> {
             return None;
         }
     }
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: count,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{Lab, Plan};
+use systole::demo::lab::{Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -107,7 +107,7 @@ pub(crate) fn on_file_systems(play: impl FnOnce(&Stage<'_>)) {
 }
 
 fn lab_on(hosts: u8, service_network: bool, disks: Option<PathBuf>) -> Lab {
-    Lab::build(Plan {
+    Lab::build(LabConfig {
         hosts,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),

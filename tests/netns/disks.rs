@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use systole::clock::boot_us;
-use systole::demo::disk_freezer::Stutter;
+use systole::demo::disk_freezer::StallTiming;
 
 use crate::cluster::{Stage, on_file_systems};
 
@@ -80,7 +80,7 @@ fn writes_to_a_stalled_disk_block() {
         let follower = stage.lab.names().into_iter().find(|h| *h != stage.leader());
         let host = follower.unwrap();
         let began = boot_us();
-        let stop = Stutter::once(700);
+        let stop = StallTiming::once(700);
         stage
             .lab
             .stop_disks(std::slice::from_ref(&host), stop)
@@ -92,7 +92,7 @@ fn writes_to_a_stalled_disk_block() {
         // A stalled disk must not block a power-off.
         stage
             .lab
-            .stop_disks(std::slice::from_ref(&host), Stutter::once(600_000))
+            .stop_disks(std::slice::from_ref(&host), StallTiming::once(600_000))
             .unwrap();
         restart(stage, &host);
         assert!(!stage.lab.disk_is_stopped(&host));

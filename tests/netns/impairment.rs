@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use systole::clock::boot_us;
-use systole::demo::impairment::Rough;
+use systole::demo::impairment::Impairment;
 
 use crate::cluster::on_stage_of;
 use crate::paths::{nothing_lost, status};
@@ -29,7 +29,7 @@ const ASKED: std::ops::RangeInclusive<usize> = 80..=220;
 
 fn impairments_take_effect() {
     on_stage_of(3, false, |stage| {
-        let answers_in_2_s = |how: Option<Rough>| {
+        let answers_in_2_s = |how: Option<Impairment>| {
             match how {
                 Some(how) => stage.lab.roughen(CLIENT, how, 1).unwrap(),
                 None => stage.lab.smooth(CLIENT).unwrap(),
@@ -43,21 +43,21 @@ fn impairments_take_effect() {
         };
         let good = answers_in_2_s(None);
         assert!(ASKED.contains(&good), "{good} replies per second");
-        let lost = answers_in_2_s(Some(Rough::Lost { percent: 50 }));
+        let lost = answers_in_2_s(Some(Impairment::Lost { percent: 50 }));
         assert!(
             lost * 10 > good * 2 && lost * 10 < good * 8,
             "{lost} of {good}"
         );
-        let twice = answers_in_2_s(Some(Rough::Twice { percent: 50 }));
+        let twice = answers_in_2_s(Some(Impairment::Twice { percent: 50 }));
         assert!(
             twice * 10 > good * 11 && twice * 10 < good * 20,
             "{twice} of {good}"
         );
         // A probe and its reply are 60 bytes each, and ARP uses more than half of this rate.
-        let narrow = answers_in_2_s(Some(Rough::Narrow { kbit: 30 }));
+        let narrow = answers_in_2_s(Some(Impairment::Narrow { kbit: 30 }));
         assert!(narrow > 0 && narrow * 10 < good * 7, "{narrow} of {good}");
         let late_us = boot_us();
-        let how = Rough::Late {
+        let how = Impairment::Late {
             ms: 400,
             spread_ms: 0,
             ahead_percent: 0,
@@ -81,14 +81,14 @@ fn cluster_tolerates_an_impaired_link() {
         let others: Vec<String> = others.collect();
         let (rough, good) = (&others[0], &others[1]);
         let roughness = [
-            Rough::Lost { percent: 30 },
-            Rough::Late {
+            Impairment::Lost { percent: 30 },
+            Impairment::Late {
                 ms: 60,
                 spread_ms: 40,
                 ahead_percent: 25,
             },
-            Rough::Twice { percent: 30 },
-            Rough::Narrow { kbit: 500 },
+            Impairment::Twice { percent: 30 },
+            Impairment::Narrow { kbit: 500 },
         ];
         for how in roughness {
             let term = status(stage, &leader)["term"].clone();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use systole::clock::boot_us;
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Job, Lab, Plan};
+use systole::demo::lab::{Job, Lab, LabConfig};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
@@ -54,7 +54,7 @@ struct Stage<'a> {
 }
 
 fn on_stage(play: impl FnOnce(&Stage<'_>)) {
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: 4,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{CLIENT, Lab, Output, Plan};
-use systole::demo::prober::Record;
+use systole::demo::lab::{CLIENT, Lab, LabConfig, Output};
+use systole::demo::prober::ProbeLog;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("vip::moves_in_milliseconds", moves_in_milliseconds),
@@ -30,7 +30,7 @@ const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 const SECOND: Duration = Duration::from_secs(1);
 
 pub(crate) fn lab(hosts: u8) -> Lab {
-    let plan = Plan {
+    let plan = LabConfig {
         hosts,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),
@@ -99,7 +99,7 @@ fn moves_in_milliseconds() {
     let wait_for = |host: &str| {
         let until = Instant::now() + 5 * SECOND;
         loop {
-            let record = Record::read(&file).unwrap_or_default();
+            let record = ProbeLog::read(&file).unwrap_or_default();
             if record.answers.last().is_some_and(|a| a.who == host) {
                 return record;
             }

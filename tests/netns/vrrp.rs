@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use systole::demo::cluster::{Cluster, Prober};
 use systole::demo::lab::{CLIENT, Job, Lab, Output};
-use systole::demo::prober::Record;
+use systole::demo::prober::ProbeLog;
 
 use crate::vip::lab;
 
@@ -109,7 +109,7 @@ fn theirs(priority: u8, more: &str) -> String {
 }
 
 /// Starts probing the address every 5 ms, and returns a function that reads the record.
-fn ask_always(lab: &Lab) -> impl Fn() -> Record {
+fn ask_always(lab: &Lab) -> impl Fn() -> ProbeLog {
     let file = lab.log(CLIENT, "prober");
     let program = lab.bin().join("systole");
     let ip = VIP.to_string();
@@ -121,7 +121,7 @@ fn ask_always(lab: &Lab) -> impl Fn() -> Record {
         file.to_str().unwrap(),
     ];
     lab.start(CLIENT, "prober.err", &argv, &[]).unwrap();
-    move || Record::read(&file).unwrap_or_default()
+    move || ProbeLog::read(&file).unwrap_or_default()
 }
 
 pub(crate) fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -> bool) {
@@ -138,7 +138,7 @@ pub(crate) fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -> bool
 /// Waits until `host` replies and is the only holder. Returns the outage in milliseconds.
 fn answered_by(
     lab: &Lab,
-    record: &dyn Fn() -> Record,
+    record: &dyn Fn() -> ProbeLog,
     host: &str,
     since_us: u64,
     what: &str,

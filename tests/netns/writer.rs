@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use systole::cib::Command;
-use systole::rpc::{AdminAnswer, AdminRequest, Client};
+use systole::rpc::{AdminRequest, AdminResponse, Client};
 use systole::xml::Element;
 use uuid::Uuid;
 
@@ -86,7 +86,7 @@ async fn write(socket: PathBuf, end: &AtomicBool) -> Written {
             command: step(value),
         };
         match tool.call(&request).await {
-            Ok(AdminAnswer::Written(answer)) if answer.outcome.message().is_none() => {
+            Ok(AdminResponse::Written(answer)) if answer.outcome.message().is_none() => {
                 written.acknowledged += u64::from(seq > 1);
             }
             other => written.failed.push(format!("{other:?}")),
@@ -105,7 +105,7 @@ async fn write(socket: PathBuf, end: &AtomicBool) -> Written {
         local: false,
         command: Box::new(Command::query("crm_config")),
     };
-    let AdminAnswer::Xml(xml) = tool.call(&query).await.unwrap() else {
+    let AdminResponse::Xml(xml) = tool.call(&query).await.unwrap() else {
         panic!("no CIB");
     };
     let count = xml.split("id=\"writer-count\"").nth(1).unwrap();

@@ -7,10 +7,10 @@ mod keepalived;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use systole::executor::agent::Place;
+use systole::executor::agent::AgentEnvironment;
 use systole::executor::driver::run_agent;
 use systole::executor::{Invocation, Outcome};
-use systole::process::{self, How};
+use systole::process::{self, ProcessExit};
 use systole::terms::{AgentName, NodeName};
 
 /// Timeout for hung processes. It is generous, so that a busy machine does not cause failures.
@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// An agent environment in a temporary directory.
 struct Lab {
-    place: Place,
+    place: AgentEnvironment,
     dir: tempfile::TempDir,
 }
 
@@ -30,7 +30,7 @@ impl Lab {
         for sub in ["tools", "rsctmp", "data"] {
             std::fs::create_dir(root.join(sub)).expect("writable");
         }
-        let place = Place {
+        let place = AgentEnvironment {
             node: NodeName::from("lab"),
             ocf_root: PathBuf::from("/usr/lib/ocf"),
             own_agents: root.join("own"),
@@ -97,11 +97,11 @@ impl Lab {
     /// Runs a fence agent with `input` on standard input and returns its exit status.
     async fn fence(&self, agent: &str, input: &str) -> i32 {
         let program = self.place.own_agents.join("fence").join(agent);
-        let mut spec = process::Spec::new(program).env("PATH", "/usr/bin:/bin");
+        let mut spec = process::ProcessSpec::new(program).env("PATH", "/usr/bin:/bin");
         spec.stdin = Some(input.as_bytes().to_vec());
         let ended = process::run(spec.timeout(PATIENCE), std::future::pending()).await;
         match ended.how {
-            How::Exited(code) => code,
+            ProcessExit::Exited(code) => code,
             other => panic!("{agent}: {other:?}"),
         }
     }
@@ -115,13 +115,13 @@ async fn command(line: &str) -> bool {
     } else {
         swap_sbin(&program)
     };
-    let mut spec = process::Spec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    let mut spec = process::ProcessSpec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     spec.args = words.map(Into::into).collect();
     let ended = process::run(spec.timeout(PATIENCE), std::future::pending()).await;
-    if ended.how != How::Exited(0) {
+    if ended.how != ProcessExit::Exited(0) {
         eprintln!("{line}: {:?} {}", ended.how, ended.stderr.text());
     }
-    ended.how == How::Exited(0)
+    ended.how == ProcessExit::Exited(0)
 }
 
 fn swap_sbin(program: &Path) -> PathBuf {
@@ -355,7 +355,7 @@ async fn own_fence_agents() {
     assert_eq!(log, "off good\noff bad\n");
 
     let dir = lab.path("");
-    let spec = process::Spec::new("/bin/sleep").arg("1000");
+    let spec = process::ProcessSpec::new("/bin/sleep").arg("1000");
     let victim = tokio::spawn(process::run(spec, std::future::pending()));
     let pid = loop {
         // Find our only `sleep` child process.
@@ -378,7 +378,10 @@ async fn own_fence_agents() {
     let input = |action: &str, host: &str| format!("action={action}\nplug={host}\ndir={dir}\n");
     assert_eq!(lab.fence("fence_pids", &input("status", "h1")).await, 0);
     assert_eq!(lab.fence("fence_pids", &input("off", "h1")).await, 0);
-    assert_eq!(victim.await.expect("no panic").how, How::Signaled(9));
+    assert_eq!(
+        victim.await.expect("no panic").how,
+        ProcessExit::Signaled(9)
+    );
     assert_eq!(lab.fence("fence_pids", &input("status", "h1")).await, 2);
     assert_eq!(
         lab.fence("fence_pids", &input("off", "h2")).await,
@@ -499,10 +502,10 @@ fn debian_pgsql() {
 
 async fn run_words(words: &[String]) -> bool {
     let program = Path::new("/usr/bin").join(&words[0]);
-    let mut spec = process::Spec::new(program).env("PATH", "/usr/bin:/bin");
+    let mut spec = process::ProcessSpec::new(program).env("PATH", "/usr/bin:/bin");
     spec.args = words[1..].iter().map(Into::into).collect();
     let ended = process::run(spec.timeout(PATIENCE), std::future::pending()).await;
-    if ended.how != How::Exited(0) {
+    if ended.how != ProcessExit::Exited(0) {
         eprintln!(
             "{words:?}: {:?} {} {}",
             ended.how,
@@ -510,7 +513,7 @@ async fn run_words(words: &[String]) -> bool {
             ended.stderr.text()
         );
     }
-    ended.how == How::Exited(0)
+    ended.how == ProcessExit::Exited(0)
 }
 
 fn postgres_bin() -> Option<String> {
@@ -583,7 +586,7 @@ async fn own_notify_calls_scripts_like_keepalived() {
     let told = told.display().to_string();
     let call = async |events: &[(&str, &str)]| {
         let program = lab.place.own_agents.join("alert/alert_notify");
-        let mut spec = process::Spec::new(program)
+        let mut spec = process::ProcessSpec::new(program)
             .env("PATH", "/usr/bin:/bin")
             .env("resources", "ip-1 ip-2")
             .env("instance", "VI 1")
@@ -598,7 +601,7 @@ async fn own_notify_calls_scripts_like_keepalived() {
             spec = spec.env(format!("CRM_alert_{name}"), *value);
         }
         let ended = process::run(spec.timeout(PATIENCE), std::future::pending()).await;
-        assert_eq!(ended.how, How::Exited(0), "{ended:?}");
+        assert_eq!(ended.how, ProcessExit::Exited(0), "{ended:?}");
     };
     call(&[("rsc", "ip-1"), ("task", "start"), ("rc", "0")]).await;
     call(&[("rsc", "other"), ("task", "start"), ("rc", "0")]).await;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use systole::demo::cluster::Cluster;
-use systole::demo::lab::{Lab, Plan};
+use systole::demo::lab::{Lab, LabConfig};
 
 use crate::browser::Browser;
 use crate::fixture::patiently;
@@ -13,7 +13,7 @@ const SERVICE: &str =
     "property stonith-enabled=false\nprimitive till ocf:systole:Dummy op monitor interval=10s\n";
 
 pub(crate) fn two() {
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: 3,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use systole::demo::cluster::{Cluster, Prober};
-use systole::demo::lab::{Lab, Plan};
+use systole::demo::lab::{Lab, LabConfig};
 
 use crate::browser::Browser;
 
@@ -42,7 +42,7 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
 
 /// Like `on_stage`, with the given timing profile.
 pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: 3,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
         fence_delay: Duration::from_millis(5),

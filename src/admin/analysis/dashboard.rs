@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    problems::{Trouble, told_to_stop, troubles},
-    quorum::Votes,
-    service::{Service, services},
+    problems::{ClusterProblem, find_problems, is_target_stopped},
+    quorum::VoterAvailability,
+    service::{ServiceState, service_states},
 };
 use crate::{
     cib::Cib,
-    language::secret::{MASK, Secrets},
+    language::secret::{MASK, SecretMasker},
     ops::facts::facts_of,
     policy::{
         NodeIdx, RscIdx,
-        facts::{Facts, Kind},
+        facts::{Facts, ResourceKind},
     },
     rpc::ClusterStatus,
     show::{self, Protection},
@@ -22,7 +22,7 @@ use crate::{
 
 /// Health of a resource or node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mood {
+pub enum DashboardHealth {
     /// Needs immediate attention.
     Bad,
     /// Degraded.
@@ -37,7 +37,7 @@ pub enum Mood {
 
 /// State of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum State {
+pub enum DashboardResourceState {
     /// Unknown to this node.
     Unknown,
     /// Running, but no longer configured.
@@ -64,7 +64,7 @@ pub enum State {
 
 /// Type of a resource: its agent, or the kind of collective.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Make {
+pub enum DashboardResourceType {
     /// A primitive, with its agent's class, provider and type.
     Agent(String),
     /// A group, with its member count.
@@ -79,7 +79,7 @@ pub enum Make {
 
 /// Role of a resource on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum DashboardRole {
     /// The resource is not promotable.
     Same,
     /// Promoted.
@@ -90,7 +90,7 @@ pub enum Part {
 
 /// State of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum DashboardNodeState {
     /// Offline and not proven to be down.
     Lost,
     /// Online, but must be fenced.
@@ -113,19 +113,19 @@ pub enum Place {
 
 /// A resource, including its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct ResourceRow {
     /// Resource ID.
     pub id: String,
     /// Primitive, group, clone or bundle.
-    pub kind: Make,
+    pub kind: DashboardResourceType,
     /// Overall health.
-    pub mood: Mood,
+    pub mood: DashboardHealth,
     /// Current state.
-    pub state: State,
+    pub state: DashboardResourceState,
     /// Nodes on which the resource is active, with its role on each.
-    pub on: Vec<(String, Part)>,
+    pub on: Vec<(String, DashboardRole)>,
     /// Members of a group.
-    pub members: Vec<Row>,
+    pub members: Vec<ResourceRow>,
     /// Configured ids of the primitives it contains.
     pub parts: BTreeSet<String>,
     /// Whether it consists only of fence devices.
@@ -134,13 +134,13 @@ pub struct Row {
 
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Machine {
+pub struct NodeRow {
     /// Node name.
     pub name: String,
     /// Overall health.
-    pub mood: Mood,
+    pub mood: DashboardHealth,
     /// Membership state.
-    pub state: Place,
+    pub state: DashboardNodeState,
     /// Number of primitives running on the node.
     pub(crate) runs: usize,
     /// How the node is fenced before its resources are recovered; `None` for non-members.
@@ -151,67 +151,77 @@ pub struct Machine {
 
 /// The complete dashboard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Board {
+pub struct ClusterDashboard {
     /// Top-level resources.
-    pub resources: Vec<Row>,
+    pub resources: Vec<ResourceRow>,
     /// All nodes.
-    pub nodes: Vec<Machine>,
+    pub nodes: Vec<NodeRow>,
     /// Problems that need an operator's attention.
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<ClusterProblem>,
     /// Number of voters present, and the total number of voters.
     pub votes: (usize, usize),
 }
 
-impl Board {
+impl ClusterDashboard {
     /// Builds the dashboard from this node's view of the cluster.
-    pub fn of(cib: &Cib, cluster: Option<&ClusterStatus>) -> Self {
+    pub fn build(cib: &Cib, cluster: Option<&ClusterStatus>) -> Self {
         let facts = facts_of(cib);
-        let (services, _) = services(cib, &facts);
+        let (services, _) = service_states(cib, &facts);
         let top = facts.top.iter();
-        let mut resources: Vec<Row> = top.map(|top| row(&facts, *top, &services)).collect();
+        let mut resources: Vec<ResourceRow> = top
+            .map(|top| build_resource_row(&facts, *top, &services))
+            .collect();
         if cluster.is_some_and(|cluster| !cluster.quorate) {
             // Without quorum, this node's view of the other nodes may be stale.
             for row in &mut resources {
-                forget(row);
+                mark_unknown(row);
             }
         }
         let protections = show::protections(cib, &facts);
         let nodes = facts.node_order.iter();
         Self {
             resources,
-            nodes: nodes.map(|at| machine(&facts, *at, &protections)).collect(),
-            troubles: troubles(cib, &facts, cluster),
-            votes: Votes::of(cluster, &facts).there(),
+            nodes: nodes
+                .map(|at| build_node_row(&facts, *at, &protections))
+                .collect(),
+            troubles: find_problems(cib, &facts, cluster),
+            votes: VoterAvailability::from_status(cluster, &facts).online_and_total(),
         }
     }
 
     /// Returns the row of the resource with this id, including group members.
-    pub fn row(&self, id: &str) -> Option<&Row> {
+    pub fn find_row(&self, id: &str) -> Option<&ResourceRow> {
         let all = self.resources.iter();
         let mut all = all.flat_map(|row| std::iter::once(row).chain(&row.members));
         all.find(|row| row.id == id)
     }
 }
 
-fn forget(row: &mut Row) {
-    (row.mood, row.state) = (Mood::Unsure, State::Unknown);
-    row.members.iter_mut().for_each(forget);
+fn mark_unknown(row: &mut ResourceRow) {
+    (row.mood, row.state) = (DashboardHealth::Unsure, DashboardResourceState::Unknown);
+    row.members.iter_mut().for_each(mark_unknown);
 }
 
-fn row(facts: &Facts, rsc: RscIdx, services: &BTreeMap<String, Service>) -> Row {
+fn build_resource_row(
+    facts: &Facts,
+    rsc: RscIdx,
+    services: &BTreeMap<String, ServiceState>,
+) -> ResourceRow {
     let it = &facts.rscs[rsc];
     let members = match &it.kind {
-        Kind::Group(_) => {
+        ResourceKind::Group(_) => {
             let members = it.children.iter();
-            members.map(|one| row(facts, *one, services)).collect()
+            members
+                .map(|one| build_resource_row(facts, *one, services))
+                .collect()
         }
         _ => Vec::new(),
     };
     let leaves = match &it.kind {
-        Kind::Bundle(bundle) => bundle.replicas.iter().map(|one| one.container).collect(),
+        ResourceKind::Bundle(bundle) => bundle.replicas.iter().map(|one| one.container).collect(),
         _ => facts.leaves(rsc),
     };
-    let (mood, state) = fares(facts, rsc, &leaves, services);
+    let (mood, state) = health_and_state(facts, rsc, &leaves, services);
     let agent = |leaf: &RscIdx| {
         let agent = &facts.rscs[*leaf].agent;
         match &agent.provider {
@@ -221,19 +231,19 @@ fn row(facts: &Facts, rsc: RscIdx, services: &BTreeMap<String, Service>) -> Row 
     };
     let of = leaves.first().map(agent).unwrap_or_default();
     let kind = match &it.kind {
-        Kind::Primitive => Make::Agent(of),
-        Kind::Group(_) => Make::Group(it.children.len()),
-        Kind::Clone(_) if it.flags.promotable => Make::Promotable(of),
-        Kind::Clone(_) => Make::Clone(of),
-        Kind::Bundle(_) => Make::Bundle,
+        ResourceKind::Primitive => DashboardResourceType::Agent(of),
+        ResourceKind::Group(_) => DashboardResourceType::Group(it.children.len()),
+        ResourceKind::Clone(_) if it.flags.promotable => DashboardResourceType::Promotable(of),
+        ResourceKind::Clone(_) => DashboardResourceType::Clone(of),
+        ResourceKind::Bundle(_) => DashboardResourceType::Bundle,
     };
     let fences = |leaf: &RscIdx| &*facts.rscs[*leaf].agent.class == "stonith";
-    Row {
+    ResourceRow {
         id: it.xml_id.to_string(),
         kind,
         mood,
         state,
-        on: places(facts, rsc, &leaves),
+        on: active_node_roles(facts, rsc, &leaves),
         parts: facts
             .leaves(rsc)
             .iter()
@@ -245,17 +255,17 @@ fn row(facts: &Facts, rsc: RscIdx, services: &BTreeMap<String, Service>) -> Row 
 }
 
 /// Returns the health and state of a resource, which are those of its worst member.
-fn fares(
+fn health_and_state(
     facts: &Facts,
     rsc: RscIdx,
     leaves: &[RscIdx],
-    services: &BTreeMap<String, Service>,
-) -> (Mood, State) {
+    services: &BTreeMap<String, ServiceState>,
+) -> (DashboardHealth, DashboardResourceState) {
     if facts.rscs[rsc].flags.removed {
-        return (Mood::Warn, State::Removed);
+        return (DashboardHealth::Warn, DashboardResourceState::Removed);
     }
     let id_of = |leaf: &RscIdx| match facts.rscs[rsc].kind {
-        Kind::Bundle(_) => facts.rscs[rsc].xml_id.as_str(),
+        ResourceKind::Bundle(_) => facts.rscs[rsc].xml_id.as_str(),
         _ => facts.rscs[*leaf].xml_id.as_str(),
     };
     let service = |leaf: &RscIdx| services.get(id_of(leaf));
@@ -268,35 +278,44 @@ fn fares(
         let alike = || leaves.iter().filter(|leaf| id_of(leaf) == id_of(first));
         let begins = alike().any(|leaf| facts.rscs[*leaf].pending.is_some());
         if begins && !alike().any(failed) {
-            return (Mood::Warn, State::Starts);
+            return (DashboardHealth::Warn, DashboardResourceState::Starts);
         }
         let whole = leaves.iter().all(|leaf| id_of(leaf) == id_of(first));
         return match whole {
-            true => (Mood::Bad, State::Down),
-            false => (Mood::Bad, State::PartDown(id_of(first).to_owned())),
+            true => (DashboardHealth::Bad, DashboardResourceState::Down),
+            false => (
+                DashboardHealth::Bad,
+                DashboardResourceState::PartDown(id_of(first).to_owned()),
+            ),
         };
     }
     if leaves.iter().any(failed) {
-        return (Mood::Warn, State::Failed);
+        return (DashboardHealth::Warn, DashboardResourceState::Failed);
     }
     if leaves.iter().filter_map(service).any(|it| it.wanted) {
-        return (Mood::Ok, State::Runs);
+        return (DashboardHealth::Ok, DashboardResourceState::Runs);
     }
     let runs = leaves.iter().filter_map(service).any(|it| it.runs);
     let managed = leaves.iter().all(|leaf| facts.rscs[*leaf].flags.managed);
     let state = match (managed, runs) {
-        (false, true) => State::RunsAlone,
-        (false, false) => State::LeftAlone,
-        (true, _) if leaves.iter().any(|leaf| told_to_stop(facts, *leaf)) => State::Told,
-        (true, _) => State::Waits,
+        (false, true) => DashboardResourceState::RunsAlone,
+        (false, false) => DashboardResourceState::LeftAlone,
+        (true, _) if leaves.iter().any(|leaf| is_target_stopped(facts, *leaf)) => {
+            DashboardResourceState::Told
+        }
+        (true, _) => DashboardResourceState::Waits,
     };
-    (Mood::Meant, state)
+    (DashboardHealth::Meant, state)
 }
 
 /// Returns the nodes on which the resource is active, without duplicates.
-fn places(facts: &Facts, rsc: RscIdx, leaves: &[RscIdx]) -> Vec<(String, Part)> {
+fn active_node_roles(
+    facts: &Facts,
+    rsc: RscIdx,
+    leaves: &[RscIdx],
+) -> Vec<(String, DashboardRole)> {
     let promotable = facts.rscs[facts.top_of(rsc)].flags.promotable;
-    let mut found: Vec<(String, Part)> = Vec::new();
+    let mut found: Vec<(String, DashboardRole)> = Vec::new();
     for node in facts.node_order.iter().copied() {
         let it = &facts.nodes[node];
         let mut here = leaves.iter().map(|leaf| &facts.rscs[*leaf]);
@@ -304,9 +323,9 @@ fn places(facts: &Facts, rsc: RscIdx, leaves: &[RscIdx]) -> Vec<(String, Part)> 
             continue;
         };
         let does = match leaf.role {
-            Role::Promoted if promotable => Part::Leads,
-            _ if promotable => Part::Follows,
-            _ => Part::Same,
+            Role::Promoted if promotable => DashboardRole::Leads,
+            _ if promotable => DashboardRole::Follows,
+            _ => DashboardRole::Same,
         };
         if it.online && !it.unclean {
             found.push((it.name.to_string(), does));
@@ -315,28 +334,28 @@ fn places(facts: &Facts, rsc: RscIdx, leaves: &[RscIdx]) -> Vec<(String, Part)> 
     found
 }
 
-fn machine(facts: &Facts, at: NodeIdx, protections: &[Protection]) -> Machine {
+fn build_node_row(facts: &Facts, at: NodeIdx, protections: &[Protection]) -> NodeRow {
     let it = &facts.nodes[at];
     let (mood, state) = if it.unclean && !it.online {
-        (Mood::Bad, Place::Lost)
+        (DashboardHealth::Bad, DashboardNodeState::Lost)
     } else if it.unclean {
-        (Mood::Bad, Place::Unclean)
+        (DashboardHealth::Bad, DashboardNodeState::Unclean)
     } else if !it.online {
-        (Mood::Bad, Place::Gone)
+        (DashboardHealth::Bad, DashboardNodeState::Gone)
     } else if it.pending {
-        (Mood::Warn, Place::Joins)
+        (DashboardHealth::Warn, DashboardNodeState::Joins)
     } else if it.standby_on_fail {
-        (Mood::Warn, Place::Failed)
+        (DashboardHealth::Warn, DashboardNodeState::Failed)
     } else if it.shutdown {
-        (Mood::Meant, Place::Leaves)
+        (DashboardHealth::Meant, DashboardNodeState::Leaves)
     } else if it.standby {
-        (Mood::Meant, Place::Standby)
+        (DashboardHealth::Meant, DashboardNodeState::Standby)
     } else if it.maintenance {
-        (Mood::Meant, Place::Maintenance)
+        (DashboardHealth::Meant, DashboardNodeState::Maintenance)
     } else {
-        (Mood::Ok, Place::There)
+        (DashboardHealth::Ok, DashboardNodeState::There)
     };
-    let secrets = Secrets::default();
+    let secrets = SecretMasker::default();
     let attributes = it.attributes.iter();
     let attributes = attributes.filter(|(name, _)| !name.starts_with('#'));
     let attribute = |(name, value): (&str, &str)| {
@@ -344,7 +363,7 @@ fn machine(facts: &Facts, at: NodeIdx, protections: &[Protection]) -> Machine {
         (name.to_owned(), value.to_owned())
     };
     let name = it.name.to_string();
-    Machine {
+    NodeRow {
         mood,
         state,
         runs: it.running.len(),

@@ -7,24 +7,24 @@ use crate::{
     access::Access,
     failure::Failure,
     fencer::{Action, Record, State},
-    ops::{cluster::cluster_status, config_history::entries},
+    ops::{cluster::cluster_status, config_history::fetch_entries},
     raft::HistoryEntry,
     rpc::AdminRequest,
-    show::{Fencing, changes::told},
+    show::{FencingHistoryView, changes::told},
     terms::{ExecStatus, OcfExit, TransitionKey},
     xml::Element,
 };
 
 /// Maximum number of configuration changes to request.
-const CHANGES: usize = 500;
+const MAX_CONFIG_CHANGES: usize = 500;
 
 /// A timeline entry. Events are sorted by their fields in declaration order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Event {
+pub struct ClusterEventRecord {
     /// Unix time in seconds.
     pub time_s: i64,
     /// Sorts a change before the transition it causes, and a transition before its actions.
-    pub kind: Kind,
+    pub kind: ClusterEventKind,
     /// Sequence number that orders a node's events within one second.
     pub number: i64,
     /// Description of the event.
@@ -41,7 +41,7 @@ pub struct Event {
 
 /// The type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum ClusterEventKind {
     /// A configuration change.
     Change,
     /// The coordinator started a transition.
@@ -52,44 +52,53 @@ pub enum Kind {
     Operation,
 }
 
-impl Kind {
+impl ClusterEventKind {
     /// Returns the name used in text and JSON output.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            Kind::Change => "change",
-            Kind::Transition => "transition",
-            Kind::Fencing => "fencing",
-            Kind::Operation => "operation",
+            ClusterEventKind::Change => "change",
+            ClusterEventKind::Transition => "transition",
+            ClusterEventKind::Fencing => "fencing",
+            ClusterEventKind::Operation => "operation",
         }
     }
 }
 
 /// Returns all events, oldest first. Excludes transitions, which are stored only on the
 /// coordinator's node.
-pub fn recorded(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
-    let mut operations = Operations::new();
-    done_by_agents(access.cib()?.root(), &mut operations);
-    let mut events = remembered(access)?;
+pub fn load_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
+    let mut operations = OperationEvents::new();
+    collect_operations(access.cib()?.root(), &mut operations);
+    let mut events = load_daemon_events(access)?;
     events.extend(operations.into_values());
     events.sort();
     Ok(events)
 }
 
 /// Returns the events that only a running cluster records: configuration changes and fencing.
-pub fn remembered(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
-    let changes = entries(access, AdminRequest::Log { last: CHANGES })?;
+pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
+    let changes = fetch_entries(
+        access,
+        AdminRequest::Log {
+            last: MAX_CONFIG_CHANGES,
+        },
+    )?;
     let status = cluster_status(access)?;
-    let fencing = Fencing::of(Some(&status));
-    let fenced = fencing.records().iter().filter_map(fenced);
-    Ok(changes.iter().map(change).chain(fenced).collect())
+    let fencing = FencingHistoryView::of(Some(&status));
+    let fenced = fencing.records().iter().filter_map(fencing_event);
+    Ok(changes
+        .iter()
+        .map(config_change_event)
+        .chain(fenced)
+        .collect())
 }
 
 /// Operations keyed by node, time and call id. The key removes duplicates, since an operation can
 /// be recorded both as the last one and as the last failure.
-pub type Operations = BTreeMap<(String, i64, i64), Event>;
+pub type OperationEvents = BTreeMap<(String, i64, i64), ClusterEventRecord>;
 
 /// Collects the operations of all nodes and resources from the status section.
-pub fn done_by_agents(root: &Element, into: &mut Operations) {
+pub fn collect_operations(root: &Element, into: &mut OperationEvents) {
     let states = root
         .descend(&["status"])
         .into_iter()
@@ -100,7 +109,7 @@ pub fn done_by_agents(root: &Element, into: &mut Operations) {
         for rsc in resources.into_iter().flat_map(Element::children) {
             for op in rsc.children_named("lrm_rsc_op") {
                 let id = rsc.id().unwrap_or_default();
-                if let Some(event) = done(node, id, op) {
+                if let Some(event) = operation_event(node, id, op) {
                     let key = (node.to_owned(), event.time_s, event.number);
                     into.entry(key).or_insert(event);
                 }
@@ -111,7 +120,7 @@ pub fn done_by_agents(root: &Element, into: &mut Operations) {
 
 /// Converts an operation history entry to an event. Skips pending operations and probes that found
 /// nothing running.
-pub fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
+pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEventRecord> {
     let number = |name: &str| op.get(name)?.parse::<i64>().ok();
     let time_s = number("last-rc-change").filter(|time_s| *time_s > 0)?;
     let call_id = number("call-id").unwrap_or(0);
@@ -144,31 +153,31 @@ pub fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
     let mut about = vec![node.to_owned(), rsc.to_owned()];
     // A clone instance also matches its id without the instance number.
     about.extend(rsc.split_once(':').map(|(id, _)| id.to_owned()));
-    Some(Event {
+    Some(ClusterEventRecord {
         time_s,
-        kind: Kind::Operation,
+        kind: ClusterEventKind::Operation,
         number: call_id,
         text,
         about,
-        failed: failed(op, rc, status),
-        routine: task == "monitor" && !failed(op, rc, status),
+        failed: is_unexpected_result(op, rc, status),
+        routine: task == "monitor" && !is_unexpected_result(op, rc, status),
         took_ms: number("exec-time").and_then(|ms| u64::try_from(ms).ok()),
     })
 }
 
 /// Whether the result differs from the expected one.
-fn failed(op: &Element, rc: i32, status: Option<ExecStatus>) -> bool {
+fn is_unexpected_result(op: &Element, rc: i32, status: Option<ExecStatus>) -> bool {
     let key = op.get("transition-key").map(str::parse::<TransitionKey>);
     let wanted = key.and_then(Result::ok).map_or(0, |key| key.target_rc);
     !matches!(status, Some(ExecStatus::Done) | None) || OcfExit(rc).effective().0 != wanted
 }
 
-fn change(entry: &HistoryEntry) -> Event {
+fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
     let objects = entry.objects.iter().map(|touched| touched.id.clone());
     let node = Some(entry.node.clone()).filter(|node| !node.is_empty());
-    Event {
+    ClusterEventRecord {
         time_s: entry.time_s,
-        kind: Kind::Change,
+        kind: ClusterEventKind::Change,
         number: i64::try_from(entry.number).unwrap_or(i64::MAX),
         text: told(entry),
         about: objects.chain(node).collect(),
@@ -179,7 +188,7 @@ fn change(entry: &HistoryEntry) -> Event {
 }
 
 /// Converts a completed fencing operation to an event.
-fn fenced(record: &Record) -> Option<Event> {
+fn fencing_event(record: &Record) -> Option<ClusterEventRecord> {
     let action = match record.action {
         Action::On => "unfencing",
         Action::Off => "turning off",
@@ -196,9 +205,9 @@ fn fenced(record: &Record) -> Option<Event> {
     let reason = record.reason.as_ref();
     let reason = reason.map_or(String::new(), |why| format!(" ({why})"));
     let state = record.state.as_str();
-    Some(Event {
+    Some(ClusterEventRecord {
         time_s: record.completed_ms? / 1000,
-        kind: Kind::Fencing,
+        kind: ClusterEventKind::Fencing,
         number: 0,
         text: format!("{action} of {target}{by} for {client}@{origin}: {state}{reason}"),
         about: vec![target.to_string(), origin.to_string()],

@@ -7,13 +7,13 @@ use crate::{
         NodeIdx,
         facts::{Facts, NodeKind},
     },
-    show::Fencing,
+    show::FencingHistoryView,
     terms::DateTime,
 };
 
 /// Fencing attempts for one lost node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shots {
+pub struct FencingAttempts {
     /// Name of the node.
     pub(crate) node: String,
     /// Number of failed attempts since the node was last fenced.
@@ -22,17 +22,17 @@ pub struct Shots {
     pub(crate) last: Option<(String, i64)>,
 }
 
-impl Shots {
+impl FencingAttempts {
     /// Returns the attempts for every offline node that must be fenced.
-    pub(crate) fn all(facts: &Facts, fencing: &Fencing) -> Vec<Self> {
+    pub(crate) fn for_lost_nodes(facts: &Facts, fencing: &FencingHistoryView) -> Vec<Self> {
         let nodes = facts.node_order.iter().copied();
         nodes
-            .filter_map(|node| Self::of(facts, node, fencing))
+            .filter_map(|node| Self::for_node(facts, node, fencing))
             .collect()
     }
 
     /// Returns the attempts for this node, if it is offline and must be fenced.
-    pub fn of(facts: &Facts, node: NodeIdx, fencing: &Fencing) -> Option<Self> {
+    pub fn for_node(facts: &Facts, node: NodeIdx, fencing: &FencingHistoryView) -> Option<Self> {
         let it = &facts.nodes[node];
         if !it.unclean || it.online || facts.node_kind(node) != NodeKind::Cluster {
             return None;
@@ -62,7 +62,7 @@ impl Shots {
     }
 
     /// Describes the failed attempts; `None` if there are none.
-    pub fn failures(&self) -> Option<String> {
+    pub fn describe_failures(&self) -> Option<String> {
         let (why, at_s) = self.last.as_ref()?;
         let times = match self.failed {
             1 => "once".to_owned(),
@@ -75,19 +75,19 @@ impl Shots {
     }
 
     /// Returns the hint for confirming the fencing manually.
-    pub(crate) fn way_out(&self) -> String {
+    pub(crate) fn confirmation_hint(&self) -> String {
         let node = &self.node;
         format!("If {node} is definitely off, confirm it: `crm node clearstate {node}`")
     }
 
     /// Returns the failures and the hint as sentences.
-    pub(crate) fn told(&self) -> Option<String> {
-        let failures = self.failures()?;
+    pub(crate) fn describe(&self) -> Option<String> {
+        let failures = self.describe_failures()?;
         let failures = failures.replacen("fencing it", &format!("Fencing {}", self.node), 1);
         Some(format!(
             "{}. {}.",
             failures.trim_end_matches('.'),
-            self.way_out()
+            self.confirmation_hint()
         ))
     }
 }
@@ -124,9 +124,11 @@ mod tests {
             <node_state id="1" uname="a" in_ccm="9" crmd="9" join="member" expected="member"/>
             <node_state id="2" uname="b" in_ccm="0" crmd="0" join="down" expected="member"/></status></cib>"#;
         let facts = facts_of(&Cib::parse(text, &Limits::CIB).expect("a CIB"));
-        let of = |records: &[Record]| Shots::all(&facts, &Fencing::new(records.to_vec()));
+        let of = |records: &[Record]| {
+            FencingAttempts::for_lost_nodes(&facts, &FencingHistoryView::new(records.to_vec()))
+        };
         let none = of(&[]);
-        assert_eq!((none.len(), none[0].failures()), (1, None));
+        assert_eq!((none.len(), none[0].describe_failures()), (1, None));
         let known = [
             record(3, State::Failed),
             record(1, State::Failed),
@@ -136,7 +138,7 @@ mod tests {
         ];
         let found = of(&known);
         assert_eq!((found[0].node.as_str(), found[0].failed), ("b", 2));
-        let told = found[0].told().expect("it failed");
+        let told = found[0].describe().expect("it failed");
         assert_eq!(
             told,
             "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is definitely off, confirm it: `crm node clearstate b`."

@@ -10,7 +10,7 @@ use crate::{
 
 /// An operation recorded as pending.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct UnderWay {
+pub(crate) struct PendingOperation {
     /// Id of the resource.
     pub(crate) rsc: String,
     /// The operation.
@@ -23,21 +23,21 @@ pub(crate) struct UnderWay {
     pub(crate) at_most_ms: u64,
 }
 
-impl fmt::Display for UnderWay {
+impl fmt::Display for PendingOperation {
     /// `the start of db on n3 (in progress for 41s of at most 60s)`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rsc, task, node) = (&self.rsc, &self.task, &self.node);
         write!(f, "the {task} of {rsc} on {node} (in progress")?;
         let most = span::readable(self.at_most_ms);
         match self.for_s.and_then(|seconds| u64::try_from(seconds).ok()) {
-            Some(seconds) => write!(f, " for {} of at most {most})", readable(seconds)),
+            Some(seconds) => write!(f, " for {} of at most {most})", format_seconds(seconds)),
             None => write!(f, " for at most {most})"),
         }
     }
 }
 
 /// Formats a duration in whole seconds.
-fn readable(seconds: u64) -> String {
+fn format_seconds(seconds: u64) -> String {
     match seconds {
         0 => "less than 1s".to_owned(),
         seconds => span::readable(seconds * 1000),
@@ -45,13 +45,13 @@ fn readable(seconds: u64) -> String {
 }
 
 /// Returns the pending resource operation with the most time left until its timeout.
-pub(crate) fn awaited(facts: &Facts, now_s: i64) -> Option<UnderWay> {
+pub(crate) fn longest_pending(facts: &Facts, now_s: i64) -> Option<PendingOperation> {
     let of = |rsc: RscIdx| {
         let pending = facts.rscs[rsc].pending.as_ref()?;
         let recurring = pending.task == Verb::Monitor;
-        (!recurring).then(|| under_way(facts, rsc, &pending.task, pending.node, now_s))
+        (!recurring).then(|| pending_operation(facts, rsc, &pending.task, pending.node, now_s))
     };
-    let left_ms = |it: &UnderWay| {
+    let left_ms = |it: &PendingOperation| {
         let gone_ms = it.for_s.unwrap_or(0).saturating_mul(1000);
         i64::try_from(it.at_most_ms)
             .unwrap_or(i64::MAX)
@@ -60,14 +60,20 @@ pub(crate) fn awaited(facts: &Facts, now_s: i64) -> Option<UnderWay> {
     facts.rscs.indexes().filter_map(of).max_by_key(left_ms)
 }
 
-fn under_way(facts: &Facts, rsc: RscIdx, task: &Verb, node: NodeIdx, now_s: i64) -> UnderWay {
+fn pending_operation(
+    facts: &Facts,
+    rsc: RscIdx,
+    task: &Verb,
+    node: NodeIdx,
+    now_s: i64,
+) -> PendingOperation {
     let entries = facts.history.iter();
     let mut ops = entries
         .filter(|entry| entry.rsc == Some(rsc) && entry.node == node)
         .flat_map(|entry| &entry.recorded.ops)
         .filter(|op| op.task == *task && op.element.get("op-status") == Some("-1"));
     let since_s = ops.find_map(|op| op.last_rc_change);
-    UnderWay {
+    PendingOperation {
         rsc: facts.rscs[rsc].id.to_string(),
         task: task.clone(),
         node: facts.nodes[node].name.to_string(),
@@ -97,12 +103,12 @@ mod tests {
             interval='0' transition-key='1:1:0:x' transition-magic='-1:193;1:1:0:x' last-rc-change='1000'/>\
             </lrm_resource></lrm_resources></lrm></node_state></status></cib>";
         let cib = Cib::parse(text, &Limits::CIB).expect("well-formed");
-        let told = awaited(&facts_of(&cib), 1041).expect("it is under way");
+        let told = longest_pending(&facts_of(&cib), 1041).expect("it is under way");
         assert_eq!(
             told.to_string(),
             "the start of db on n1 (in progress for 41s of at most 1m)"
         );
-        let unknown = UnderWay {
+        let unknown = PendingOperation {
             for_s: None,
             ..told
         };
@@ -110,6 +116,6 @@ mod tests {
             unknown.to_string(),
             "the start of db on n1 (in progress for at most 1m)"
         );
-        assert_eq!(awaited(&facts_of(&Cib::empty()), 0), None);
+        assert_eq!(longest_pending(&facts_of(&Cib::empty()), 0), None);
     }
 }

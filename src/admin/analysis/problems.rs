@@ -2,9 +2,9 @@
 //! usually `crm explain`.
 
 use super::{
-    explain::{self, Asked},
-    fencing_attempts::Shots,
-    pending_ops::{self, UnderWay},
+    explain::{self, ExplainContext},
+    fencing_attempts::FencingAttempts,
+    pending_ops::{self, PendingOperation},
 };
 use crate::{
     cib::Cib,
@@ -12,16 +12,16 @@ use crate::{
     graph::Task,
     policy::{
         Input, NodeIdx, Outcome, RscIdx,
-        facts::{Facts, FailedOp, Kind, NodeKind},
+        facts::{Facts, FailedOp, NodeKind, ResourceKind},
     },
     rpc::ClusterStatus,
-    show::{self, Entry, Protection},
+    show::{self, PageEntry, Protection},
     terms::{ExecStatus, OcfExit, OpKey, Role, Verb},
 };
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ClusterProblem {
     /// The affected object: `node n1`, `resource db` or `cluster`.
     pub what: String,
     /// Description of the problem.
@@ -33,12 +33,16 @@ pub struct Trouble {
 }
 
 /// Returns all problems: cluster first, then nodes, then resources.
-pub fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Trouble> {
+pub fn find_problems(
+    cib: &Cib,
+    facts: &Facts,
+    cluster: Option<&ClusterStatus>,
+) -> Vec<ClusterProblem> {
     let mut found = Vec::new();
     if let Some(cluster) = cluster
         && !cluster.quorate
     {
-        found.push(Trouble {
+        found.push(ClusterProblem {
             what: "cluster".into(),
             why: "no quorum: too few voters are reachable".into(),
             is_sentence: false,
@@ -46,36 +50,46 @@ pub fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Ve
         });
     }
     let protections = show::protections(cib, facts);
-    let fencing = show::Fencing::of(cluster);
+    let fencing = show::FencingHistoryView::of(cluster);
     for node in facts.node_order.iter().copied() {
-        let shots = Shots::of(facts, node, &fencing);
-        found.extend(of_node(facts, node, &protections, shots.as_ref()));
+        let shots = FencingAttempts::for_node(facts, node, &fencing);
+        found.extend(node_problem(facts, node, &protections, shots.as_ref()));
     }
     // Run the policy engine only if a resource has a problem.
-    let mut planned: Option<Asked> = None;
+    let mut planned: Option<ExplainContext> = None;
     let plan = || {
         let input = Input {
             quorum: cluster.map(|cluster| cluster.quorate),
             ..clock::input_at(clock::wall_s())
         };
-        Asked::at(cib.clone(), input)
+        ExplainContext::with_input(cib.clone(), input)
     };
-    let awaited = pending_ops::awaited(facts, clock::wall_s());
+    let awaited = pending_ops::longest_pending(facts, clock::wall_s());
     for top in facts.top.iter().copied() {
-        let (red, others): (Vec<RscIdx>, Vec<RscIdx>) = shown(facts, top)
+        let (red, others): (Vec<RscIdx>, Vec<RscIdx>) = primitives_to_check(facts, top)
             .into_iter()
-            .partition(|rsc| is_red(facts, *rsc));
+            .partition(|rsc| is_unhealthy(facts, *rsc));
         if !red.is_empty() {
             let outcome = &planned.get_or_insert_with(plan).outcome;
-            found.extend(of_plan(facts, outcome, top, &red, awaited.as_ref()));
+            found.extend(planned_outcome_problems(
+                facts,
+                outcome,
+                top,
+                &red,
+                awaited.as_ref(),
+            ));
         }
-        found.extend(others.into_iter().filter_map(|rsc| of_past(facts, rsc)));
+        found.extend(
+            others
+                .into_iter()
+                .filter_map(|rsc| leftover_problem(facts, rsc)),
+        );
     }
     found
 }
 
 /// Whether the transition starts this primitive.
-fn starts(outcome: &Outcome, xml_id: &str) -> bool {
+fn will_start(outcome: &Outcome, xml_id: &str) -> bool {
     let mut actions = outcome.graph.actions();
     actions.any(|action| {
         let rsc = action.rsc.as_ref();
@@ -85,13 +99,13 @@ fn starts(outcome: &Outcome, xml_id: &str) -> bool {
 
 /// Describes the planned outcome for the unhealthy parts of a resource, using the sentences of
 /// `crm explain`.
-fn of_plan(
+fn planned_outcome_problems(
     facts: &Facts,
     outcome: &Outcome,
     top: RscIdx,
     red: &[RscIdx],
-    awaited: Option<&UnderWay>,
-) -> Vec<Trouble> {
+    awaited: Option<&PendingOperation>,
+) -> Vec<ClusterProblem> {
     let same = |rsc: RscIdx| outcome.facts.rsc_by_id(facts.rscs[rsc].id.as_str());
     let Some(there) = same(top) else {
         return Vec::new();
@@ -102,10 +116,10 @@ fn of_plan(
         _ => top,
     };
     let whose = &facts.rscs[whose].xml_id;
-    let awaited = awaited.filter(|_| starts(outcome, whose.as_str()));
+    let awaited = awaited.filter(|_| will_start(outcome, whose.as_str()));
     let waits = awaited.map_or(String::new(), |it| format!("; this waits for {it}"));
-    let told = explain::about(outcome, there, &parts).into_iter();
-    told.map(|sentence| Trouble {
+    let told = explain::summarize_resource(outcome, there, &parts).into_iter();
+    told.map(|sentence| ClusterProblem {
         what: format!("resource {whose}"),
         why: format!("{}{waits}", sentence.trim_end_matches('.')),
         is_sentence: true,
@@ -115,30 +129,30 @@ fn of_plan(
 }
 
 /// Formats the problems as a status section; `None` if there are none.
-pub fn list(troubles: &[Trouble]) -> Option<Entry> {
-    let line = |trouble: &Trouble| {
-        let Trouble {
+pub fn problems_section(troubles: &[ClusterProblem]) -> Option<PageEntry> {
+    let line = |trouble: &ClusterProblem| {
+        let ClusterProblem {
             what, why, look, ..
         } = trouble;
-        Entry::Item(match trouble.is_sentence {
+        PageEntry::Item(match trouble.is_sentence {
             true => format!("{why}; details: {look}"),
             false => format!("{what}: {why}; details: {look}"),
         })
     };
-    let lines: Vec<Entry> = troubles.iter().map(line).collect();
-    (!lines.is_empty()).then(|| Entry::List("Problems".into(), lines))
+    let lines: Vec<PageEntry> = troubles.iter().map(line).collect();
+    (!lines.is_empty()).then(|| PageEntry::List("Problems".into(), lines))
 }
 
-fn of_node(
+fn node_problem(
     facts: &Facts,
     node: NodeIdx,
     protections: &[Protection],
-    shots: Option<&Shots>,
-) -> Option<Trouble> {
+    shots: Option<&FencingAttempts>,
+) -> Option<ClusterProblem> {
     let it = &facts.nodes[node];
     let protection = protections.iter().find(|one| one.node == it.name.as_str());
     let proof = protection.and_then(|one| one.proof.as_deref());
-    let failures = shots.and_then(Shots::failures);
+    let failures = shots.and_then(FencingAttempts::describe_failures);
     let why = if it.unclean && it.online {
         "must be fenced to recover from a failure".to_owned()
     } else if it.unclean {
@@ -177,7 +191,7 @@ fn of_node(
         ),
         _ => format!("crm explain node {}", it.name),
     };
-    Some(Trouble {
+    Some(ClusterProblem {
         what: format!("node {}", it.name),
         why,
         is_sentence: false,
@@ -187,14 +201,14 @@ fn of_node(
 
 /// Returns the primitives to check for a top-level resource. For clones and bundles these are the
 /// active instances, if any.
-fn shown(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
+fn primitives_to_check(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
     let (leaves, alike): (Vec<RscIdx>, bool) = match &facts.rscs[top].kind {
-        Kind::Bundle(bundle) => {
+        ResourceKind::Bundle(bundle) => {
             let containers = bundle.replicas.iter().map(|one| one.container);
             (containers.collect(), true)
         }
-        Kind::Clone(_) => (facts.leaves(top), true),
-        Kind::Primitive | Kind::Group(_) => (facts.leaves(top), false),
+        ResourceKind::Clone(_) => (facts.leaves(top), true),
+        ResourceKind::Primitive | ResourceKind::Group(_) => (facts.leaves(top), false),
     };
     if !alike {
         return leaves;
@@ -208,31 +222,31 @@ fn shown(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
 }
 
 /// Whether the resource is blocked, failed, multiply active or unexpectedly stopped.
-fn is_red(facts: &Facts, rsc: RscIdx) -> bool {
+fn is_unhealthy(facts: &Facts, rsc: RscIdx) -> bool {
     let it = &facts.rscs[rsc];
     let is_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
     let several = it.active.len() > 1 && !it.flags.unique && !is_clone;
     let missing = it.active.is_empty()
         && it.pending.is_none()
         && it.flags.managed
-        && !told_to_stop(facts, rsc);
+        && !is_target_stopped(facts, rsc);
     !it.flags.removed && (it.flags.blocked || it.flags.failed || several || missing)
 }
 
 /// Reports an otherwise healthy resource that is an orphan or has a failure not yet cleaned up.
-fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
+fn leftover_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> {
     let id = &facts.rscs[rsc].xml_id;
     let what = format!("resource {id}");
     let is_sentence = false;
     if facts.rscs[rsc].flags.removed {
-        return (!facts.rscs[rsc].active.is_empty()).then(|| Trouble {
+        return (!facts.rscs[rsc].active.is_empty()).then(|| ClusterProblem {
             what,
             why: "no longer configured, but still running".into(),
             is_sentence,
             look: format!("crm explain {id}"),
         });
     }
-    Some(Trouble {
+    Some(ClusterProblem {
         what,
         why: format!("it failed: {}", last_failure(facts, rsc)?),
         is_sentence,
@@ -242,7 +256,7 @@ fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
 
 /// Whether the resource's `target-role`, which members inherit from their group, is `Stopped`. In a
 /// bundle, all ancestors are checked too.
-pub(super) fn told_to_stop(facts: &Facts, rsc: RscIdx) -> bool {
+pub(super) fn is_target_stopped(facts: &Facts, rsc: RscIdx) -> bool {
     if facts.bundle_of(rsc).is_none() {
         return facts.rscs[rsc].target_role == Some(Role::Stopped);
     }
@@ -258,7 +272,7 @@ pub(super) fn told_to_stop(facts: &Facts, rsc: RscIdx) -> bool {
 
 /// Describes the resource's most recent failure shown in the status.
 fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
-    let of = |failed: &&FailedOp| failed.rsc == rsc && !is_probe_of_nothing(facts, failed);
+    let of = |failed: &&FailedOp| failed.rsc == rsc && !is_masked_probe_failure(facts, failed);
     let failed = facts.failed_ops.iter().rev().find(of)?;
     let (entry, at) = failed.entry;
     let op = &facts.history.at(entry).recorded.ops[at];
@@ -281,7 +295,7 @@ fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
     ))
 }
 
-fn is_probe_of_nothing(facts: &Facts, failed: &FailedOp) -> bool {
+fn is_masked_probe_failure(facts: &Facts, failed: &FailedOp) -> bool {
     let (entry, at) = failed.entry;
     let probe = facts.history.at(entry).recorded.ops[at].is_probe();
     let rc = OcfExit(failed.rc);

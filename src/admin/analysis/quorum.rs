@@ -3,17 +3,17 @@
 use crate::{policy::facts::Facts, rpc::ClusterStatus};
 
 /// The voters and their availability.
-pub struct Votes {
+pub struct VoterAvailability {
     /// Each voter's name and whether it is online.
     voters: Vec<(String, bool)>,
     /// Whether fencing is available. One of two voters may continue alone after fencing the other.
     fencing: bool,
 }
 
-impl Votes {
+impl VoterAvailability {
     /// Reads the voters of a running cluster. A witness is not in the CIB, so its availability
     /// comes from the network paths.
-    pub fn of(cluster: Option<&ClusterStatus>, facts: &Facts) -> Votes {
+    pub fn from_status(cluster: Option<&ClusterStatus>, facts: &Facts) -> VoterAvailability {
         let there = |cluster: &ClusterStatus, member: &crate::raft::Member| {
             let node = facts.node_by_name(member.name.as_str());
             let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
@@ -26,20 +26,20 @@ impl Votes {
             let voters = cluster.members.iter().filter(|it| it.role.votes());
             voters.map(move |it| (it.name.to_string(), there(cluster, it)))
         });
-        Votes {
+        VoterAvailability {
             voters: voters.collect(),
             fencing: facts.options.fencing_enabled && facts.fence_device_known,
         }
     }
 
     /// Returns the number of online voters and the total.
-    pub(crate) fn there(&self) -> (usize, usize) {
+    pub(crate) fn online_and_total(&self) -> (usize, usize) {
         let there = self.voters.iter().filter(|(_, there)| *there);
         (there.count(), self.voters.len())
     }
 
     /// Whether the cluster has quorum without these nodes; `None` when working on a file.
-    pub fn quorate(&self, lost: &[String]) -> Option<bool> {
+    pub fn quorate_without(&self, lost: &[String]) -> Option<bool> {
         if self.voters.is_empty() {
             return None;
         }
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn quorum_requires_majority_of_voters() {
-        let votes = |voters: &[(&str, bool)], fencing| Votes {
+        let votes = |voters: &[(&str, bool)], fencing| VoterAvailability {
             voters: voters
                 .iter()
                 .map(|(name, there)| ((*name).to_owned(), *there))
@@ -71,14 +71,20 @@ mod tests {
         };
         let three = [("n1", true), ("n2", true), ("n3", true)];
         let all = votes(&three, false);
-        assert_eq!(all.quorate(&lost(&["n1", "n4"])), Some(true));
-        assert_eq!(all.quorate(&lost(&["n1", "n2"])), Some(false));
+        assert_eq!(all.quorate_without(&lost(&["n1", "n4"])), Some(true));
+        assert_eq!(all.quorate_without(&lost(&["n1", "n2"])), Some(false));
         let one_down = votes(&[("n1", true), ("n2", false), ("n3", true)], true);
-        assert_eq!(one_down.quorate(&[]), Some(true));
-        assert_eq!(one_down.quorate(&lost(&["n1"])), Some(false));
+        assert_eq!(one_down.quorate_without(&[]), Some(true));
+        assert_eq!(one_down.quorate_without(&lost(&["n1"])), Some(false));
         let two = [("n1", true), ("n2", true)];
-        assert_eq!(votes(&two, true).quorate(&lost(&["n1"])), Some(true));
-        assert_eq!(votes(&two, false).quorate(&lost(&["n1"])), Some(false));
-        assert_eq!(votes(&[], false).quorate(&lost(&["n1"])), None);
+        assert_eq!(
+            votes(&two, true).quorate_without(&lost(&["n1"])),
+            Some(true)
+        );
+        assert_eq!(
+            votes(&two, false).quorate_without(&lost(&["n1"])),
+            Some(false)
+        );
+        assert_eq!(votes(&[], false).quorate_without(&lost(&["n1"])), None);
     }
 }

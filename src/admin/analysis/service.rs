@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::Cib;
 use crate::policy::RscIdx;
-use crate::policy::facts::{Facts, Kind};
+use crate::policy::facts::{Facts, ResourceKind};
 use crate::terms::Role;
 use crate::xml::Element;
 
-use super::problems::told_to_stop;
+use super::problems::is_target_stopped;
 
 /// State of a primitive or bundle, identified by its configured id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Service {
+pub struct ServiceState {
     /// Whether it should run: managed, not disabled, and not waiting for a ticket held by another
     /// site.
     pub wanted: bool,
@@ -23,27 +23,32 @@ pub struct Service {
 }
 
 /// Returns all services by id, and the offline nodes.
-pub fn services(cib: &Cib, facts: &Facts) -> (BTreeMap<String, Service>, BTreeSet<String>) {
-    let waiting = without_ticket(cib, facts);
-    let mut found: BTreeMap<String, Service> = BTreeMap::new();
+pub fn service_states(
+    cib: &Cib,
+    facts: &Facts,
+) -> (BTreeMap<String, ServiceState>, BTreeSet<String>) {
+    let waiting = resources_without_ticket(cib, facts);
+    let mut found: BTreeMap<String, ServiceState> = BTreeMap::new();
     for top in facts.top.iter().copied() {
         let it = &facts.rscs[top];
         let parts = match &it.kind {
             // All components of a bundle depend on its containers.
-            Kind::Bundle(bundle) => bundle.replicas.iter().map(|one| one.container).collect(),
+            ResourceKind::Bundle(bundle) => {
+                bundle.replicas.iter().map(|one| one.container).collect()
+            }
             _ => facts.leaves(top),
         };
         for part in parts {
             let id = match it.kind {
-                Kind::Bundle(_) => &it.xml_id,
+                ResourceKind::Bundle(_) => &it.xml_id,
                 _ => &facts.rscs[part].xml_id,
             };
             if facts.rscs[part].flags.removed {
                 continue;
             }
             let service = found.entry(id.to_string()).or_default();
-            service.wanted |= is_wanted(facts, part, &waiting);
-            for node in places(facts, part) {
+            service.wanted |= should_run(facts, part, &waiting);
+            for node in serving_nodes(facts, part) {
                 service.runs = true;
                 service.on.push(node);
             }
@@ -54,7 +59,7 @@ pub fn services(cib: &Cib, facts: &Facts) -> (BTreeMap<String, Service>, BTreeSe
     (found, gone)
 }
 
-fn is_wanted(facts: &Facts, rsc: RscIdx, waiting: &BTreeSet<&str>) -> bool {
+fn should_run(facts: &Facts, rsc: RscIdx, waiting: &BTreeSet<&str>) -> bool {
     let mut at = Some(rsc);
     while let Some(here) = at {
         if waiting.contains(facts.rscs[here].xml_id.as_str()) {
@@ -62,12 +67,12 @@ fn is_wanted(facts: &Facts, rsc: RscIdx, waiting: &BTreeSet<&str>) -> bool {
         }
         at = facts.rscs[here].parent;
     }
-    facts.rscs[rsc].flags.managed && !told_to_stop(facts, rsc)
+    facts.rscs[rsc].flags.managed && !is_target_stopped(facts, rsc)
 }
 
 /// Returns the nodes on which the resource is in service. Lost nodes are excluded, whether fenced
 /// or not.
-fn places(facts: &Facts, rsc: RscIdx) -> Vec<String> {
+fn serving_nodes(facts: &Facts, rsc: RscIdx) -> Vec<String> {
     let it = &facts.rscs[rsc];
     let top = &facts.rscs[facts.top_of(rsc)];
     let promotes = top.flags.promotable && top.target_role != Some(Role::Unpromoted);
@@ -80,7 +85,7 @@ fn places(facts: &Facts, rsc: RscIdx) -> Vec<String> {
 }
 
 /// Returns the resources that need a ticket this site does not hold; another site runs them.
-fn without_ticket<'c>(cib: &'c Cib, facts: &Facts) -> BTreeSet<&'c str> {
+fn resources_without_ticket<'c>(cib: &'c Cib, facts: &Facts) -> BTreeSet<&'c str> {
     let constraints = cib.root().descend(&["configuration", "constraints"]);
     let constraints = constraints.into_iter();
     let tickets = constraints.flat_map(|all| all.children_named("rsc_ticket"));
@@ -118,7 +123,7 @@ mod tests {
             {history}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
         let cib = Cib::parse(&text, &Limits::STORED).expect("the test's XML is right");
-        let (services, gone) = services(&cib, &facts_of(&cib));
+        let (services, gone) = service_states(&cib, &facts_of(&cib));
         assert_eq!(gone.into_iter().collect::<Vec<_>>(), ["h2"]);
         let service = &services["d"];
         format!(

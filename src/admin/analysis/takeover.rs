@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cib::Cib;
 use crate::cib::status::node_state::NodeState;
-use crate::coordinator::ownership::{self, OnLoss, Owner};
+use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
 use crate::policy::facts::Facts;
 use crate::presence::Timing;
 use crate::rpc::ClusterStatus;
@@ -14,7 +14,7 @@ use crate::xml::Element;
 
 /// The time from a node's failure until one of its resources may start elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wait {
+pub enum TakeoverDelay {
     /// The node's watchdog has reset it by then.
     Watchdog(u64),
     /// The node's lease and the resource's stop budget have passed by then.
@@ -25,7 +25,7 @@ pub enum Wait {
     Confirmation,
 }
 
-impl Wait {
+impl TakeoverDelay {
     /// Returns the wait, excluding the time that a fence device takes.
     pub fn ms(self) -> Option<u64> {
         match self {
@@ -56,12 +56,12 @@ impl Wait {
 }
 
 /// The wait of each resource on the given nodes. Empty where the CIB has no ownership record.
-pub fn waits(
+pub fn takeover_delays(
     cib: &Cib,
     facts: &Facts,
     cluster: Option<&ClusterStatus>,
     nodes: &[String],
-) -> BTreeMap<String, Wait> {
+) -> BTreeMap<String, TakeoverDelay> {
     let timing = cluster.and_then(|it| serde_json::from_value(it.more["timing"].clone()).ok());
     let timing: Timing = timing.unwrap_or(Timing::NORMAL);
     let loss_ms = crate::node::loss_timeout_ms(cib, &timing);
@@ -70,24 +70,25 @@ pub fn waits(
     let mut waits = BTreeMap::new();
     for owner in ownership::owners(cib).filter(|it| nodes.iter().any(|node| node == it.node())) {
         let protection = protections.iter().find(|it| it.node == owner.node());
-        let watchdog_ms = state_of(cib, owner).and_then(|it| it.get("watchdog-ms")?.parse().ok());
+        let watchdog_ms =
+            owner_node_state(cib, owner).and_then(|it| it.get("watchdog-ms")?.parse().ok());
         let watchdog = watchdog_ms.filter(|ms: &u64| *ms > 0);
-        let watchdog = watchdog.map(|ms| Wait::Watchdog(lease_ms + ms));
-        let undertaking = owner.undertaking();
+        let watchdog = watchdog.map(|ms| TakeoverDelay::Watchdog(lease_ms + ms));
+        let undertaking = owner.commitment();
         let wait = match (protection.map(|it| it.by), undertaking) {
-            (Some("fencing"), _) => Wait::Fencing(loss_ms),
+            (Some("fencing"), _) => TakeoverDelay::Fencing(loss_ms),
             (Some("watchdog"), _) if facts.options.fencing_enabled => {
-                watchdog.unwrap_or(Wait::Confirmation)
+                watchdog.unwrap_or(TakeoverDelay::Confirmation)
             }
-            (Some("nothing"), _) => Wait::Confirmation,
+            (Some("nothing"), _) => TakeoverDelay::Confirmation,
             (Some("lease" | "watchdog"), Some(it)) => match it.on_loss {
-                OnLoss::Keep => Wait::Confirmation,
-                OnLoss::Ignore => continue,
-                OnLoss::Stop | OnLoss::Demote => {
+                LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
+                LeaseExpiryAction::Ignore => continue,
+                LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
                     let lease_ms = it
                         .short_lease_ms
                         .map_or(lease_ms, |ms| ms + timing.drift_ms);
-                    let budget = Wait::Budget(lease_ms + it.budget_ms);
+                    let budget = TakeoverDelay::Budget(lease_ms + it.budget_ms);
                     watchdog
                         .filter(|it| it.ms() < budget.ms())
                         .unwrap_or(budget)
@@ -95,34 +96,36 @@ pub fn waits(
             },
             _ => continue,
         };
-        let longest = waits.entry(owner.base().to_owned()).or_insert(wait);
+        let longest = waits
+            .entry(owner.base_resource().to_owned())
+            .or_insert(wait);
         *longest = wait.max(*longest);
     }
     waits
 }
 
-fn state_of<'a>(cib: &'a Cib, owner: Owner<'_>) -> Option<&'a Element> {
+fn owner_node_state<'a>(cib: &'a Cib, owner: OwnershipEntry<'_>) -> Option<&'a Element> {
     cib.status()?.child_by_id("node_state", owner.node_id())
 }
 
 /// Returns one line for each offline node that may still run resources, with the remedy.
-pub fn blocked(cib: &Cib) -> Vec<String> {
-    let is_offline = |owner: &Owner<'_>| {
-        state_of(cib, *owner).is_none_or(|state| match state.get("remote_node") {
+pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
+    let is_offline = |owner: &OwnershipEntry<'_>| {
+        owner_node_state(cib, *owner).is_none_or(|state| match state.get("remote_node") {
             Some("true") => NodeState::read(state).in_ccm.unwrap_or(0) == 0,
             _ => !NodeState::read(state).is_active(),
         })
     };
-    let blocks = |owner: &Owner<'_>| match owner.undertaking().map(|it| it.on_loss) {
-        Some(OnLoss::Ignore) => false,
-        Some(OnLoss::Demote) => owner.is_promoted(),
+    let blocks = |owner: &OwnershipEntry<'_>| match owner.commitment().map(|it| it.on_loss) {
+        Some(LeaseExpiryAction::Ignore) => false,
+        Some(LeaseExpiryAction::Demote) => owner.is_promoted(),
         _ => !owner.is_on_guest(),
     };
-    let mut by_node: BTreeMap<&str, Vec<Owner<'_>>> = BTreeMap::new();
+    let mut by_node: BTreeMap<&str, Vec<OwnershipEntry<'_>>> = BTreeMap::new();
     for owner in ownership::owners(cib).filter(blocks).filter(is_offline) {
         by_node.entry(owner.node()).or_default().push(owner);
     }
-    let line = |(node, owners): (&str, Vec<Owner<'_>>)| {
+    let line = |(node, owners): (&str, Vec<OwnershipEntry<'_>>)| {
         const SHOWN: usize = 5;
         let names: Vec<&str> = owners.iter().take(SHOWN).map(|it| it.resource()).collect();
         let more = match owners.len() - names.len() {
@@ -161,8 +164,8 @@ mod tests {
         Cib::new(parse(&text, &Limits::CIB).unwrap())
     }
 
-    fn waits_of(cib: &Cib) -> Vec<Wait> {
-        let waits = waits(cib, &facts_of(cib), None, &["n2".to_owned()]);
+    fn waits_of(cib: &Cib) -> Vec<TakeoverDelay> {
+        let waits = takeover_delays(cib, &facts_of(cib), None, &["n2".to_owned()]);
         ["ip", "fs", "vm"].map(|id| waits[id]).into()
     }
 
@@ -170,19 +173,22 @@ mod tests {
 
     #[test]
     fn a_watchdog_shortens_only_long_budgets() {
-        let (address, kept) = (Wait::Budget(1_550), Wait::Confirmation);
+        let (address, kept) = (TakeoverDelay::Budget(1_550), TakeoverDelay::Confirmation);
         assert_eq!(
             waits_of(&cib(ONLINE)),
-            [address, Wait::Budget(65_500), kept]
+            [address, TakeoverDelay::Budget(65_500), kept]
         );
         let guarded = cib(&format!("{ONLINE} watchdog-ms='5000'"));
-        assert_eq!(waits_of(&guarded), [address, Wait::Watchdog(10_300), kept]);
+        assert_eq!(
+            waits_of(&guarded),
+            [address, TakeoverDelay::Watchdog(10_300), kept]
+        );
     }
 
     #[test]
     fn owners_on_an_offline_node_are_listed_with_remedy() {
-        assert_eq!(blocked(&cib(ONLINE)), [""; 0]);
-        let lines = blocked(&cib("in_ccm='false' crmd='offline' join='down'"));
+        assert_eq!(describe_blocking_nodes(&cib(ONLINE)), [""; 0]);
+        let lines = describe_blocking_nodes(&cib("in_ccm='false' crmd='offline' join='down'"));
         assert_eq!(lines.len(), 1);
         assert!(lines[0].contains("ip, fs, vm may still be active on n2"));
         assert!(lines[0].ends_with("crm node clearstate n2"));

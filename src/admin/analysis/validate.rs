@@ -11,18 +11,18 @@ use std::{
 use crate::{
     agents,
     cib::{self, Cib, config, upgrade},
-    executor::{self, Metadata, Parameter, agent::Place},
+    executor::{self, Metadata, Parameter, agent::AgentEnvironment},
     language::meant,
-    ops::{agents::place, corosync, facts::facts_of, glue_plugins},
+    ops::{agents::agent_search_paths, corosync, facts::facts_of, glue_plugins},
     policy::{causes::Warning, constraints},
     terms::{AgentName, CrmExit, Score, span, text},
     xml::Element,
 };
 
-pub(crate) use spelling::misspelt;
+pub(crate) use spelling::find_misspellings;
 
 /// Validates the elements that differ between two CIBs.
-pub fn changes(old: &Element, new: &Element) -> Vec<Finding> {
+pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> {
     // Index by id, because thousands of elements are looked up.
     let mut known: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in old.descendants() {
@@ -34,33 +34,41 @@ pub fn changes(old: &Element, new: &Element) -> Vec<Finding> {
         let id = element.id();
         id.is_none_or(|id| known.get(id).copied() != Some(element))
     };
-    let mut findings = schema(new, Some(old), true);
-    findings.extend(unreadable(new, Some(old), true));
-    findings.extend(find(new, &changed, &mut Agents::default()));
+    let mut findings = schema_violations(new, Some(old), true);
+    findings.extend(unparsable_values(new, Some(old), true));
+    findings.extend(collect_findings(
+        new,
+        &changed,
+        &mut AgentMetadataCache::default(),
+    ));
     findings
 }
 
 /// Validates the whole CIB and includes the policy engine's warnings. Set `lines` to report line
 /// numbers when the user has seen the XML text.
-pub fn all(root: &Element, lines: bool) -> Vec<Finding> {
-    let mut findings = schema(root, None, lines);
-    findings.extend(unreadable(root, None, lines));
-    findings.extend(find(root, &|_| true, &mut Agents::default()));
+pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
+    let mut findings = schema_violations(root, None, lines);
+    findings.extend(unparsable_values(root, None, lines));
+    findings.extend(collect_findings(
+        root,
+        &|_| true,
+        &mut AgentMetadataCache::default(),
+    ));
     let facts = facts_of(&Cib::new(root.clone()));
     findings.extend(
         facts
             .warnings
             .iter()
-            .map(|warning| Finding::warning(warning.text.clone())),
+            .map(|warning| ValidationFinding::warning(warning.text.clone())),
     );
     findings
 }
 
 /// Returns the schema violations and policy engine warnings for a CIB, in the order found, without
 /// querying local agents. The flag is true for errors.
-pub fn without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
+pub fn validate_without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
     let mut found: Vec<(bool, String)> = Vec::new();
-    let schema = schema(root, None, lines).into_iter();
+    let schema = schema_violations(root, None, lines).into_iter();
     found.extend(schema.map(|finding| (true, finding.text)));
     let facts = facts_of(&Cib::new(root.clone()));
     let of = |warning: &Warning| (warning.invalid, warning.text.clone());
@@ -89,7 +97,7 @@ pub fn without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
 }
 
 /// A validation error or warning.
-pub struct Finding {
+pub struct ValidationFinding {
     /// Exit code with which the change is rejected; `None` for a warning.
     pub wrong: Option<CrmExit>,
     /// Description of the problem.
@@ -98,17 +106,17 @@ pub struct Finding {
     pub cure: Option<String>,
 }
 
-impl Finding {
+impl ValidationFinding {
     fn warning(text: String) -> Self {
-        Finding {
+        ValidationFinding {
             wrong: None,
             text,
             cure: None,
         }
     }
 
-    fn wrong(text: String, cure: String) -> Self {
-        Finding {
+    fn error(text: String, cure: String) -> Self {
+        ValidationFinding {
             wrong: Some(CrmExit::CONFIG),
             text,
             cure: Some(cure),
@@ -117,9 +125,9 @@ impl Finding {
 }
 
 /// Returns schema violations, except those already present in `old`.
-fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
-    let found = new_ones(cib::schema::check, root, old, lines);
-    let refused = |violation: cib::Violation| Finding {
+fn schema_violations(root: &Element, old: Option<&Element>, lines: bool) -> Vec<ValidationFinding> {
+    let found = new_violations(cib::schema::check, root, old, lines);
+    let refused = |violation: cib::Violation| ValidationFinding {
         wrong: Some(CrmExit::CONFIG),
         text: violation.to_string(),
         cure: None,
@@ -128,15 +136,20 @@ fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
 }
 
 /// Returns warnings for values that pass the schema as text but cannot be parsed.
-pub fn unreadable(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
-    let found = new_ones(cib::schema::unreadable, root, old, lines);
-    let told =
-        |violation: cib::Violation| Finding::warning(format!("{violation}; the value is ignored"));
+pub fn unparsable_values(
+    root: &Element,
+    old: Option<&Element>,
+    lines: bool,
+) -> Vec<ValidationFinding> {
+    let found = new_violations(cib::schema::unreadable, root, old, lines);
+    let told = |violation: cib::Violation| {
+        ValidationFinding::warning(format!("{violation}; the value is ignored"))
+    };
     found.into_iter().map(told).collect()
 }
 
 /// Returns the violations that `look` finds in `root` but not in `old`.
-fn new_ones(
+fn new_violations(
     look: fn(&Cib) -> Vec<cib::Violation>,
     root: &Element,
     old: Option<&Element>,
@@ -157,7 +170,11 @@ fn new_ones(
 }
 
 /// Reports cluster options that are unknown or have an invalid value.
-fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Finding>) {
+fn check_options(
+    configuration: &Element,
+    changed: &dyn Fn(&Element) -> bool,
+    found: &mut Vec<ValidationFinding>,
+) {
     let pairs = configuration
         .child("crm_config")
         .into_iter()
@@ -169,20 +186,20 @@ fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &
             continue;
         };
         if let Some(today) = upgrade::option_today(name, value) {
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "the cluster option {name} is obsolete and has no effect; use instead: crm \
                  configure {today}"
             )));
             continue;
         }
         match config::options::find(name) {
-            Some(option) if !option.kind.accepts(value) => found.push(Finding::wrong(
+            Some(option) if !option.kind.accepts(value) => found.push(ValidationFinding::error(
                 format!("the cluster option {name} can't be {value:?}"),
                 format!("expected {}", option.kind.describe()),
             )),
             Some(option) => {
                 if let Some(instead) = option.instead() {
-                    found.push(Finding::warning(format!(
+                    found.push(ValidationFinding::warning(format!(
                         "the cluster option {name} has no effect here: {instead}"
                     )));
                 }
@@ -199,7 +216,7 @@ fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &
                 let cure = meant
                     .map(|name| format!(" (did you mean {name:?}?)"))
                     .unwrap_or_default();
-                found.push(Finding::warning(format!(
+                found.push(ValidationFinding::warning(format!(
                     "there is no cluster option {name:?}{cure}"
                 )));
             }
@@ -207,12 +224,16 @@ fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &
     }
 }
 
-fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents) -> Vec<Finding> {
+fn collect_findings(
+    root: &Element,
+    changed: &dyn Fn(&Element) -> bool,
+    agents: &mut AgentMetadataCache,
+) -> Vec<ValidationFinding> {
     let mut found = Vec::new();
     let Some(configuration) = root.child("configuration") else {
         return found;
     };
-    options(configuration, changed, &mut found);
+    check_options(configuration, changed, &mut found);
     let resources = configuration.child("resources");
     // Build the lookup tables once, because a large file has many primitives.
     let templates = resources.into_iter().flat_map(Element::children);
@@ -227,10 +248,10 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
         .flat_map(|bundle| bundle.children_named("primitive"))
         .filter_map(Element::id)
         .collect();
-    let remotes = remotes(resources);
+    let remotes = remote_node_names(resources);
     for element in resources.into_iter().flat_map(Element::descendants) {
         if element.is("primitive") && changed(element) {
-            primitive(element, &contained, &templates, agents, &mut found);
+            check_primitive(element, &contained, &templates, agents, &mut found);
         }
     }
     let nodes: Vec<&str> = configuration
@@ -253,13 +274,13 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
         {
             let cure =
                 meant(node, nodes.iter().copied()).map(|name| format!(" (did you mean {name:?}?)"));
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "{id}: the node {node:?} is not known{}",
                 cure.unwrap_or_default()
             )));
         }
         if constraint.get("rsc").is_some() && constraint.get("rsc") == constraint.get("with-rsc") {
-            found.push(Finding::wrong(
+            found.push(ValidationFinding::error(
                 format!(
                     "{id}: {:?} is colocated with itself",
                     constraint.get("rsc").unwrap_or_default()
@@ -270,24 +291,24 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
         if let Some(score) = constraint.get("score")
             && Score::parse(score).is_none()
         {
-            found.push(Finding::wrong(
+            found.push(ValidationFinding::error(
                 format!("{id}: {score:?} is not a valid score"),
                 "a score is a whole number or [-]INFINITY".to_owned(),
             ));
         }
     }
-    let names = misspelt(configuration, changed).into_iter();
-    found.extend(names.map(|it| Finding::warning(format!("{}: {}", it.object, it.text))));
-    doubtful(root, configuration, changed, &mut found);
+    let names = find_misspellings(configuration, changed).into_iter();
+    found.extend(names.map(|it| ValidationFinding::warning(format!("{}: {}", it.object, it.text))));
+    check_references(root, configuration, changed, &mut found);
     found
 }
 
 /// Warns about references that may be typos or may become valid later.
-fn doubtful(
+fn check_references(
     root: &Element,
     configuration: &Element,
     changed: &dyn Fn(&Element) -> bool,
-    found: &mut Vec<Finding>,
+    found: &mut Vec<ValidationFinding>,
 ) {
     let section = |name: &str| {
         let all = configuration.child(name).into_iter();
@@ -295,7 +316,7 @@ fn doubtful(
             .filter(move |element| changed(element))
     };
     let resources = configuration.child("resources");
-    let remotes = remotes(resources);
+    let remotes = remote_node_names(resources);
     // A configuration in a file has no node status yet.
     let members = root
         .child("status")
@@ -307,7 +328,7 @@ fn doubtful(
             states.any(|state| state.get("uname") == Some(name))
         });
         if !joined && !node.has("type") && !remotes.contains(name) {
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "no node {name:?} has joined yet: it is shown as offline until it does"
             )));
         }
@@ -317,14 +338,14 @@ fn doubtful(
         for device in devices.filter(|device| !device.is_empty()) {
             let known = resources.is_some_and(|all| all.find_id(device).is_some());
             if !known {
-                found.push(Finding::warning(format!(
+                found.push(ValidationFinding::warning(format!(
                     "fencing_topology: there is no fence device {device:?}"
                 )));
             }
         }
     }
     // The daemon installs the built-in alert agents at startup.
-    let own = place().own_agents.join("alert");
+    let own = agent_search_paths().own_agents.join("alert");
     let comes = |path: &Path| {
         let mut names = agents::ALERT.iter().map(|(name, _)| own.join(name));
         names.any(|known| known == path)
@@ -333,7 +354,7 @@ fn doubtful(
         let path = alert.get("path").unwrap_or_default();
         if !Path::new(path).exists() && !comes(Path::new(path)) {
             let id = alert.id().unwrap_or_default();
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "{id}: alert agent {path} not found on this host"
             )));
         }
@@ -341,7 +362,7 @@ fn doubtful(
 }
 
 /// Returns the names of remote nodes, which are defined by resources.
-fn remotes(resources: Option<&Element>) -> BTreeSet<&str> {
+fn remote_node_names(resources: Option<&Element>) -> BTreeSet<&str> {
     let all = resources.into_iter().flat_map(Element::descendants);
     all.filter_map(|element| match element.get("type") {
         Some("remote") => element.id(),
@@ -351,12 +372,12 @@ fn remotes(resources: Option<&Element>) -> BTreeSet<&str> {
     .collect()
 }
 
-fn primitive(
+fn check_primitive(
     element: &Element,
     contained: &BTreeSet<&str>,
     templates: &BTreeMap<&str, &Element>,
-    agents: &mut Agents,
-    found: &mut Vec<Finding>,
+    agents: &mut AgentMetadataCache,
+    found: &mut Vec<ValidationFinding>,
 ) {
     let id = element.id().unwrap_or_default();
     let template = element.get("template");
@@ -371,23 +392,27 @@ fn primitive(
         .flatten()
         .flat_map(|from| from.children_named("instance_attributes"))
         .collect();
-    operations(element, found);
-    quotes(id, &sets, found);
-    if let Some(why) = corosync::needed(element).or_else(|| corosync::needed(source)) {
-        found.push(Finding::wrong(
+    check_operations(element, found);
+    check_quotes(id, &sets, found);
+    if let Some(why) =
+        corosync::why_requires_corosync(element).or_else(|| corosync::why_requires_corosync(source))
+    {
+        found.push(ValidationFinding::error(
             format!("{id}: {agent} can't run in this cluster: {why}"),
-            corosync::INSTEAD.to_owned(),
+            corosync::ALTERNATIVE_HINT.to_owned(),
         ));
         return;
     }
     let (metadata, complete) = match agents.metadata(&agent) {
-        Known::Yes(metadata, complete) => (metadata, complete),
-        Known::Unasked => return,
+        MetadataLookup::Yes(metadata, complete) => (metadata, complete),
+        MetadataLookup::Unasked => return,
         // The agent of a bundled primitive is in the container image.
-        Known::No(_) if contained.contains(id) => return,
-        Known::No(reason) => {
-            if let Some(instead) = glue_plugins::instead(kind).filter(|_| agent.is_fencing()) {
-                found.push(Finding::wrong(
+        MetadataLookup::No(_) if contained.contains(id) => return,
+        MetadataLookup::No(reason) => {
+            if let Some(instead) =
+                glue_plugins::replacement_for(kind).filter(|_| agent.is_fencing())
+            {
+                found.push(ValidationFinding::error(
                     format!(
                         "{id}: cluster-glue plugins are not supported, so {agent} cannot fence"
                     ),
@@ -395,8 +420,8 @@ fn primitive(
                 ));
                 return;
             }
-            let similar = agents.similar(&agent);
-            found.push(Finding::wrong(
+            let similar = agents.similar_name(&agent);
+            found.push(ValidationFinding::error(
                 format!("{id}: there is no agent {agent}: {reason}"),
                 match similar {
                     Some(similar) => format!("did you mean {similar}? If it is installed on other nodes only, use --force"),
@@ -419,7 +444,7 @@ fn primitive(
         // A fence agent gets its target from the cluster.
         let implied = class == "stonith" && matches!(name, "action" | "plug" | "port");
         if !referred && !implied {
-            found.push(Finding::wrong(
+            found.push(ValidationFinding::error(
                 format!("{id}: the agent {agent} needs the parameter {name:?}"),
                 format!("set it: params {name}=VALUE"),
             ));
@@ -447,7 +472,7 @@ fn primitive(
             let cure = meant(name, names)
                 .map(|name| format!(" (did you mean {name:?}?)"))
                 .unwrap_or_default();
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "{id}: the agent {agent} has no parameter {name:?}{cure}"
             )));
         }
@@ -456,13 +481,13 @@ fn primitive(
 
 /// Warns about typographic quotes pasted from a word processor or web page. They become part of the
 /// value, which agents do not expect.
-fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
+fn check_quotes(id: &str, sets: &[&Element], found: &mut Vec<ValidationFinding>) {
     let curly = |c: char| "“”„‟‘’‚«»".contains(c);
     for pair in sets.iter().flat_map(|set| set.children_named("nvpair")) {
         let value = pair.get("value").unwrap_or_default();
         if value.starts_with(curly) && value.ends_with(curly) {
             let name = pair.get("name").unwrap_or_default();
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "{id}: typographic quotes are part of the value {name}={value}; use plain quotes: \
                  {name}=\"{}\"",
                 value.trim_matches(curly)
@@ -472,7 +497,7 @@ fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
 }
 
 /// Attributes of an operation; any other name is passed to the agent as a parameter.
-const OF_OPERATIONS: &[&str] = &[
+const OPERATION_ATTRIBUTES: &[&str] = &[
     "interval",
     "timeout",
     "on-fail",
@@ -483,7 +508,7 @@ const OF_OPERATIONS: &[&str] = &[
     "interval-origin",
 ];
 
-fn operations(element: &Element, found: &mut Vec<Finding>) {
+fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
     let id = element.id().unwrap_or_default();
     let mut seen: Vec<(&str, u64, &str)> = Vec::new();
     for op in element
@@ -494,7 +519,7 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
         if let Some(enabled) = op.get("enabled")
             && text::boolean(enabled).is_none()
         {
-            found.push(Finding::wrong(
+            found.push(ValidationFinding::error(
                 format!("{id}: enabled={enabled:?} of {name} is neither true nor false"),
                 "write true or false".to_owned(),
             ));
@@ -504,8 +529,8 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
             .flat_map(Element::children)
             .filter_map(|pair| pair.get("name"))
         {
-            if let Some(attribute) = meant(parameter, OF_OPERATIONS.iter().copied()) {
-                found.push(Finding::warning(format!(
+            if let Some(attribute) = meant(parameter, OPERATION_ATTRIBUTES.iter().copied()) {
+                found.push(ValidationFinding::warning(format!(
                     "{id}: {parameter} of {name} is given to the agent as a parameter (did you mean {attribute:?}?)"
                 )));
             }
@@ -520,7 +545,7 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
                 .iter()
                 .any(|earlier| earlier.0 == key.0 && earlier.1 == key.1)
         {
-            found.push(Finding::warning(format!(
+            found.push(ValidationFinding::warning(format!(
                 "{id}: two {name} operations have the same interval; only one of them runs"
             )));
         }
@@ -528,7 +553,7 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
     }
 }
 
-enum Known {
+enum MetadataLookup {
     /// The metadata, and whether its parameter list is complete.
     Yes(Metadata, bool),
     No(String),
@@ -538,47 +563,47 @@ enum Known {
 
 /// Cache of agent metadata.
 #[derive(Default)]
-struct Agents {
+struct AgentMetadataCache {
     asked: BTreeMap<String, Option<Metadata>>,
 }
 
-impl Agents {
-    fn metadata(&mut self, agent: &AgentName) -> Known {
+impl AgentMetadataCache {
+    fn metadata(&mut self, agent: &AgentName) -> MetadataLookup {
         if !matches!(agent.class.as_str(), "ocf" | "stonith" | "lsb") {
-            return Known::Unasked;
+            return MetadataLookup::Unasked;
         }
-        let place = place();
+        let place = agent_search_paths();
         let file = match agent.class.as_str() {
             "stonith" => executor::agent::find::find_fence(&place, &agent.kind),
             _ => executor::agent::find::find(&place, agent),
         };
         if let Err(reason) = file {
-            return match builtin(agent) {
+            return match builtin_metadata(agent) {
                 Some(known) => known,
                 // A host without any agents is not a node, so a missing agent proves nothing.
                 // Built-in agents are all known.
                 None if agent.provider.as_deref() != Some("systole")
                     && !place.ocf_root.join("resource.d").exists() =>
                 {
-                    Known::Unasked
+                    MetadataLookup::Unasked
                 }
-                None => Known::No(reason.to_string()),
+                None => MetadataLookup::No(reason.to_string()),
             };
         }
         if agent.class == "lsb" {
-            return Known::Unasked;
+            return MetadataLookup::Unasked;
         }
         let known = self
             .asked
             .entry(agent.to_string())
-            .or_insert_with(|| ask(&place, agent));
-        known
-            .clone()
-            .map_or(Known::Unasked, |metadata| Known::Yes(metadata, true))
+            .or_insert_with(|| query_metadata(&place, agent));
+        known.clone().map_or(MetadataLookup::Unasked, |metadata| {
+            MetadataLookup::Yes(metadata, true)
+        })
     }
 
-    fn similar(&self, agent: &AgentName) -> Option<String> {
-        let place = place();
+    fn similar_name(&self, agent: &AgentName) -> Option<String> {
+        let place = agent_search_paths();
         let root = place.ocf_root.join("resource.d");
         let provider = agent.provider.as_deref().unwrap_or("heartbeat");
         let names = |folder: PathBuf| -> Vec<String> {
@@ -608,7 +633,7 @@ impl Agents {
 }
 
 /// Returns what is known about a built-in agent, which is available wherever the daemon runs.
-fn builtin(agent: &AgentName) -> Option<Known> {
+fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
     let ours = matches!(
         agent.provider.as_deref(),
         Some("systole" | "heartbeat" | "pacemaker")
@@ -624,7 +649,7 @@ fn builtin(agent: &AgentName) -> Option<Known> {
             "VirtualServer" => &["address", "config"],
             _ => &["ip"],
         };
-        return Some(Known::Yes(
+        return Some(MetadataLookup::Yes(
             Metadata {
                 parameters: names.iter().map(required).collect(),
                 actions: Vec::new(),
@@ -639,10 +664,10 @@ fn builtin(agent: &AgentName) -> Option<Known> {
             || kind == "fence_watchdog"
             || kind == "fence_netns");
     let remote = agent.provider.as_deref() == Some("pacemaker") && kind == "remote";
-    (shell || fence || remote).then_some(Known::Unasked)
+    (shell || fence || remote).then_some(MetadataLookup::Unasked)
 }
 
-fn ask(place: &Place, agent: &AgentName) -> Option<Metadata> {
+fn query_metadata(place: &AgentEnvironment, agent: &AgentName) -> Option<Metadata> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

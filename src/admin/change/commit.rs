@@ -13,18 +13,18 @@ use crate::{
 };
 
 use super::{
-    fencing::waits_for_fencing,
-    plan::{Mark, Plan, foresee, foreseen, quorum, version_of},
-    request::Change,
+    fencing::missing_fence_device_warning,
+    plan::{Mark, Plan, config_version, forecast_change, forecast_steps, query_quorum},
+    request::ChangeRequest,
 };
 
 /// Maximum number of attempts when status updates that do not affect the forecast race with the
 /// write.
-const TRIES: usize = 30;
+const MAX_ATTEMPTS: usize = 30;
 
 /// Options for a commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Terms {
+pub struct CommitOptions {
     /// The previewed plan. Without it, the change is committed regardless of its effect.
     pub shown: Option<Mark>,
     /// Comment for the configuration history.
@@ -35,7 +35,7 @@ pub struct Terms {
 
 /// Result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommitOutcome {
     /// Whether anything was changed.
     pub changed: bool,
     /// Notes for the user.
@@ -44,14 +44,14 @@ pub struct Committed {
 
 /// Reason why a change was not committed.
 #[derive(Debug)]
-pub enum Refusal {
+pub enum CommitRejection {
     /// The change is invalid, not permitted, or based on another configuration.
     Failed(Failure),
     /// The change now has a different effect than previewed; holds the new plan.
     Otherwise(Box<Plan>),
 }
 
-impl From<Failure> for Refusal {
+impl From<Failure> for CommitRejection {
     fn from(failure: Failure) -> Self {
         Self::Failed(failure)
     }
@@ -63,41 +63,41 @@ impl From<Failure> for Refusal {
 /// Returns the reason why nothing was changed.
 pub fn commit(
     access: &mut dyn Access,
-    change: &Change,
-    terms: &Terms,
-) -> Result<Committed, Refusal> {
+    change: &ChangeRequest,
+    terms: &CommitOptions,
+) -> Result<CommitOutcome, CommitRejection> {
     access.comment_on(terms.comment.as_deref().unwrap_or_default());
     let old = match &terms.shown {
         Some(_) => access.deciding()?,
         None => access.cib()?,
     };
     if let Some(mark) = &terms.shown {
-        still_for(&mark.version, &old)?;
+        ensure_preview_current(&mark.version, &old)?;
     }
-    if change.is_deed() {
-        return deed(access, change, terms, old);
+    if change.is_daemon_action() {
+        return perform_action(access, change, terms, old);
     }
-    let worked = change.worked(access, old)?;
-    let (old, new) = (worked.old.root(), worked.end());
+    let worked = change.evaluate(access, old)?;
+    let (old, new) = (worked.old.root(), worked.final_cib());
     if patch::diff(old, new).without_versions().changes.is_empty() {
-        return Ok(Committed {
+        return Ok(CommitOutcome {
             changed: false,
             notes: worked.notes,
         });
     }
-    let waits = waits_for_fencing(old, new).map(str::to_owned);
+    let waits = missing_fence_device_warning(old, new).map(str::to_owned);
     if let Some(mark) = &terms.shown {
-        let quorum = quorum(access)?;
+        let quorum = query_quorum(access)?;
         let within_s = terms.confirm_within_s;
-        let tried = write_as_shown(access, old, new, quorum, &mark.digest, within_s)?;
-        if let Tried::Otherwise(seen) = tried {
-            let plan = Plan::of(change, worked, &seen);
-            return Err(Refusal::Otherwise(Box::new(plan)));
+        let tried = write_if_preview_matches(access, old, new, quorum, &mark.digest, within_s)?;
+        if let WriteAttempt::Otherwise(seen) = tried {
+            let plan = Plan::new(change, worked, &seen);
+            return Err(CommitRejection::Otherwise(Box::new(plan)));
         }
     } else {
-        write_unseen(access, old, new, terms.confirm_within_s)?;
+        write_without_preview(access, old, new, terms.confirm_within_s)?;
     }
-    Ok(Committed {
+    Ok(CommitOutcome {
         changed: true,
         notes: worked.notes.into_iter().chain(waits).collect(),
     })
@@ -105,33 +105,36 @@ pub fn commit(
 
 /// Has the daemon perform an action immediately. The status may still change between the last check
 /// and the action.
-fn deed(
+fn perform_action(
     access: &mut dyn Access,
-    change: &Change,
-    terms: &Terms,
+    change: &ChangeRequest,
+    terms: &CommitOptions,
     old: Cib,
-) -> Result<Committed, Refusal> {
+) -> Result<CommitOutcome, CommitRejection> {
     if terms.confirm_within_s.is_some() {
-        let text = format!("`{}` can't be rolled back automatically", change.line());
+        let text = format!(
+            "`{}` can't be rolled back automatically",
+            change.command_line()
+        );
         return Err(Failure::usage(text)
             .cure("omit the confirmation timeout")
             .into());
     }
     if let Some(mark) = &terms.shown {
-        let worked = change.worked(access, old)?;
-        let seen = foreseen(access, &worked)?;
+        let worked = change.evaluate(access, old)?;
+        let seen = forecast_change(access, &worked)?;
         if seen.digest() != mark.digest {
-            let plan = Plan::of(change, worked, &seen);
-            return Err(Refusal::Otherwise(Box::new(plan)));
+            let plan = Plan::new(change, worked, &seen);
+            return Err(CommitRejection::Otherwise(Box::new(plan)));
         }
     }
     let mut notes = Vec::new();
     match change {
-        Change::Resource { id, deed } => deed.done(access, id, &mut notes)?,
-        Change::Node { name, deed } => deed.done(access, name)?,
-        Change::Text { .. } | Change::Rollback { .. } => {}
+        ChangeRequest::Resource { id, deed } => deed.apply(access, id, &mut notes)?,
+        ChangeRequest::Node { name, deed } => deed.apply(access, name)?,
+        ChangeRequest::Text { .. } | ChangeRequest::Rollback { .. } => {}
     }
-    Ok(Committed {
+    Ok(CommitOutcome {
         changed: true,
         notes,
     })
@@ -139,7 +142,7 @@ fn deed(
 
 /// Result of an attempt to write a previewed change.
 #[derive(Debug)]
-pub enum Tried {
+pub enum WriteAttempt {
     /// The change was written.
     Written,
     /// The change was not written, because its effect is now this forecast.
@@ -150,36 +153,36 @@ pub enum Tried {
 ///
 /// # Errors
 /// Fails if the configuration has changed in the meantime, or if the write is rejected.
-pub fn write_as_shown(
+pub fn write_if_preview_matches(
     access: &mut dyn Access,
     old: &Element,
     new: &Element,
     quorum: Option<bool>,
     digest: &str,
     within_s: Option<u64>,
-) -> Result<Tried, Failure> {
-    let made_for = version_of(&Cib::new(old.clone()));
-    for _ in 0..TRIES {
+) -> Result<WriteAttempt, Failure> {
+    let made_for = config_version(&Cib::new(old.clone()));
+    for _ in 0..MAX_ATTEMPTS {
         let now = access.cib()?;
-        still_for(&made_for, &now)?;
-        let (old, new) = rebased(&now, new);
-        let again = foresee(&old, std::slice::from_ref(&new), quorum)?;
+        ensure_preview_current(&made_for, &now)?;
+        let (old, new) = rebase_on_latest(&now, new);
+        let again = forecast_steps(&old, std::slice::from_ref(&new), quorum)?;
         if again.digest() != digest {
-            return Ok(Tried::Otherwise(Box::new(again)));
+            return Ok(WriteAttempt::Otherwise(Box::new(again)));
         }
-        match write(access, versioned(&old, &new), within_s) {
-            Ok(()) => return Ok(Tried::Written),
+        match write(access, versioned_patch(&old, &new), within_s) {
+            Ok(()) => return Ok(WriteAttempt::Written),
             // A status update raced with the write; retry.
             Err(_) if access.cib()?.version() != now.version() => {}
             Err(failure) => return Err(failure),
         }
     }
-    Err(moved_on("the status changes too fast"))
+    Err(outdated_error("the status changes too fast"))
 }
 
 /// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
 /// meantime.
-pub fn write_unseen(
+pub fn write_without_preview(
     access: &mut dyn Access,
     old: &Element,
     new: &Element,
@@ -207,24 +210,24 @@ fn write(
 }
 
 /// Returns the error for a commit that was rejected as outdated.
-pub fn moved_on(why: &str) -> Failure {
+pub fn outdated_error(why: &str) -> Failure {
     Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
         .cure("review the change and commit it again")
 }
 
 /// Checks that the preview was made for the current configuration.
-fn still_for(shown: &str, now: &Cib) -> Result<(), Failure> {
-    let now = version_of(now);
+fn ensure_preview_current(shown: &str, now: &Cib) -> Result<(), Failure> {
+    let now = config_version(now);
     if shown == now {
         return Ok(());
     }
-    Err(moved_on(&format!(
+    Err(outdated_error(&format!(
         "the configuration is {now} now, and this was made for {shown}"
     )))
 }
 
 /// Returns the latest CIB, and a copy of it with the new configuration.
-fn rebased(now: &Cib, new: &Element) -> (Element, Element) {
+fn rebase_on_latest(now: &Cib, new: &Element) -> (Element, Element) {
     let old = now.root().clone();
     let mut changed = old.clone();
     if let Some(configuration) = new.child("configuration") {
@@ -234,7 +237,7 @@ fn rebased(now: &Cib, new: &Element) -> (Element, Element) {
 }
 
 /// Builds a patch that applies only to the version of `old`.
-fn versioned(old: &Element, new: &Element) -> Command {
+fn versioned_patch(old: &Element, new: &Element) -> Command {
     let mut patch = patch::diff(old, new);
     if let Some(target) = &mut patch.target {
         target.epoch += 1;
@@ -247,7 +250,11 @@ fn versioned(old: &Element, new: &Element) -> Command {
 ///
 /// # Errors
 /// Fails if no change is awaiting confirmation.
-pub fn end_trial(access: &mut dyn Access, keep: bool, comment: &str) -> Result<(), Failure> {
+pub fn resolve_unconfirmed_change(
+    access: &mut dyn Access,
+    keep: bool,
+    comment: &str,
+) -> Result<(), Failure> {
     let comment = comment.to_owned();
     access
         .ask(AdminRequest::EndTrial { keep, comment })

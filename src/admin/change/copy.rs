@@ -5,15 +5,15 @@ use crate::{
     cib::{self, Cib, Command},
     clock,
     failure::Failure,
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
     xml::Element,
 };
 
 /// A private in-memory CIB.
-pub(super) struct Copy(pub(super) Cib);
+pub(super) struct InMemoryCib(pub(super) Cib);
 
-impl Access for Copy {
+impl Access for InMemoryCib {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.0.clone())
     }
@@ -25,7 +25,7 @@ impl Access for Copy {
         Ok(answer)
     }
 
-    fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
             "this requires a running cluster, not a copy of the CIB",

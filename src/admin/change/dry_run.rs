@@ -4,36 +4,36 @@ use std::collections::BTreeSet;
 
 use crate::{
     access::Access,
-    analysis::validate::{self, Finding},
+    analysis::validate::{self, ValidationFinding},
     cib::{Cib, upgrade},
     clock,
     failure::Failure,
     ops::{
         cluster::cluster_status,
-        config_history::{configuration, entry, recall},
-        configuration::Session,
+        config_history::{configuration_after, fetch_entry, restore_configuration},
+        configuration::ConfigSession,
         facts::facts_of,
-        load::{Language, Text, load},
+        load::{InputFormat, LoadInput, load},
         node,
-        restart::Before,
+        restart::SavedTargetRoles,
     },
     rpc::ClusterStatus,
-    simulate::Draft,
+    simulate::WorkingCib,
     terms::CrmExit,
     xml::Element,
 };
 
 use super::{
-    copy::Copy,
-    fencing::{cannot_fence, is_on, vouched},
-    request::{Change, NodeDeed, RscDeed},
+    copy::InMemoryCib,
+    fencing::{manual_confirmation_warning, why_confirmation_unneeded, why_unfenceable},
+    request::{ChangeRequest, NodeOperation, ResourceOperation},
 };
 
 /// Name used in messages for a text that does not come from a file.
-const TEXT: &str = "the configuration";
+const INLINE_SOURCE_NAME: &str = "the configuration";
 
 /// Result of evaluating a change.
-pub(super) struct Worked {
+pub(super) struct EvaluatedChange {
     /// The CIB that the change was evaluated against.
     pub(super) old: Cib,
     /// The changed CIB, or two successive CIBs if part of the change is temporary.
@@ -42,16 +42,20 @@ pub(super) struct Worked {
     pub(super) notes: Vec<String>,
 }
 
-impl Worked {
+impl EvaluatedChange {
     /// Returns the final CIB.
-    pub(super) fn end(&self) -> &Element {
+    pub(super) fn final_cib(&self) -> &Element {
         self.steps.last().unwrap_or_else(|| self.old.root())
     }
 }
 
-impl Change {
+impl ChangeRequest {
     /// Evaluates the change against this CIB.
-    pub(super) fn worked(&self, access: &mut dyn Access, old: Cib) -> Result<Worked, Failure> {
+    pub(super) fn evaluate(
+        &self,
+        access: &mut dyn Access,
+        old: Cib,
+    ) -> Result<EvaluatedChange, Failure> {
         let mut notes = Vec::new();
         let steps = match self {
             Self::Text {
@@ -59,68 +63,74 @@ impl Change {
                 language,
                 how,
             } => {
-                let text = Text {
-                    name: TEXT,
+                let text = LoadInput {
+                    name: INLINE_SOURCE_NAME,
                     source: text,
-                    language: language.unwrap_or_else(|| Language::of(text)),
+                    language: language.unwrap_or_else(|| InputFormat::detect(text)),
                 };
-                let mut session = Session::new(old.clone());
+                let mut session = ConfigSession::new(old.clone());
                 notes.extend(load(&mut session, &text, *how, access.live())?);
-                vec![checked(&session, &mut notes)?]
+                vec![validate_session(&session, &mut notes)?]
             }
             Self::Rollback { number } => {
-                let then = configuration(&entry(access, *number)?)?;
-                let mut session = Session::new(old.clone());
-                recall(&mut session, then, &BTreeSet::new());
-                vec![checked(&session, &mut notes)?]
+                let then = configuration_after(&fetch_entry(access, *number)?)?;
+                let mut session = ConfigSession::new(old.clone());
+                restore_configuration(&mut session, then, &BTreeSet::new());
+                vec![validate_session(&session, &mut notes)?]
             }
             Self::Resource { id, deed } => {
-                let mut copy = Copy(old.clone());
+                let mut copy = InMemoryCib(old.clone());
                 match deed {
-                    RscDeed::Restart => {
-                        let before = Before::of(old.root(), std::slice::from_ref(id))?;
+                    ResourceOperation::Restart => {
+                        let before =
+                            SavedTargetRoles::record(old.root(), std::slice::from_ref(id))?;
                         before.stop(&mut copy)?;
                         let stopped = copy.0.root().clone();
-                        before.back(&mut copy)?;
+                        before.restore(&mut copy)?;
                         vec![stopped, copy.0.into_root()]
                     }
                     deed => {
-                        deed.done(&mut copy, id, &mut notes)?;
+                        deed.apply(&mut copy, id, &mut notes)?;
                         vec![copy.0.into_root()]
                     }
                 }
             }
             Self::Node { name, deed } => {
-                let mut copy = Copy(old.clone());
-                node::known(&mut copy, name)?;
+                let mut copy = InMemoryCib(old.clone());
+                node::ensure_node_exists(&mut copy, name)?;
                 match deed {
-                    NodeDeed::Fence => {
+                    NodeOperation::Fence => {
                         // The `terminate` attribute makes the policy engine schedule the requested
                         // fencing.
                         node::set_transient(&mut copy, name, "terminate", Some("true"))?;
-                        notes.extend(cannot_fence(&old, name));
+                        notes.extend(why_unfenceable(&old, name));
                         vec![copy.0.into_root()]
                     }
-                    NodeDeed::Confirm => {
+                    NodeOperation::Confirm => {
                         let status = match access.live() {
                             true => Some(cluster_status(access)?),
                             false => None,
                         };
-                        vec![off(&old, name, status.as_ref(), &mut notes)?]
+                        vec![with_node_confirmed_off(
+                            &old,
+                            name,
+                            status.as_ref(),
+                            &mut notes,
+                        )?]
                     }
                     deed => {
-                        deed.done(&mut copy, name)?;
+                        deed.apply(&mut copy, name)?;
                         vec![copy.0.into_root()]
                     }
                 }
             }
         };
-        Ok(Worked { old, steps, notes })
+        Ok(EvaluatedChange { old, steps, notes })
     }
 }
 
 /// Returns the CIB after an operator has confirmed that this node is off.
-fn off(
+fn with_node_confirmed_off(
     old: &Cib,
     name: &str,
     status: Option<&ClusterStatus>,
@@ -128,13 +138,13 @@ fn off(
 ) -> Result<Element, Failure> {
     let facts = facts_of(old);
     if let Some(at) = facts.node_by_name(name)
-        && let Some(why) = is_on(old, &facts, at, status)
+        && let Some(why) = why_confirmation_unneeded(old, &facts, at, status)
     {
         notes.push(why);
         return Ok(old.root().clone());
     }
-    notes.push(vouched(name));
-    let mut draft = Draft::new(old.root(), clock::wall_s());
+    notes.push(manual_confirmation_warning(name));
+    let mut draft = WorkingCib::new(old.root(), clock::wall_s());
     draft
         .take_down(name, None)
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
@@ -142,12 +152,12 @@ fn off(
 }
 
 /// Validates a session's changes and returns the resulting CIB.
-fn checked(session: &Session, notes: &mut Vec<String>) -> Result<Element, Failure> {
+fn validate_session(session: &ConfigSession, notes: &mut Vec<String>) -> Result<Element, Failure> {
     let new = session.changed();
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
-    let findings = validate::changes(session.base.root(), &new);
-    let (wrong, odd): (Vec<Finding>, Vec<Finding>) =
+    let findings = validate::validate_changes(session.base.root(), &new);
+    let (wrong, odd): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
         findings.into_iter().partition(|it| it.wrong.is_some());
     notes.extend(odd.into_iter().map(|finding| finding.text));
     let mut wrong = wrong.into_iter();

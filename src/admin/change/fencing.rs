@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Returns the warning shown before an operator confirms that a node is off.
-pub fn vouched(name: &str) -> String {
+pub fn manual_confirmation_warning(name: &str) -> String {
     format!(
         "You confirm that {name} is off: it is powered down or has been rebooted. If it is still \
          running, recovered resources will be active twice and shared data will be destroyed."
@@ -22,12 +22,12 @@ pub fn vouched(name: &str) -> String {
 
 /// Whether the cluster is in two-node mode, without a witness. The local CIB may then be older than
 /// the peer's.
-pub fn is_two_nodes(status: Option<&ClusterStatus>) -> bool {
+pub fn is_two_node_mode(status: Option<&ClusterStatus>) -> bool {
     status.is_some_and(|status| status.more["two_node"]["on"] == true)
 }
 
 /// Returns why the node needs no manual confirmation, if so.
-pub fn is_on(
+pub fn why_confirmation_unneeded(
     cib: &Cib,
     facts: &Facts,
     at: NodeIdx,
@@ -35,7 +35,7 @@ pub fn is_on(
 ) -> Option<String> {
     let it = &facts.nodes[at];
     let name = it.name.as_str();
-    if is_two_nodes(status) {
+    if is_two_node_mode(status) {
         return None;
     }
     let states = NodeState::all(cib);
@@ -48,7 +48,7 @@ pub fn is_on(
 }
 
 /// Returns why the node cannot be fenced, if so.
-pub(super) fn cannot_fence(cib: &Cib, name: &str) -> Option<String> {
+pub(super) fn why_unfenceable(cib: &Cib, name: &str) -> Option<String> {
     let facts = facts_of(cib);
     let why = match (facts.options.fencing_enabled, facts.fence_device_known) {
         (true, true) => return None,
@@ -59,7 +59,7 @@ pub(super) fn cannot_fence(cib: &Cib, name: &str) -> Option<String> {
 }
 
 /// Returns a warning if newly added resources cannot start because no fence device is configured.
-pub fn waits_for_fencing(old: &Element, new: &Element) -> Option<&'static str> {
+pub fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'static str> {
     let run = |root: &Element| {
         let all = root.descendants().filter(|it| it.tag() == "primitive");
         all.filter(|it| it.get("class") != Some("stonith")).count()

@@ -1,7 +1,7 @@
 //! Previewed changes: a change is evaluated on a copy, shown, and committed only if its effect is
 //! still the same. Used by the crm shell, the web UI and the REST API.
 //!
-//! Inputs: a cluster (`access`) and the requested `Change`.
+//! Inputs: a cluster (`access`) and the requested `ChangeRequest`.
 //! Outputs: a plan; CIB writes and requests to the daemon.
 //! Side effects: those of `admin`. Does not print or prompt.
 
@@ -12,13 +12,17 @@ mod fencing;
 mod plan;
 mod request;
 
-pub use crate::ops::load::{How, Language};
+pub use crate::ops::load::{InputFormat, LoadMode};
 pub use commit::{
-    Committed, Refusal, Terms, Tried, commit, end_trial, moved_on, write_as_shown, write_unseen,
+    CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, outdated_error,
+    resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
 };
-pub use fencing::{is_on, is_two_nodes, vouched, waits_for_fencing};
-pub use plan::{Interrupted, Mark, Plan, foresee, plan, quorum, version_of};
-pub use request::{Change, Lasting, NodeDeed, RscDeed};
+pub use fencing::{
+    is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
+    why_confirmation_unneeded,
+};
+pub use plan::{Interrupted, Mark, Plan, config_version, forecast_steps, plan, query_quorum};
+pub use request::{ChangeRequest, MoveLifetime, NodeOperation, ResourceOperation};
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::Access,
-    analysis::forecast::{self, Forecast, Interruption, Object, Rail},
+    analysis::forecast::{self, ChangeWarning, Forecast, ForecastObject, Interruption},
     cib::{Cib, Version},
     clock,
     failure::Failure,
@@ -16,7 +16,9 @@ use crate::{
     xml::Element,
 };
 
-use super::{dry_run::Worked, fencing::waits_for_fencing, request::Change};
+use super::{
+    dry_run::EvaluatedChange, fencing::missing_fence_device_warning, request::ChangeRequest,
+};
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +44,8 @@ pub struct Plan {
     /// Notes about the change.
     pub notes: Vec<String>,
     /// Changed configuration objects.
-    pub changed: Vec<Object>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
+    pub changed: Vec<ForecastObject>,
     /// Planned actions, in order.
     pub summary: Vec<String>,
     /// Number of actions.
@@ -101,8 +104,8 @@ impl From<&Interruption> for Interrupted {
     }
 }
 
-impl From<&Rail> for GuardRail {
-    fn from(rail: &Rail) -> Self {
+impl From<&ChangeWarning> for GuardRail {
+    fn from(rail: &ChangeWarning) -> Self {
         Self {
             kind: rail.kind(),
             text: rail.to_string(),
@@ -112,24 +115,24 @@ impl From<&Rail> for GuardRail {
 
 impl Plan {
     /// Whether the plan affects neither the configuration nor any resource.
-    pub fn is_nothing(&self) -> bool {
+    pub fn is_noop(&self) -> bool {
         self.diff.is_empty() && self.actions == 0
     }
 
-    pub(super) fn of(change: &Change, worked: Worked, seen: &Forecast) -> Self {
-        let (old, new) = (worked.old.root(), worked.end());
+    pub(super) fn new(change: &ChangeRequest, worked: EvaluatedChange, seen: &Forecast) -> Self {
+        let (old, new) = (worked.old.root(), worked.final_cib());
         let part = |root: &Element| root.child("configuration").cloned();
         let diff = match (part(old), part(new)) {
             (Some(old), Some(new)) if old != new => lines_changed(&old, &new),
             _ => String::new(),
         };
-        let waits = waits_for_fencing(old, new).map(str::to_owned);
+        let waits = missing_fence_device_warning(old, new).map(str::to_owned);
         Self {
             mark: Mark {
-                version: version_of(&worked.old),
+                version: config_version(&worked.old),
                 digest: seen.digest(),
             },
-            command: change.line(),
+            command: change.command_line(),
             diff,
             changed: seen.objects.clone(),
             summary: seen.deeds.clone(),
@@ -144,7 +147,7 @@ impl Plan {
 }
 
 /// Returns the part of the CIB version that configuration changes increment.
-pub fn version_of(cib: &Cib) -> String {
+pub fn config_version(cib: &Cib) -> String {
     let Version {
         admin_epoch, epoch, ..
     } = cib.version();
@@ -156,20 +159,23 @@ pub fn version_of(cib: &Cib) -> String {
 /// # Errors
 /// Fails if the change is invalid, or if the user may not read enough of the CIB to compute its
 /// effect.
-pub fn plan(access: &mut dyn Access, change: &Change) -> Result<Plan, Failure> {
+pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Failure> {
     let old = access.deciding()?;
-    let worked = change.worked(access, old)?;
-    let seen = foreseen(access, &worked)?;
-    Ok(Plan::of(change, worked, &seen))
+    let worked = change.evaluate(access, old)?;
+    let seen = forecast_change(access, &worked)?;
+    Ok(Plan::new(change, worked, &seen))
 }
 
-pub(super) fn foreseen(access: &mut dyn Access, worked: &Worked) -> Result<Forecast, Failure> {
-    let quorum = quorum(access)?;
-    foresee(worked.old.root(), &worked.steps, quorum)
+pub(super) fn forecast_change(
+    access: &mut dyn Access,
+    worked: &EvaluatedChange,
+) -> Result<Forecast, Failure> {
+    let quorum = query_quorum(access)?;
+    forecast_steps(worked.old.root(), &worked.steps, quorum)
 }
 
 /// Whether the cluster has quorum; `None` for a CIB file.
-pub fn quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
+pub fn query_quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
     match access.live() {
         true => Ok(Some(cluster_status(access)?.quorate)),
         false => Ok(None),
@@ -177,7 +183,7 @@ pub fn quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
 }
 
 /// Forecasts the effect of applying `steps` in order.
-pub fn foresee(
+pub fn forecast_steps(
     old: &Element,
     steps: &[Element],
     quorum: Option<bool>,

@@ -7,9 +7,9 @@ use crate::{
     failure::Failure,
     ops::{
         conflicts,
-        load::{How, Language},
-        moves::{self, Aim, end_after, usual_end},
-        node::{self, fencing, known, no_node},
+        load::{InputFormat, LoadMode},
+        moves::{self, MoveRequest, default_expiry, expiry_after},
+        node::{self, ensure_node_exists, fence_request, unknown_node_error},
         resource,
         restart::restart,
     },
@@ -18,15 +18,15 @@ use crate::{
 
 /// A requested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum ChangeRequest {
     /// Replace or update the configuration from text.
     Text {
         /// crm shell statements or XML.
         text: String,
         /// Format of the text; detected from the first character if `None`.
-        language: Option<Language>,
+        language: Option<InputFormat>,
         /// Whether to replace or update.
-        how: How,
+        how: LoadMode,
     },
     /// Restore the configuration as it was after an earlier change.
     Rollback {
@@ -38,20 +38,20 @@ pub enum Change {
         /// Id of the resource.
         id: String,
         /// The action.
-        deed: RscDeed,
+        deed: ResourceOperation,
     },
     /// An action on a node.
     Node {
         /// Name of the node.
         name: String,
         /// The action.
-        deed: NodeDeed,
+        deed: NodeOperation,
     },
 }
 
 /// An action on a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RscDeed {
+pub enum ResourceOperation {
     /// Start the resource.
     Start,
     /// Stop the resource.
@@ -86,14 +86,14 @@ pub enum RscDeed {
         /// Target node.
         node: Option<String>,
         /// Lifetime of the constraint.
-        lasting: Lasting,
+        lasting: MoveLifetime,
     },
     /// Ban the resource from a node or, without one, from its current node.
     Ban {
         /// Node to ban it from.
         node: Option<String>,
         /// Lifetime of the constraint.
-        lasting: Lasting,
+        lasting: MoveLifetime,
     },
     /// Remove the constraints created by `Move` and `Ban`.
     Clear {
@@ -104,7 +104,7 @@ pub enum RscDeed {
 
 /// An action on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NodeDeed {
+pub enum NodeOperation {
     /// Put the node in standby.
     Standby {
         /// Whether standby ends when the node restarts.
@@ -124,7 +124,7 @@ pub enum NodeDeed {
 
 /// Lifetime of a move or ban.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Lasting {
+pub enum MoveLifetime {
     /// The value of the cluster option `move-lifetime`.
     #[default]
     Usual,
@@ -134,47 +134,49 @@ pub enum Lasting {
     Seconds(u64),
 }
 
-impl Change {
+impl ChangeRequest {
     /// Returns the equivalent shell command. A configuration text is represented as a file.
-    pub fn line(&self) -> String {
+    pub fn command_line(&self) -> String {
         match self {
             Self::Text { how, .. } => match how {
-                How::Replace => "crm apply -f FILE".to_owned(),
-                How::Update => "crm configure load update FILE".to_owned(),
+                LoadMode::Replace => "crm apply -f FILE".to_owned(),
+                LoadMode::Update => "crm configure load update FILE".to_owned(),
             },
             Self::Rollback { number } => format!("crm cib rollback {number}"),
-            Self::Resource { id, deed } => format!("crm resource {}", deed.words(id)),
-            Self::Node { name, deed } => format!("crm node {}", deed.words(name)),
+            Self::Resource { id, deed } => format!("crm resource {}", deed.command_args(id)),
+            Self::Node { name, deed } => format!("crm node {}", deed.command_args(name)),
         }
     }
 
     /// Whether the change is more than a configuration write. The daemon performs such changes and
     /// cannot roll them back.
-    pub(crate) fn is_deed(&self) -> bool {
+    pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
             Self::Text { .. } | Self::Rollback { .. } => false,
             Self::Resource { deed, .. } => matches!(
                 deed,
-                RscDeed::Restart | RscDeed::Cleanup { .. } | RscDeed::Refresh { .. }
+                ResourceOperation::Restart
+                    | ResourceOperation::Cleanup { .. }
+                    | ResourceOperation::Refresh { .. }
             ),
             Self::Node { deed, .. } => !matches!(
                 deed,
-                NodeDeed::Standby {
+                NodeOperation::Standby {
                     until_reboot: false
-                } | NodeDeed::Maintenance
-                    | NodeDeed::Ready
+                } | NodeOperation::Maintenance
+                    | NodeOperation::Ready
             ),
         }
     }
 }
 
-fn with(word: &str, id: &str, node: Option<&String>, end: &str) -> String {
+fn format_command(word: &str, id: &str, node: Option<&String>, end: &str) -> String {
     let node = node.map(|node| format!(" {node}")).unwrap_or_default();
     format!("{word} {id}{node}{end}")
 }
 
-impl RscDeed {
-    fn words(&self, id: &str) -> String {
+impl ResourceOperation {
+    fn command_args(&self, id: &str) -> String {
         match self {
             Self::Start => format!("start {id}"),
             Self::Stop => format!("stop {id}"),
@@ -185,16 +187,20 @@ impl RscDeed {
             Self::Unmanage => format!("unmanage {id}"),
             Self::Maintenance { on: true } => format!("maintenance {id} on"),
             Self::Maintenance { on: false } => format!("maintenance {id} off"),
-            Self::Cleanup { node } => with("cleanup", id, node.as_ref(), ""),
-            Self::Refresh { node } => with("refresh", id, node.as_ref(), ""),
-            Self::Move { node, lasting } => with("move", id, node.as_ref(), &lasting.words()),
-            Self::Ban { node, lasting } => with("ban", id, node.as_ref(), &lasting.words()),
-            Self::Clear { node } => with("clear", id, node.as_ref(), ""),
+            Self::Cleanup { node } => format_command("cleanup", id, node.as_ref(), ""),
+            Self::Refresh { node } => format_command("refresh", id, node.as_ref(), ""),
+            Self::Move { node, lasting } => {
+                format_command("move", id, node.as_ref(), &lasting.command_args())
+            }
+            Self::Ban { node, lasting } => {
+                format_command("ban", id, node.as_ref(), &lasting.command_args())
+            }
+            Self::Clear { node } => format_command("clear", id, node.as_ref(), ""),
         }
     }
 
     /// Applies the action to the cluster or a copy, appending messages for the user to `notes`.
-    pub(super) fn done(
+    pub(super) fn apply(
         &self,
         access: &mut dyn Access,
         id: &str,
@@ -215,16 +221,20 @@ impl RscDeed {
             Self::Restart => restart(access, &ids),
             Self::Promote => resource::set_role(access, id, "Promoted").map(drop),
             Self::Demote => resource::set_role(access, id, "Unpromoted").map(drop),
-            Self::Cleanup { node } => forget(access, id, node.as_deref(), false, notes),
-            Self::Refresh { node } => forget(access, id, node.as_deref(), true, notes),
-            Self::Move { node, lasting } => place(access, id, node.as_ref(), *lasting, true, notes),
-            Self::Ban { node, lasting } => place(access, id, node.as_ref(), *lasting, false, notes),
+            Self::Cleanup { node } => clean_up_resource(access, id, node.as_deref(), false, notes),
+            Self::Refresh { node } => clean_up_resource(access, id, node.as_deref(), true, notes),
+            Self::Move { node, lasting } => {
+                move_or_ban(access, id, node.as_ref(), *lasting, true, notes)
+            }
+            Self::Ban { node, lasting } => {
+                move_or_ban(access, id, node.as_ref(), *lasting, false, notes)
+            }
             Self::Clear { node } => moves::clear(access, id, node.as_deref()).map(drop),
         }
     }
 }
 
-fn forget(
+fn clean_up_resource(
     access: &mut dyn Access,
     id: &str,
     node: Option<&str>,
@@ -235,21 +245,22 @@ fn forget(
     Ok(())
 }
 
-fn place(
+fn move_or_ban(
     access: &mut dyn Access,
     id: &str,
     node: Option<&String>,
-    lasting: Lasting,
+    lasting: MoveLifetime,
     prefer: bool,
     notes: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let cib = access.cib()?;
-    let named =
-        |name: &String| moves::node_named(&cib, name).ok_or_else(|| no_node(cib.root(), name));
-    let aim = Aim {
+    let named = |name: &String| {
+        moves::node_named(&cib, name).ok_or_else(|| unknown_node_error(cib.root(), name))
+    };
+    let aim = MoveRequest {
         prefer,
         node: node.map(named).transpose()?,
-        until: lasting.end(&cib),
+        until: lasting.expiry(&cib),
     };
     let aimed = moves::relocate(access, id, &aim, false)?;
     notes.extend(aimed.waits);
@@ -257,16 +268,16 @@ fn place(
     Ok(())
 }
 
-impl Lasting {
-    fn end(self, cib: &Cib) -> Option<String> {
+impl MoveLifetime {
+    fn expiry(self, cib: &Cib) -> Option<String> {
         match self {
-            Self::Usual => usual_end(cib.root()),
+            Self::Usual => default_expiry(cib.root()),
             Self::Forever => None,
-            Self::Seconds(seconds) => Some(end_after(seconds)),
+            Self::Seconds(seconds) => Some(expiry_after(seconds)),
         }
     }
 
-    fn words(self) -> String {
+    fn command_args(self) -> String {
         match self {
             Self::Usual => String::new(),
             Self::Forever => " forever".to_owned(),
@@ -277,8 +288,8 @@ impl Lasting {
     }
 }
 
-impl NodeDeed {
-    fn words(self, name: &str) -> String {
+impl NodeOperation {
+    fn command_args(self, name: &str) -> String {
         match self {
             Self::Standby { until_reboot: true } => format!("standby {name} reboot"),
             Self::Standby {
@@ -293,14 +304,14 @@ impl NodeDeed {
     }
 
     /// Applies the action to the cluster or, except for fencing, to a copy.
-    pub(super) fn done(self, access: &mut dyn Access, name: &str) -> Result<(), Failure> {
-        known(access, name)?;
+    pub(super) fn apply(self, access: &mut dyn Access, name: &str) -> Result<(), Failure> {
+        ensure_node_exists(access, name)?;
         match self {
             Self::Standby { until_reboot } => node::standby(access, name, until_reboot).map(drop),
             Self::Online => node::online(access, name).map(drop),
             Self::Maintenance => conflicts::set_maintenance(access, name, true, &[]).map(drop),
             Self::Ready => conflicts::set_maintenance(access, name, false, &[]).map(drop),
-            Self::Fence => access.ask(fencing(name)).map(drop),
+            Self::Fence => access.ask(fence_request(name)).map(drop),
             Self::Confirm => {
                 let node = name.to_owned();
                 access.ask(AdminRequest::Confirm { node }).map(drop)

@@ -1,6 +1,6 @@
 //! Tests on a small in-memory cluster that commits match their previews.
 
-use super::{copy::Copy, *};
+use super::{copy::InMemoryCib, *};
 use crate::{
     access::Access,
     analysis::forecast,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Builds a two-node cluster with `vip` running on one node, and a fence device.
-fn cluster() -> Copy {
+fn cluster() -> InMemoryCib {
     let dummy =
         |id: &str| format!("<primitive id='{id}' class='ocf' provider='systole' type='Dummy'/>");
     let text = format!(
@@ -27,44 +27,44 @@ fn cluster() -> Copy {
     );
     let cib = parse(&text, &Limits::CIB).expect("well-formed");
     let input = clock::input_at(clock::wall_s());
-    let played = forecast::play(&cib, &input).expect("it can be played");
+    let played = forecast::simulate_until_stable(&cib, &input).expect("it can be played");
     assert!(played.settled);
-    Copy(Cib::new(played.cib))
+    InMemoryCib(Cib::new(played.cib))
 }
 
-fn to(id: &str, deed: RscDeed) -> Change {
+fn to(id: &str, deed: ResourceOperation) -> ChangeRequest {
     let id = id.to_owned();
-    Change::Resource { id, deed }
+    ChangeRequest::Resource { id, deed }
 }
 
-fn node(name: &str, deed: NodeDeed) -> Change {
+fn node(name: &str, deed: NodeOperation) -> ChangeRequest {
     let name = name.to_owned();
-    Change::Node { name, deed }
+    ChangeRequest::Node { name, deed }
 }
 
-fn moved(id: &str, to_node: &str) -> Change {
+fn moved(id: &str, to_node: &str) -> ChangeRequest {
     let node = Some(to_node.to_owned());
-    let lasting = Lasting::Seconds(1800);
-    to(id, RscDeed::Move { node, lasting })
+    let lasting = MoveLifetime::Seconds(1800);
+    to(id, ResourceOperation::Move { node, lasting })
 }
 
-fn runs_on(cluster: &mut Copy, id: &str) -> Option<String> {
+fn runs_on(cluster: &mut InMemoryCib, id: &str) -> Option<String> {
     let cib = cluster.cib().expect("in memory");
     crate::ops::facts::running_on(&crate::ops::facts::facts_of(&cib), id)
 }
 
 /// Modifies the CIB as another client would.
-fn write(cluster: &mut Copy, work: impl FnOnce(&mut Element)) {
+fn write(cluster: &mut InMemoryCib, work: impl FnOnce(&mut Element)) {
     let mut root = cluster.0.root().clone();
     work(&mut root);
     let command = Command::new(Op::Replace, Target::Whole, Some(root));
     cluster.write(command).expect("it fits the schema");
 }
 
-fn failed(refusal: Refusal) -> Failure {
+fn failed(refusal: CommitRejection) -> Failure {
     match refusal {
-        Refusal::Failed(failure) => failure,
-        Refusal::Otherwise(plan) => panic!("another plan: {plan:?}"),
+        CommitRejection::Failed(failure) => failure,
+        CommitRejection::Otherwise(plan) => panic!("another plan: {plan:?}"),
     }
 }
 
@@ -72,11 +72,11 @@ fn failed(refusal: Refusal) -> Failure {
 fn plan_changes_nothing_and_commit_applies_it() {
     let mut cluster = cluster();
     let before = cluster.0.clone();
-    let change = to("vip", RscDeed::Stop);
+    let change = to("vip", ResourceOperation::Stop);
     let told = plan(&mut cluster, &change).expect("it can be foreseen");
     assert_eq!(cluster.0.root(), before.root());
     assert_eq!(told.command, "crm resource stop vip");
-    assert_eq!(told.mark.version, version_of(&before));
+    assert_eq!(told.mark.version, config_version(&before));
     let kinds: Vec<&str> = told.guard_rails.iter().map(|rail| rail.kind).collect();
     assert_eq!(kinds, ["runs-nowhere"]);
     let [away] = told.interrupted.as_slice() else {
@@ -85,9 +85,9 @@ fn plan_changes_nothing_and_commit_applies_it() {
     assert!(away.ends && away.expected_ms.is_none() && away.worst_ms.is_none());
     assert!(told.diff.contains("target-role=Stopped"), "{}", told.diff);
 
-    let terms = Terms {
+    let terms = CommitOptions {
         shown: Some(told.mark),
-        ..Terms::default()
+        ..CommitOptions::default()
     };
     let done = commit(&mut cluster, &change, &terms).expect("nothing moved on");
     assert!(done.changed);
@@ -113,11 +113,11 @@ fn status_change_rejects_commit_only_if_plan_differs() {
         format!("crm resource move vip {there} for 30m")
     );
     assert!(told.interrupted.iter().any(|it| !it.ends), "{told:?}");
-    let terms = Terms {
+    let terms = CommitOptions {
         shown: Some(told.mark.clone()),
-        ..Terms::default()
+        ..CommitOptions::default()
     };
-    let mut other = Copy(cluster.0.clone());
+    let mut other = InMemoryCib(cluster.0.clone());
     write(&mut other, |root| {
         root.child_or_new("status").push(
             Element::new("node_state")
@@ -125,7 +125,7 @@ fn status_change_rejects_commit_only_if_plan_differs() {
                 .with("uname", "n3"),
         );
     });
-    assert_eq!(version_of(&other.0), told.mark.version);
+    assert_eq!(config_version(&other.0), told.mark.version);
     assert!(
         commit(&mut other, &change, &terms)
             .expect("it moves")
@@ -142,7 +142,7 @@ fn status_change_rejects_commit_only_if_plan_differs() {
         state.set("expected", "down");
     });
     match commit(&mut cluster, &change, &terms) {
-        Err(Refusal::Otherwise(now)) => {
+        Err(CommitRejection::Otherwise(now)) => {
             assert_ne!(now.mark.digest, told.mark.digest);
             assert!(
                 now.notes
@@ -158,7 +158,8 @@ fn status_change_rejects_commit_only_if_plan_differs() {
 #[test]
 fn plans_restart_fencing_and_manual_confirmation() {
     let mut cluster = cluster();
-    let told = plan(&mut cluster, &to("vip", RscDeed::Restart)).expect("it can be foreseen");
+    let told =
+        plan(&mut cluster, &to("vip", ResourceOperation::Restart)).expect("it can be foreseen");
     assert!(told.diff.is_empty() && told.changed.is_empty());
     let away: Vec<_> = told
         .interrupted
@@ -168,7 +169,7 @@ fn plans_restart_fencing_and_manual_confirmation() {
     assert_eq!(away, [("vip", false)]);
 
     let from = runs_on(&mut cluster, "vip").expect("it runs");
-    let told = plan(&mut cluster, &node(&from, NodeDeed::Fence)).expect("it can be foreseen");
+    let told = plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("it can be foreseen");
     assert!(
         told.guard_rails.iter().any(|rail| rail.kind == "fences"),
         "{told:?}"
@@ -179,30 +180,31 @@ fn plans_restart_fencing_and_manual_confirmation() {
             .any(|it| it.resource == "vip" && it.fencing)
     );
 
-    let told = plan(&mut cluster, &node(&from, NodeDeed::Confirm)).expect("it can be foreseen");
-    assert!(told.is_nothing(), "{told:?}");
+    let told =
+        plan(&mut cluster, &node(&from, NodeOperation::Confirm)).expect("it can be foreseen");
+    assert!(told.is_noop(), "{told:?}");
     assert!(told.notes[0].contains("is up"), "{:?}", told.notes);
 
-    let nobody = plan(&mut cluster, &node("n7", NodeDeed::Online)).expect_err("no such node");
+    let nobody = plan(&mut cluster, &node("n7", NodeOperation::Online)).expect_err("no such node");
     assert_eq!(nobody.exit, CrmExit::NO_SUCH);
 }
 
 #[test]
 fn text_updates_or_replaces_and_errors_have_a_location() {
-    let text = |text: &str, how: How| Change::Text {
+    let text = |text: &str, how: LoadMode| ChangeRequest::Text {
         text: text.to_owned(),
         language: None,
         how,
     };
     let mut cluster = cluster();
-    let more = text("primitive web ocf:systole:Dummy", How::Update);
+    let more = text("primitive web ocf:systole:Dummy", LoadMode::Update);
     let told = plan(&mut cluster, &more).expect("it can be foreseen");
     assert!(
         told.summary.iter().any(|line| line.contains("web")),
         "{told:?}"
     );
     assert_eq!(told.guard_rails, []);
-    let less = text("primitive web ocf:systole:Dummy", How::Replace);
+    let less = text("primitive web ocf:systole:Dummy", LoadMode::Replace);
     let told = plan(&mut cluster, &less).expect("it can be foreseen");
     assert!(
         told.guard_rails
@@ -212,7 +214,7 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
     );
     let wrong = plan(
         &mut cluster,
-        &text("primitive web\nprimitve x y", How::Update),
+        &text("primitive web\nprimitve x y", LoadMode::Update),
     );
     let wrong = wrong.expect_err("no such word");
     assert_eq!(wrong.exit, CrmExit::CONFIG);
@@ -222,11 +224,11 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
 #[test]
 fn daemon_actions_reject_confirmation_timeout() {
     let mut cluster = cluster();
-    let terms = Terms {
+    let terms = CommitOptions {
         confirm_within_s: Some(300),
-        ..Terms::default()
+        ..CommitOptions::default()
     };
-    let refused = commit(&mut cluster, &to("vip", RscDeed::Restart), &terms);
+    let refused = commit(&mut cluster, &to("vip", ResourceOperation::Restart), &terms);
     let refused = failed(refused.expect_err("a restart"));
     assert_eq!(refused.exit, CrmExit::USAGE);
     assert!(refused.message.contains("crm resource restart vip"));
@@ -236,42 +238,42 @@ const DATABASE: &str = "primitive db ocf:systole:Dummy\nlocation near db 5: n1\n
 const AGENT_STATE: &str = "location drbd-fence-by-handler-r0-db db -inf: n2\n\
     property redis_replication: db_REPL_INFO=n1\nnode n2 attributes db-data-status=DISCONNECT\n";
 
-fn load(cluster: &mut Copy, source: &str, how: How) -> Committed {
-    let change = Change::Text {
+fn load(cluster: &mut InMemoryCib, source: &str, how: LoadMode) -> CommitOutcome {
+    let change = ChangeRequest::Text {
         text: source.to_owned(),
         language: None,
         how,
     };
-    commit(cluster, &change, &Terms::default()).expect("it is valid")
+    commit(cluster, &change, &CommitOptions::default()).expect("it is valid")
 }
 
-fn configuration(cluster: &Copy) -> Element {
+fn configuration(cluster: &InMemoryCib) -> Element {
     cluster.0.configuration().expect("it has one").clone()
 }
 
 #[test]
 fn replacing_the_configuration_keeps_agent_state() {
     let mut cluster = cluster();
-    load(&mut cluster, DATABASE, How::Replace);
-    load(&mut cluster, AGENT_STATE, How::Update);
+    load(&mut cluster, DATABASE, LoadMode::Replace);
+    load(&mut cluster, AGENT_STATE, LoadMode::Update);
     let before = configuration(&cluster);
     let stale = format!("{DATABASE}property redis_replication: db_REPL_INFO=n2\n");
     for text in [DATABASE, &stale] {
-        let done = load(&mut cluster, text, How::Replace);
+        let done = load(&mut cluster, text, LoadMode::Replace);
         assert_eq!(configuration(&cluster), before);
         assert!(!done.changed && done.notes.concat().contains("drbd-fence-by-handler-r0-db"));
     }
     load(
         &mut cluster,
         &format!("node n2 attributes a=b\n{DATABASE}"),
-        How::Replace,
+        LoadMode::Replace,
     );
     assert!(configuration(&cluster).to_string().contains("DISCONNECT"));
     // The constraint cannot outlive its resource.
     let done = load(
         &mut cluster,
         "primitive other ocf:systole:Dummy",
-        How::Replace,
+        LoadMode::Replace,
     );
     assert!(
         done.notes
@@ -282,11 +284,11 @@ fn replacing_the_configuration_keeps_agent_state() {
 
 #[test]
 fn an_earlier_configuration_gets_the_current_agent_state() {
-    use crate::ops::agent_state::{changed, is_only_difference, synchronize};
+    use crate::ops::agent_state::{changed_keys, is_only_difference, synchronize};
     let mut cluster = cluster();
-    load(&mut cluster, DATABASE, How::Replace);
+    load(&mut cluster, DATABASE, LoadMode::Replace);
     let without = configuration(&cluster);
-    load(&mut cluster, AGENT_STATE, How::Update);
+    load(&mut cluster, AGENT_STATE, LoadMode::Update);
     let with = configuration(&cluster);
     assert!(is_only_difference(&without, &with));
     for (then, now) in [(&without, &with), (&with, &without)] {
@@ -295,7 +297,7 @@ fn an_earlier_configuration_gets_the_current_agent_state() {
         assert_eq!(&recalled, now);
         // Undoing an operator's own change to agent state restores it.
         let mut recalled = then.clone();
-        synchronize(&mut recalled, now, &changed(then, now));
+        synchronize(&mut recalled, now, &changed_keys(then, now));
         assert_eq!(&recalled, then);
     }
 }
@@ -305,8 +307,10 @@ fn dropped_maintenance_and_bans_are_reported() {
     let mut cluster = cluster();
     let holds = "primitive db ocf:systole:Dummy meta maintenance=true\n\
         property maintenance-mode=true\nlocation cli-ban-db-on-n2 db -inf: n2\n";
-    load(&mut cluster, holds, How::Replace);
-    let notes = load(&mut cluster, DATABASE, How::Replace).notes.concat();
+    load(&mut cluster, holds, LoadMode::Replace);
+    let notes = load(&mut cluster, DATABASE, LoadMode::Replace)
+        .notes
+        .concat();
     for part in [
         "maintenance-mode off",
         "maintenance of db",
@@ -317,7 +321,7 @@ fn dropped_maintenance_and_bans_are_reported() {
 }
 
 /// A cluster that settles after every write, and records where `web` then runs.
-struct Settling(Copy, Vec<Vec<String>>);
+struct Settling(InMemoryCib, Vec<Vec<String>>);
 
 impl Access for Settling {
     fn cib(&mut self) -> Result<Cib, Failure> {
@@ -325,12 +329,13 @@ impl Access for Settling {
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
-        use crate::ops::facts::{facts_of, places};
+        use crate::ops::facts::{active_locations, facts_of};
         let answer = self.0.write(command)?;
-        let played = forecast::play(self.0.0.root(), &clock::input_at(clock::wall_s()));
+        let played =
+            forecast::simulate_until_stable(self.0.0.root(), &clock::input_at(clock::wall_s()));
         self.0.0 = Cib::new(played.expect("it can be played").cib);
         let facts = facts_of(&self.0.0);
-        let nodes = places(&facts, "web").into_iter();
+        let nodes = active_locations(&facts, "web").into_iter();
         let mut nodes: Vec<_> = nodes.map(|it| facts.nodes[it.0].name.to_string()).collect();
         nodes.sort();
         self.1.push(nodes);
@@ -340,7 +345,7 @@ impl Access for Settling {
     fn ask(
         &mut self,
         request: crate::rpc::AdminRequest,
-    ) -> Result<crate::rpc::AdminAnswer, Failure> {
+    ) -> Result<crate::rpc::AdminResponse, Failure> {
         self.0.ask(request)
     }
 
@@ -354,9 +359,9 @@ fn a_clone_restarts_on_one_node_only() {
     use crate::ops::{moves, restart::restart_on};
     let mut cluster = cluster();
     let text = "primitive web ocf:systole:Dummy\nclone webs web\n";
-    load(&mut cluster, text, How::Update);
+    load(&mut cluster, text, LoadMode::Update);
     let mut cluster = Settling(cluster, Vec::new());
-    moves::put(&mut cluster, "vip", "n1", true, None).expect("it is valid");
+    moves::add_move_constraint(&mut cluster, "vip", "n1", true, None).expect("it is valid");
     let before = configuration(&cluster.0);
     for id in ["webs", "web"] {
         cluster.1.clear();

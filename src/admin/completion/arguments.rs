@@ -7,7 +7,7 @@ use crate::{
         config::{device, options::OPTIONS},
     },
     ops::agents,
-    out::visible,
+    out::escape_controls,
     show::{daemon::parameters, resource_options::meta_attributes},
     terms::Standard,
     xml::{self, Element, Limits},
@@ -67,7 +67,7 @@ fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
         .filter_map(|element| element.get("uname").or_else(|| element.id()))
         // Skip names with control characters: they cannot be typed, and a terminal would interpret
         // them.
-        .filter(|name| visible(name) == *name)
+        .filter(|name| escape_controls(name) == *name)
         .map(str::to_owned)
         .collect();
     found.sort();
@@ -155,7 +155,7 @@ fn agents(begun: &str) -> Vec<Candidate> {
             Some(provider) => format!("{class}:{provider}"),
             None => class.to_owned(),
         };
-        let types = agents::of(class, provider).unwrap_or_default();
+        let types = agents::list_agents(class, provider).unwrap_or_default();
         let names = types.into_iter().map(|it| format!("{kind}:{it}"));
         names.map(Candidate::bare).collect()
     };

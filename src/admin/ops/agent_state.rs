@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::xml::{Element, Node};
 
 /// Name patterns, with `*` at one end, of cluster properties and node attributes that agents write.
-const ATTRIBUTES: [&str; 7] = [
+const AGENT_ATTRIBUTE_PATTERNS: [&str; 7] = [
     "*_REPL_INFO",     // mysql, mariadb, redis
     "*-data-status",   // pgsql
     "rmq-node-attr-*", // rabbitmq-cluster
@@ -19,45 +19,47 @@ const ATTRIBUTES: [&str; 7] = [
 ];
 
 /// The id prefix of the constraints of DRBD's `crm-fence-peer.sh`.
-const DRBD_FENCE: &str = "drbd-fence-";
+const DRBD_FENCE_PREFIX: &str = "drbd-fence-";
 
 /// The id of a handler's constraint, or the name of an agent's attribute.
-fn key(element: &Element) -> Option<&str> {
+fn state_key(element: &Element) -> Option<&str> {
     if element.is("rsc_location") {
-        return element.id().filter(|id| id.starts_with(DRBD_FENCE));
+        return element.id().filter(|id| id.starts_with(DRBD_FENCE_PREFIX));
     }
     let name = element.get("name").filter(|_| element.is("nvpair"))?;
     let matches = |pattern: &&str| match pattern.strip_prefix('*') {
         Some(suffix) => name.ends_with(suffix),
         None => name.starts_with(pattern.trim_end_matches('*')),
     };
-    ATTRIBUTES.iter().any(matches).then_some(name)
+    AGENT_ATTRIBUTE_PATTERNS.iter().any(matches).then_some(name)
 }
 
-fn is_set(element: &Element) -> bool {
+fn is_attribute_set(element: &Element) -> bool {
     element.is("cluster_property_set") || element.is("instance_attributes")
 }
 
 /// All agent state in a configuration.
-fn items(configuration: &Element) -> impl Iterator<Item = &Element> {
+fn state_elements(configuration: &Element) -> impl Iterator<Item = &Element> {
     let sections = ["crm_config", "nodes", "constraints"].into_iter();
     let sections = sections.filter_map(|name| configuration.child(name));
     let all = sections.flat_map(Element::descendants);
-    all.filter(|element| key(element).is_some())
+    all.filter(|element| state_key(element).is_some())
 }
 
 /// The keys of the agent state that differs between two configurations.
-pub fn changed(before: &Element, after: &Element) -> BTreeSet<String> {
-    let only_in = |one, other| items(one).filter(move |it| !items(other).any(|same| same == *it));
+pub fn changed_keys(before: &Element, after: &Element) -> BTreeSet<String> {
+    let only_in = |one, other| {
+        state_elements(one).filter(move |it| !state_elements(other).any(|same| same == *it))
+    };
     let all = only_in(before, after).chain(only_in(after, before));
-    all.filter_map(key).map(str::to_owned).collect()
+    all.filter_map(state_key).map(str::to_owned).collect()
 }
 
 /// Whether two configurations differ in agent state and in nothing else.
 pub fn is_only_difference(before: &Element, after: &Element) -> bool {
     let rest = |configuration: &Element| {
         let mut rest = configuration.clone();
-        remove(&mut rest, &|it| key(it).is_some());
+        remove(&mut rest, &|it| state_key(it).is_some());
         rest
     };
     before != after && rest(before) == rest(after)
@@ -65,10 +67,13 @@ pub fn is_only_difference(before: &Element, after: &Element) -> bool {
 
 /// Removes matching agent state from a configuration, and the sets that this leaves empty.
 fn remove(parent: &mut Element, is_gone: &dyn Fn(&Element) -> bool) {
-    let is_emptied = |it: &Element| is_set(it) && it.has_children() && it.children().all(is_gone);
+    let is_emptied =
+        |it: &Element| is_attribute_set(it) && it.has_children() && it.children().all(is_gone);
     parent.retain_children(|child| !is_gone(child) && !is_emptied(child));
     for child in parent.children_mut() {
-        if is_set(child) || matches!(child.tag(), "crm_config" | "nodes" | "node" | "constraints") {
+        if is_attribute_set(child)
+            || matches!(child.tag(), "crm_config" | "nodes" | "node" | "constraints")
+        {
             remove(child, is_gone);
         }
     }
@@ -79,7 +84,7 @@ fn remove(parent: &mut Element, is_gone: &dyn Fn(&Element) -> bool) {
 pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<String>) {
     remove(earlier, &|it| {
         let is_current = it.get("rsc").is_none_or(|rsc| has_resource(live, rsc));
-        is_current && key(it).is_some_and(|key| !except.contains(key))
+        is_current && state_key(it).is_some_and(|key| !except.contains(key))
     });
     carry_over(earlier, live, except);
 }
@@ -87,12 +92,12 @@ pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<Stri
 /// Copies the live agent state, apart from the keys in `except`, into a new configuration, as far
 /// as its resources and nodes exist there. Positions are kept, so that nothing appears to change.
 pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<String>) {
-    let is_kept = |it: &Element| key(it).is_some_and(|key| !except.contains(key));
+    let is_kept = |it: &Element| state_key(it).is_some_and(|key| !except.contains(key));
     let constraints = live.child("constraints").into_iter();
     for (index, constraint) in constraints.flat_map(positions) {
         let rsc = constraint.get("rsc");
         if is_kept(constraint) && rsc.is_none_or(|rsc| has_resource(new, rsc)) {
-            put(new.child_or_new("constraints"), index, constraint);
+            upsert_child(new.child_or_new("constraints"), index, constraint);
         }
     }
     if let Some(properties) = live.child("crm_config") {
@@ -108,21 +113,21 @@ pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<St
 }
 
 fn carry_attributes(new: &mut Element, live: &Element, is_kept: &dyn Fn(&Element) -> bool) {
-    for (set_index, set) in positions(live).filter(|(_, it)| is_set(it)) {
+    for (set_index, set) in positions(live).filter(|(_, it)| is_attribute_set(it)) {
         for (index, pair) in positions(set).filter(|(_, it)| is_kept(it)) {
-            let sets = new.children_mut().filter(|it| is_set(it));
+            let sets = new.children_mut().filter(|it| is_attribute_set(it));
             let mut pairs = sets.flat_map(Element::children_mut);
-            if let Some(named) = pairs.find(|it| key(it) == key(pair)) {
+            if let Some(named) = pairs.find(|it| state_key(it) == state_key(pair)) {
                 named.set("value", pair.get("value").unwrap_or_default());
                 continue;
             }
             drop(pairs);
-            let is_home = |it: &Element| is_set(it) && it.id() == set.id();
+            let is_home = |it: &Element| is_attribute_set(it) && it.id() == set.id();
             if !new.children().any(is_home) {
-                put(new, set_index, &set.without_children());
+                upsert_child(new, set_index, &set.without_children());
             }
             let home = new.children_mut().find(|it| is_home(it));
-            put(home.expect("inserted above"), index, pair);
+            upsert_child(home.expect("inserted above"), index, pair);
         }
     }
 }
@@ -133,7 +138,7 @@ fn positions(parent: &Element) -> impl Iterator<Item = (usize, &Element)> {
 }
 
 /// Inserts `child` at `index`, or replaces the child that has its id.
-fn put(parent: &mut Element, index: usize, child: &Element) {
+fn upsert_child(parent: &mut Element, index: usize, child: &Element) {
     if let Some(same) = parent.children_mut().find(|it| it.id() == child.id()) {
         *same = child.clone();
         return;
@@ -148,8 +153,8 @@ fn has_resource(configuration: &Element, id: &str) -> bool {
 }
 
 /// The keys of the agent state in `old` that `new` lacks.
-pub(crate) fn dropped<'a>(old: &'a Element, new: &Element) -> BTreeSet<&'a str> {
-    let kept: BTreeSet<&str> = items(new).filter_map(key).collect();
-    let all = items(old).filter_map(key);
+pub(crate) fn dropped_keys<'a>(old: &'a Element, new: &Element) -> BTreeSet<&'a str> {
+    let kept: BTreeSet<&str> = state_elements(new).filter_map(state_key).collect();
+    let all = state_elements(old).filter_map(state_key);
     all.filter(|key| !kept.contains(key)).collect()
 }

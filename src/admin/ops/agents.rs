@@ -8,14 +8,14 @@ use std::{
 
 use crate::{
     agents,
-    executor::{self, agent::Place},
+    executor::{self, agent::AgentEnvironment},
     failure::Failure,
     fencer,
     terms::{AgentName, CrmExit},
 };
 
 /// Provider name of the built-in agents.
-const OURS: &str = "systole";
+const BUILTIN_PROVIDER: &str = "systole";
 
 /// Supported agent standards.
 pub const STANDARDS: [&str; 5] = ["ocf", "lsb", "service", "systemd", "stonith"];
@@ -35,10 +35,10 @@ pub fn alternatives(kind: &str) -> Result<BTreeSet<String>, Failure> {
 
 /// Omits built-in agents whose name another provider also uses. Clients resolve a name without a
 /// provider to the one provider that has it, and reject ambiguous names.
-pub fn without_doubles(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
-    if provider == OURS {
+pub fn without_duplicate_builtins(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
+    if provider == BUILTIN_PROVIDER {
         let mut others = ocf_providers();
-        others.remove(OURS);
+        others.remove(BUILTIN_PROVIDER);
         let others: BTreeSet<String> = others.iter().flat_map(|it| ocf_agents(it)).collect();
         names.retain(|name| !others.contains(name));
     }
@@ -46,15 +46,15 @@ pub fn without_doubles(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<
 }
 
 /// Omits the built-in provider if another provider has the same agent.
-pub fn without_ours(mut providers: BTreeSet<String>) -> BTreeSet<String> {
+pub fn without_builtin_provider(mut providers: BTreeSet<String>) -> BTreeSet<String> {
     if providers.len() > 1 {
-        providers.remove(OURS);
+        providers.remove(BUILTIN_PROVIDER);
     }
     providers
 }
 
 /// Lists the agents of a standard, optionally limited to one provider.
-pub fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<String>, Failure> {
+pub fn list_agents(standard: &str, provider: Option<&str>) -> Result<BTreeSet<String>, Failure> {
     let names = match (standard, provider) {
         ("ocf", Some(provider)) => ocf_agents(provider),
         ("ocf", None) => ocf_providers()
@@ -62,11 +62,11 @@ pub fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<String>, Fa
             .flat_map(|provider| ocf_agents(provider))
             .collect(),
         ("stonith", _) => fence_agents(),
-        ("lsb", _) => programs(Path::new("/etc/init.d")),
-        ("systemd", _) => units(),
+        ("lsb", _) => list_executables(Path::new("/etc/init.d")),
+        ("systemd", _) => systemd_services(),
         ("service", _) => {
-            let mut names = programs(Path::new("/etc/init.d"));
-            names.extend(units());
+            let mut names = list_executables(Path::new("/etc/init.d"));
+            names.extend(systemd_services());
             names
         }
         _ => BTreeSet::new(),
@@ -101,7 +101,10 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
         .enable_all()
         .build()?;
     let text = runtime
-        .block_on(executor::driver::metadata_text(&place(), &name))
+        .block_on(executor::driver::metadata_text(
+            &agent_search_paths(),
+            &name,
+        ))
         .map_err(|error| {
             Failure::new(
                 CrmExit::NO_SUCH,
@@ -112,7 +115,7 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
 }
 
 /// Returns the local agent search paths, the same as the daemon uses.
-pub fn place() -> Place {
+pub fn agent_search_paths() -> AgentEnvironment {
     let folder = |name: &str, default: &str| {
         PathBuf::from(std::env::var_os(name).unwrap_or_else(|| default.into()))
     };
@@ -125,7 +128,7 @@ pub fn place() -> Place {
     };
     let own_agents = own("SYSTOLE_AGENTS", "agents");
     let fence = own_agents.join("fence");
-    Place {
+    AgentEnvironment {
         node: "localhost".into(),
         ocf_root: folder("OCF_ROOT", "/usr/lib/ocf"),
         own_agents,
@@ -141,11 +144,11 @@ pub fn place() -> Place {
 
 /// Lists installed and built-in fence agents.
 pub fn fence_agents() -> BTreeSet<String> {
-    let place = place();
+    let place = agent_search_paths();
     let own = place.own_agents.join("fence");
     let folders = place.fence_agents.iter().chain(std::iter::once(&own));
     folders
-        .flat_map(|folder| programs(folder))
+        .flat_map(|folder| list_executables(folder))
         .filter(|name| name.starts_with("fence_"))
         .collect()
 }
@@ -157,8 +160,8 @@ pub fn validate_fence_agent(
     params: &BTreeMap<String, String>,
     timeout_ms: u64,
 ) -> Result<(Result<i32, String>, String), Failure> {
-    let place = place();
-    let place = fencer::agent::Place {
+    let place = agent_search_paths();
+    let place = fencer::agent::FenceAgentEnv {
         agents: place.fence_agents.clone(),
         path: place.path(),
         secrets: place.secrets.clone(),
@@ -179,8 +182,8 @@ pub fn validate_fence_agent(
 }
 
 /// Returns the OCF agent directories: the system's, and the built-in one in both layouts.
-fn ocf_folders() -> [std::path::PathBuf; 3] {
-    let place = place();
+fn ocf_dirs() -> [std::path::PathBuf; 3] {
+    let place = agent_search_paths();
     [
         place.ocf_root.join("resource.d"),
         place.own_agents.join("ocf"),
@@ -190,8 +193,8 @@ fn ocf_folders() -> [std::path::PathBuf; 3] {
 
 /// Providers of OCF agents.
 pub fn ocf_providers() -> BTreeSet<String> {
-    let mut names = BTreeSet::from([OURS.to_owned()]);
-    for entry in ocf_folders()
+    let mut names = BTreeSet::from([BUILTIN_PROVIDER.to_owned()]);
+    for entry in ocf_dirs()
         .iter()
         .filter_map(|folder| std::fs::read_dir(folder).ok())
     {
@@ -210,10 +213,12 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     if provider.contains('/') {
         return BTreeSet::new();
     }
-    let folders = ocf_folders();
+    let folders = ocf_dirs();
     let folders = folders.iter().map(|folder| folder.join(provider));
-    let mut names: BTreeSet<String> = folders.flat_map(|folder| programs(&folder)).collect();
-    if provider == OURS {
+    let mut names: BTreeSet<String> = folders
+        .flat_map(|folder| list_executables(&folder))
+        .collect();
+    if provider == BUILTIN_PROVIDER {
         // Built-in agents are part of this binary, even if they are not installed on disk.
         names.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
         names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
@@ -222,7 +227,7 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
 }
 
 /// Lists the executables in a directory.
-fn programs(folder: &Path) -> BTreeSet<String> {
+fn list_executables(folder: &Path) -> BTreeSet<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
@@ -235,7 +240,7 @@ fn programs(folder: &Path) -> BTreeSet<String> {
 }
 
 /// Lists systemd services, based on their unit files.
-fn units() -> BTreeSet<String> {
+fn systemd_services() -> BTreeSet<String> {
     let folders = [
         "/etc/systemd/system",
         "/run/systemd/system",

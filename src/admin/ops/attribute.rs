@@ -12,26 +12,26 @@ use crate::{
     },
     failure::Failure,
     ops::{
-        node::no_node,
-        object::{self, Set},
+        node::unknown_node_error,
+        object::{self, AttributeSetKind},
     },
     terms::CrmExit,
     xml::{Element, id_of},
 };
 
 /// An attribute location, with the attribute set if the caller named one.
-pub struct Place {
+pub struct AttributeLocation {
     section: &'static str,
     /// Node name and id, for node attributes.
     node: Option<(String, String)>,
-    set: Set,
+    set: AttributeSetKind,
     named: Option<String>,
     /// Whether the node is a remote one that has no entry yet.
     new_remote: bool,
 }
 
 /// An attribute found in a location.
-pub struct Found {
+pub struct AttributeMatch {
     pub(crate) set: String,
     /// ID of the `nvpair`.
     pub id: String,
@@ -41,14 +41,14 @@ pub struct Found {
     pub value: String,
 }
 
-impl Place {
+impl AttributeLocation {
     /// Creates a location from a section name.
     pub fn new(
         section: &str,
         node: Option<(String, String)>,
-        set: Set,
+        set: AttributeSetKind,
         named: Option<String>,
-    ) -> Result<Place, Failure> {
+    ) -> Result<AttributeLocation, Failure> {
         const SECTIONS: [&str; 6] = [
             "crm_config",
             "nodes",
@@ -66,7 +66,7 @@ impl Place {
                 ))
                 .cure(format!("use one of {}", SECTIONS.join(", ")))
             })?;
-        Ok(Place {
+        Ok(AttributeLocation {
             section,
             node,
             set,
@@ -76,8 +76,8 @@ impl Place {
     }
 
     /// Sets whether a node entry that has to be created is that of a remote node.
-    pub fn of_new_remote(self, new_remote: bool) -> Place {
-        Place { new_remote, ..self }
+    pub fn with_remote(self, new_remote: bool) -> AttributeLocation {
+        AttributeLocation { new_remote, ..self }
     }
 
     /// Returns the section name.
@@ -86,7 +86,7 @@ impl Place {
     }
 
     /// Whether this location holds node attributes.
-    pub fn of_a_node(&self) -> bool {
+    pub fn is_node_location(&self) -> bool {
         self.node.is_some()
     }
 
@@ -96,7 +96,7 @@ impl Place {
     }
 
     /// Returns all attributes in this location, in document order.
-    pub fn find(&self, root: &Element) -> Vec<Found> {
+    pub fn find(&self, root: &Element) -> Vec<AttributeMatch> {
         let sets: Vec<&Element> = match (self.section, &self.node) {
             ("status", Some((_, id))) => root
                 .child("status")
@@ -123,18 +123,23 @@ impl Place {
         sets.into_iter()
             .filter(named)
             .flat_map(|set| {
-                set.children_named("nvpair").map(move |pair| Found {
-                    set: text(set.id()),
-                    id: text(pair.id()),
-                    name: text(pair.get("name")),
-                    value: text(pair.get("value")),
-                })
+                set.children_named("nvpair")
+                    .map(move |pair| AttributeMatch {
+                        set: text(set.id()),
+                        id: text(pair.id()),
+                        name: text(pair.get("name")),
+                        value: text(pair.get("value")),
+                    })
             })
             .collect()
     }
 
     /// Builds a new attribute with the ids that Pacemaker's tools generate.
-    pub(crate) fn fresh(&self, name: &str, id: Option<&str>) -> Result<Found, Failure> {
+    pub(crate) fn new_attribute(
+        &self,
+        name: &str,
+        id: Option<&str>,
+    ) -> Result<AttributeMatch, Failure> {
         let own = match (self.section, &self.node) {
             ("status", Some((_, id))) => format!("status-{id}"),
             ("nodes", Some((_, id))) => format!("nodes-{id}"),
@@ -145,7 +150,7 @@ impl Place {
             _ => return Err(Failure::usage("no node specified").cure("specify -N NODE")),
         };
         let own = match self.set {
-            Set::Utilization => format!("{own}-utilization"),
+            AttributeSetKind::Utilization => format!("{own}-utilization"),
             _ => own,
         };
         let set = self.named.clone().unwrap_or(own);
@@ -153,7 +158,7 @@ impl Place {
             Some(id) => id.to_owned(),
             None => id_of(&format!("{set}-{name}")),
         };
-        Ok(Found {
+        Ok(AttributeMatch {
             set,
             id,
             name: name.to_owned(),
@@ -162,7 +167,7 @@ impl Place {
     }
 
     /// Builds the command that sets the attribute to `value`.
-    pub fn update(&self, pair: &Found, value: &str) -> Command {
+    pub fn update_command(&self, pair: &AttributeMatch, value: &str) -> Command {
         let tag = match self.section {
             "crm_config" => "cluster_property_set",
             "rsc_defaults" | "op_defaults" => "meta_attributes",
@@ -207,7 +212,7 @@ impl Place {
     }
 
     /// Builds the command that deletes the attribute.
-    pub fn delete(&self, pair: &Found) -> Command {
+    pub fn delete_command(&self, pair: &AttributeMatch) -> Command {
         let section = match self.section {
             "tickets" => "status",
             section => section,
@@ -223,7 +228,7 @@ impl Place {
 
 /// Returns output lines listing all matches of an ambiguous attribute name; empty if it is
 /// unambiguous.
-pub fn doubles(name: &str, found: &[Found]) -> Vec<String> {
+pub fn ambiguous_match_lines(name: &str, found: &[AttributeMatch]) -> Vec<String> {
     if found.len() < 2 {
         return Vec::new();
     }
@@ -234,7 +239,10 @@ pub fn doubles(name: &str, found: &[Found]) -> Vec<String> {
 }
 
 /// Returns the only match, if any. Fails if the name is ambiguous.
-pub fn single<'a>(name: &str, found: &'a [Found]) -> Result<Option<&'a Found>, Failure> {
+pub fn single_match<'a>(
+    name: &str,
+    found: &'a [AttributeMatch],
+) -> Result<Option<&'a AttributeMatch>, Failure> {
     if found.len() < 2 {
         return Ok(found.first());
     }
@@ -247,30 +255,30 @@ pub fn single<'a>(name: &str, found: &'a [Found]) -> Result<Option<&'a Found>, F
 /// Sets an attribute, updating the existing one (`found`) or creating it.
 pub fn set(
     access: &mut dyn Access,
-    place: &Place,
-    found: &[Found],
+    place: &AttributeLocation,
+    found: &[AttributeMatch],
     name: &str,
     id: Option<&str>,
     value: &str,
 ) -> Result<(), Failure> {
-    let command = match single(name, found)? {
-        Some(pair) => place.update(pair, value),
-        None => place.update(&place.fresh(name, id)?, value),
+    let command = match single_match(name, found)? {
+        Some(pair) => place.update_command(pair, value),
+        None => place.update_command(&place.new_attribute(name, id)?, value),
     };
     access.write(command).map(|_| ())
 }
 
 /// Returns the name and id of a node.
-pub fn known(root: &Element, name: &str) -> Result<(String, String), Failure> {
-    if object::node(root, name).is_none() && is_remote(root, name) {
+pub fn resolve_node(root: &Element, name: &str) -> Result<(String, String), Failure> {
+    if object::find_node_element(root, name).is_none() && is_remote(root, name) {
         return Ok((name.to_owned(), name.to_owned()));
     }
-    let entry = object::node(root, name).ok_or_else(|| {
+    let entry = object::find_node_element(root, name).ok_or_else(|| {
         Failure::new(
             CrmExit::NO_SUCH,
             format!("Could not map name={name} to a UUID: No such device or address"),
         )
-        .cure(no_node(root, name).help.unwrap_or_default())
+        .cure(unknown_node_error(root, name).help.unwrap_or_default())
     })?;
     Ok((
         entry.get("uname").unwrap_or(name).to_owned(),
@@ -296,14 +304,14 @@ pub(crate) fn is_remote(root: &Element, name: &str) -> bool {
 
 /// Sets or removes a transient attribute with a single merge, so writers of different attributes
 /// never conflict.
-pub fn transient(
+pub fn set_transient(
     access: &mut dyn Access,
     uname: &str,
     id: &str,
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    let place = node_state::Place::new(id, uname);
+    let place = node_state::NodeIdentity::new(id, uname);
     let mut command = status::attribute::set(&place, None, name, value);
     command.flags.score = value.is_some();
     command.origin.client = "attrd_updater".to_owned();
@@ -318,10 +326,11 @@ mod tests {
     fn only_new_remote_node_entry_has_type_remote() {
         let kind = |name: &str, id: &str, new_remote| {
             let node = Some((name.to_owned(), id.to_owned()));
-            let place = Place::new("nodes", node, Set::Params, None).expect("a section");
-            let place = place.of_new_remote(new_remote);
-            let pair = place.fresh("a", None).expect("a pair");
-            let entry = place.update(&pair, "1").input.expect("an entry");
+            let place = AttributeLocation::new("nodes", node, AttributeSetKind::Params, None)
+                .expect("a section");
+            let place = place.with_remote(new_remote);
+            let pair = place.new_attribute("a", None).expect("a pair");
+            let entry = place.update_command(&pair, "1").input.expect("an entry");
             entry.get("type").map(str::to_owned)
         };
         assert_eq!(kind("r", "r", true).as_deref(), Some("remote"));

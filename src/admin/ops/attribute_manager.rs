@@ -2,15 +2,18 @@
 //! CIB, and private attributes, which never are.
 
 use crate::{
-    access::{Access, question},
-    attributes::{Answer, Refusal, Request, Wait, Which},
+    access::{Access, send_request},
+    attributes::{AckMode, AttributeRejection, AttributeResponse, AttributeSelector, Request},
     failure::Failure,
     terms::CrmExit,
 };
 
 /// Sends a request to the attribute manager.
-pub fn ask(access: &mut dyn Access, request: &Request) -> Result<Answer, Failure> {
-    question(access, request.clone())
+pub fn send_attribute_request(
+    access: &mut dyn Access,
+    request: &Request,
+) -> Result<AttributeResponse, Failure> {
+    send_request(access, request.clone())
 }
 
 /// Sets or deletes a transient attribute on a running cluster. Returns false if there is no running
@@ -26,17 +29,17 @@ pub fn set(
         return Ok(false);
     }
     let request = Request::Update {
-        which: Which::Name(name.to_owned()),
+        which: AttributeSelector::Name(name.to_owned()),
         node: Some(node.into()),
         value: value.map(str::to_owned),
         dampening_ms: None,
         both: false,
         set_id: set_id.map(str::to_owned),
         private: false,
-        wait: Wait::Written,
+        wait: AckMode::Written,
     };
-    match ask(access, &request) {
-        Ok(answer) => done(answer).map(|()| true),
+    match send_attribute_request(access, &request) {
+        Ok(answer) => check_response(answer).map(|()| true),
         Err(failure) if failure.exit == CrmExit::INSUFFICIENT_PRIV => Ok(false),
         Err(failure) => Err(failure),
     }
@@ -49,10 +52,13 @@ pub fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<String> {
         node: Some(node.into()),
         all: false,
     };
-    let answer = access.live().then(|| ask(access, &request).ok()).flatten();
+    let answer = access
+        .live()
+        .then(|| send_attribute_request(access, &request).ok())
+        .flatten();
     match answer {
         // Deleted attributes read as empty; treat them as unset so that the tool's default applies.
-        Some(Answer::Values(values)) => values
+        Some(AttributeResponse::Values(values)) => values
             .into_iter()
             .map(|(_, value)| value)
             .find(|value| !value.is_empty()),
@@ -61,19 +67,19 @@ pub fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<String> {
 }
 
 /// Converts a rejected request into an error.
-pub fn done(answer: Answer) -> Result<(), Failure> {
+pub fn check_response(answer: AttributeResponse) -> Result<(), Failure> {
     match answer {
-        Answer::Refused(why) => Err(refused(&why)),
-        Answer::Done | Answer::Values(_) => Ok(()),
+        AttributeResponse::Refused(why) => Err(rejection_error(&why)),
+        AttributeResponse::Done | AttributeResponse::Values(_) => Ok(()),
     }
 }
 
 /// Maps a rejection to an error with the exit code that the tools use.
-pub fn refused(why: &Refusal) -> Failure {
+pub fn rejection_error(why: &AttributeRejection) -> Failure {
     let exit = match why {
-        Refusal::Unknown(_) | Refusal::UnknownNode(_) => CrmExit::NO_SUCH,
-        Refusal::Pattern { .. } => CrmExit::USAGE,
-        Refusal::Unwritten { .. } => CrmExit::ERROR,
+        AttributeRejection::Unknown(_) | AttributeRejection::UnknownNode(_) => CrmExit::NO_SUCH,
+        AttributeRejection::Pattern { .. } => CrmExit::USAGE,
+        AttributeRejection::Unwritten { .. } => CrmExit::ERROR,
     };
     Failure::new(exit, why.to_string())
 }

@@ -1,27 +1,27 @@
 //! Cluster-wide queries: the DC, quorum and node reports.
 
 use crate::{
-    access::{Access, question, unexpected},
+    access::{Access, send_request, unexpected_response},
     cib::Cib,
     failure::Failure,
     policy::facts::Facts,
-    rpc::{AdminAnswer, AdminRequest, CheckupRequest, ClusterStatus, NodeReport},
+    rpc::{AdminRequest, AdminResponse, ClusterStatus, HealthReportRequest, NodeHealthReport},
 };
 
 /// Fetches the cluster status from the daemon.
 pub fn cluster_status(access: &mut dyn Access) -> Result<ClusterStatus, Failure> {
     match access.ask(AdminRequest::Status)? {
-        AdminAnswer::Status(status) => Ok(*status),
-        other => Err(unexpected(&other)),
+        AdminResponse::Status(status) => Ok(*status),
+        other => Err(unexpected_response(&other)),
     }
 }
 
 /// Fetches a report from each node.
-pub fn reports(
+pub fn fetch_node_reports(
     access: &mut dyn Access,
-    request: CheckupRequest,
-) -> Result<Vec<NodeReport>, Failure> {
-    question(access, request)
+    request: HealthReportRequest,
+) -> Result<Vec<NodeHealthReport>, Failure> {
+    send_request(access, request)
 }
 
 /// Returns the name and id of the DC.

@@ -6,28 +6,28 @@ use std::collections::BTreeSet;
 
 use super::agent_state;
 use crate::{
-    access::{Access, unexpected},
+    access::{Access, unexpected_response},
     cib::{Cib, config::moves::Move, upgrade},
     clock,
     failure::Failure,
     language::Document,
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
     xml::{Element, Limits, parse},
 };
 
 pub use crate::raft::HistoryEntry;
 
-use super::configuration::Session;
+use super::configuration::ConfigSession;
 
 /// Fetches history entries, replacing node ids with node names.
-pub fn entries(
+pub fn fetch_entries(
     access: &mut dyn Access,
     request: AdminRequest,
 ) -> Result<Vec<HistoryEntry>, Failure> {
     let mut entries = match access.ask(request)? {
-        AdminAnswer::History(entries) => entries,
-        other => return Err(unexpected(&other)),
+        AdminResponse::History(entries) => entries,
+        other => return Err(unexpected_response(&other)),
     };
     let root = access.cib()?.into_root();
     let nodes = root.descend(&["configuration", "nodes"]).into_iter();
@@ -45,8 +45,8 @@ pub fn entries(
 }
 
 /// Fetches the change with this number.
-pub fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry, Failure> {
-    let mut found = entries(access, AdminRequest::Show { number })?;
+pub fn fetch_entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry, Failure> {
+    let mut found = fetch_entries(access, AdminRequest::Show { number })?;
     found.pop().ok_or_else(|| {
         Failure::new(
             CrmExit::NO_SUCH,
@@ -56,7 +56,7 @@ pub fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry, Failu
 }
 
 /// Returns the configuration after a change.
-pub fn configuration(entry: &HistoryEntry) -> Result<Element, Failure> {
+pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
     let number = entry.number;
     let Some(text) = &entry.configuration else {
         return Err(Failure::new(
@@ -94,7 +94,11 @@ pub fn with_nodes_of(mut then: Element, now: &Element) -> Element {
 
 /// Replaces the session's configuration with an earlier one, keeping the current nodes and the
 /// current agent state, except for the keys in `reverted`.
-pub fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<String>) {
+pub fn restore_configuration(
+    session: &mut ConfigSession,
+    then: Element,
+    reverted: &BTreeSet<String>,
+) {
     let now = session.document.configuration().clone();
     let mut whole = session.base.root().clone();
     *whole.child_or_new("configuration") = with_nodes_of(then, &now);
@@ -105,7 +109,7 @@ pub fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<String>)
 }
 
 /// Formats the author of a change, with the uid reported by the kernel.
-pub fn author(entry: &HistoryEntry) -> String {
+pub fn format_author(entry: &HistoryEntry) -> String {
     match (entry.user.as_str(), entry.uid) {
         ("", None) => "the cluster".to_owned(),
         ("", Some(uid)) => format!("uid {uid}"),
@@ -126,7 +130,7 @@ pub struct Wish {
 }
 
 /// Returns the move and ban constraints with their author and time, which are unknown offline.
-pub fn wishes(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
+pub fn move_constraints(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
     let moves = Move::all(cib.root(), clock::wall_s());
     let ids: Vec<String> = moves.iter().map(|it| it.id.clone()).collect();
     let entries = if ids.is_empty() || !access.live() {
@@ -134,7 +138,7 @@ pub fn wishes(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
     } else {
         // A user who cannot read the history still sees the constraints.
         match access.ask(AdminRequest::About { ids }) {
-            Ok(AdminAnswer::History(entries)) => entries,
+            Ok(AdminResponse::History(entries)) => entries,
             _ => Vec::new(),
         }
     };
@@ -144,7 +148,7 @@ pub fn wishes(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
             .rev()
             .find(|entry| entry.objects.iter().any(|object| object.id == what.id));
         Wish {
-            by: entry.map(author),
+            by: entry.map(format_author),
             since_s: entry.map(|entry| entry.time_s),
             what,
         }

@@ -16,21 +16,21 @@ use super::agents;
 
 /// A configuration being edited.
 #[derive(Debug)]
-pub struct Session {
+pub struct ConfigSession {
     /// The CIB at the start of the session.
     pub base: Cib,
     /// The configuration with the pending changes.
     pub document: Document,
 }
 
-impl Session {
+impl ConfigSession {
     /// Starts a session from a CIB.
     pub fn new(base: Cib) -> Self {
         let configuration = base
             .configuration()
             .cloned()
             .unwrap_or_else(|| Element::new("configuration"));
-        Session {
+        ConfigSession {
             document: Document::new(configuration),
             base,
         }
@@ -64,7 +64,7 @@ impl Session {
 
 /// Parses statements and normalizes parameter names to the agent's spelling, since users also write
 /// `cidr-netmask`.
-pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
+pub(crate) fn parse_statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
     let mut objects = parse_all(source)?;
     let mut known = BTreeMap::new();
     for object in &mut objects {
@@ -81,7 +81,7 @@ pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
             };
             let name = dashed.replace('-', "_");
             // Fencer parameters are recognized without agent metadata.
-            if name.starts_with("pcmk_") || is_known(&mut known, &agent, &name, dashed) {
+            if name.starts_with("pcmk_") || has_only_parameter(&mut known, &agent, &name, dashed) {
                 pair.set("name", &name);
             }
         }
@@ -90,7 +90,7 @@ pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
 }
 
 /// Whether an agent has a parameter `name` and no parameter `other`.
-fn is_known(
+fn has_only_parameter(
     asked: &mut BTreeMap<String, Vec<String>>,
     agent: &AgentName,
     name: &str,
@@ -107,9 +107,9 @@ fn is_known(
 }
 
 /// Parses statements and adds them to the document atomically.
-pub fn put(document: &mut Document, source: &str, mode: Mode) -> Result<(), Failure> {
+pub fn add_statements(document: &mut Document, source: &str, mode: Mode) -> Result<(), Failure> {
     let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-    let objects = statements(source).map_err(wrong)?;
+    let objects = parse_statements(source).map_err(wrong)?;
     let mut changed = document.clone();
     changed.put_all(objects, mode).map_err(|error| {
         let exit = if error.message.starts_with("there is already") {
@@ -125,13 +125,13 @@ pub fn put(document: &mut Document, source: &str, mode: Mode) -> Result<(), Fail
 
 /// Replaces the objects in `ids` (all objects if empty) with the edited text; objects missing from
 /// the text are deleted. Returns the dependent objects that were also removed.
-pub fn rewrite(
+pub fn replace_objects(
     document: &mut Document,
     ids: &[String],
     source: &str,
 ) -> Result<Vec<String>, Failure> {
     let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-    let objects = statements(source).map_err(wrong)?;
+    let objects = parse_statements(source).map_err(wrong)?;
     let mut changed = document.clone();
     if ids.is_empty() {
         changed.replace_all(objects).map_err(wrong)?;
@@ -175,10 +175,14 @@ pub(crate) fn edit(
     access: &mut dyn Access,
     work: impl FnOnce(&mut Document) -> Result<(), Failure>,
 ) -> Result<bool, Failure> {
-    let mut session = Session::new(access.cib()?);
+    let mut session = ConfigSession::new(access.cib()?);
     work(&mut session.document)?;
     let new = session.changed();
     // `ms` creates what the current schema calls a promotable clone.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     access.apply_patch(session.base.root(), &new)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ConfigSession as Session;

@@ -13,18 +13,18 @@ use crate::{
 };
 
 use super::{
-    facts::{facts_of, places},
+    facts::{active_locations, facts_of},
     node::put_attribute,
-    object::{self, Set},
-    resource::{holds_back, may_act, put_meta, ruling},
+    object::{self, AttributeSetKind},
+    resource::{allows_management, is_more_restrictive, meta_attribute_owner, put_meta},
 };
 
 /// The attributes that determine whether the cluster manages a resource.
-const NAMES: [&str; 2] = ["maintenance", "is-managed"];
+const MANAGEMENT_ATTRIBUTES: [&str; 2] = ["maintenance", "is-managed"];
 
 /// The attribute that the operator is setting.
 #[derive(Debug, Clone, Copy)]
-pub enum Asked<'a> {
+pub enum RequestedAttribute<'a> {
     /// A meta attribute of a resource.
     Resource {
         /// The resource id.
@@ -42,7 +42,7 @@ pub enum Asked<'a> {
 
 /// A conflicting attribute that stays in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rival {
+pub struct ConflictingAttribute {
     /// The resource or node that has it.
     pub(crate) whose: String,
     /// The attribute name.
@@ -52,10 +52,10 @@ pub struct Rival {
     of_node: bool,
 }
 
-impl Rival {
+impl ConflictingAttribute {
     /// Describes the attribute's effect and the command that clears it.
-    fn line(&self) -> String {
-        let Rival {
+    fn describe(&self) -> String {
+        let ConflictingAttribute {
             whose, name, value, ..
         } = self;
         let alone = || "unmanaged".to_owned();
@@ -71,39 +71,39 @@ impl Rival {
     }
 }
 
-impl fmt::Display for Rival {
+impl fmt::Display for ConflictingAttribute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={} of {}", self.name, self.value, self.whose)
     }
 }
 
 /// Returns the attributes that conflict with the requested one.
-pub fn of(root: &Element, asked: Asked<'_>) -> Vec<Rival> {
+pub fn find_conflicts(root: &Element, asked: RequestedAttribute<'_>) -> Vec<ConflictingAttribute> {
     let mut found = Vec::new();
     match asked {
-        Asked::Resource { id, name, value } => {
-            let ruling = ruling(root, id).ok();
-            let element = ruling.and_then(|id| object::resource(root, &id));
+        RequestedAttribute::Resource { id, name, value } => {
+            let ruling = meta_attribute_owner(root, id).ok();
+            let element = ruling.and_then(|id| object::find_resource_element(root, &id));
             if let Some((element, _)) = element {
-                beside(element, name, value, &mut found);
+                collect_resource_conflicts(element, name, value, &mut found);
             }
         }
-        Asked::Node(node) => {
+        RequestedAttribute::Node(node) => {
             // Resources running on other nodes are unmanaged for unrelated reasons.
             let facts = facts_of(&Cib::new(root.clone()));
-            resources(root, &mut found);
+            collect_all_conflicts(root, &mut found);
             found.retain(|rival| {
-                let places = places(&facts, &rival.whose);
+                let places = active_locations(&facts, &rival.whose);
                 let mut names = places.iter().map(|(at, _)| facts.nodes[*at].name.as_str());
                 places.is_empty() || names.any(|name| name.eq_ignore_ascii_case(node))
             });
         }
-        Asked::Cluster => {
-            resources(root, &mut found);
+        RequestedAttribute::Cluster => {
+            collect_all_conflicts(root, &mut found);
             let nodes = root.descend(&["configuration", "nodes"]).into_iter();
             for node in nodes.flat_map(Element::children) {
-                let own = object::get(node, Set::Params, "maintenance");
-                found.extend(own.map(|value| Rival {
+                let own = object::get_nvpair(node, AttributeSetKind::Params, "maintenance");
+                found.extend(own.map(|value| ConflictingAttribute {
                     whose: node.get("uname").unwrap_or_default().to_owned(),
                     name: "maintenance".to_owned(),
                     value: value.to_owned(),
@@ -116,29 +116,29 @@ pub fn of(root: &Element, asked: Asked<'_>) -> Vec<Rival> {
 }
 
 /// Describes other attributes that keep the requested change from taking effect.
-fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
-    let Asked::Resource { id, name, value } = asked else {
+fn describe_blockers(cib: &Cib, asked: RequestedAttribute<'_>) -> Vec<String> {
+    let RequestedAttribute::Resource { id, name, value } = asked else {
         return Vec::new();
     };
     let root = cib.root();
-    let mut found = of(root, asked);
+    let mut found = find_conflicts(root, asked);
     // Only a permissive change can be blocked.
     let wanted = match name {
         "target-role" => Role::parse(value) != Some(Role::Stopped),
-        _ => may_act(name, value),
+        _ => allows_management(name, value),
     };
-    found.retain(|it| wanted && (it.name == name || !may_act(&it.name, &it.value)));
-    let mut lines: Vec<String> = found.iter().map(Rival::line).collect();
+    found.retain(|it| wanted && (it.name == name || !allows_management(&it.name, &it.value)));
+    let mut lines: Vec<String> = found.iter().map(ConflictingAttribute::describe).collect();
     if name == "target-role" || !wanted {
         return lines;
     }
     // An ancestor may be unmanaged as a whole; for each attribute, the nearest value applies.
-    let family = family(root, id);
-    for name in NAMES {
+    let family = self_and_ancestors(root, id);
+    for name in MANAGEMENT_ATTRIBUTES {
         let mut said = family.iter().enumerate();
-        let nearest = said.find_map(|(at, element)| Some((at, own(element, name)?)));
-        let held = nearest.filter(|(at, it)| *at > 0 && !may_act(&it.name, &it.value));
-        lines.extend(held.map(|(_, it)| it.line()));
+        let nearest = said.find_map(|(at, element)| Some((at, own_conflict(element, name)?)));
+        let held = nearest.filter(|(at, it)| *at > 0 && !allows_management(&it.name, &it.value));
+        lines.extend(held.map(|(_, it)| it.describe()));
     }
     if facts_of(cib).options.maintenance_mode {
         let line = "the cluster is in maintenance mode and manages no resources; to change that, run: \
@@ -149,20 +149,20 @@ fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
 }
 
 /// Returns a resource (or its clone) and its ancestors, nearest first.
-fn family<'a>(root: &'a Element, id: &str) -> Vec<&'a Element> {
+fn self_and_ancestors<'a>(root: &'a Element, id: &str) -> Vec<&'a Element> {
     let mut found = Vec::new();
-    let ruling = ruling(root, id).unwrap_or_default();
-    let mut next = object::resource(root, &ruling);
+    let ruling = meta_attribute_owner(root, id).unwrap_or_default();
+    let mut next = object::find_resource_element(root, &ruling);
     while let Some((element, parent)) = next {
         found.push(element);
-        next = parent.and_then(|parent| object::resource(root, parent.id()?));
+        next = parent.and_then(|parent| object::find_resource_element(root, parent.id()?));
     }
     found
 }
 
 /// The result of setting a meta attribute.
 #[derive(Debug)]
-pub struct Put {
+pub struct SetMetaOutcome {
     /// Whether the CIB changed.
     pub changed: bool,
     /// Notes on the attributes that still block the resources.
@@ -175,19 +175,21 @@ pub fn set_meta(
     ids: &[String],
     name: &str,
     value: &str,
-    gone: &[Rival],
-) -> Result<Put, Failure> {
+    gone: &[ConflictingAttribute],
+) -> Result<SetMetaOutcome, Failure> {
     let mut after = None;
     let changed = edit(access, |root| {
         let mut each = ids.iter();
         each.try_for_each(|id| put_meta(root, id, name, Some(value)))?;
-        remove(root, gone);
+        remove_conflicts(root, gone);
         after = Some(Cib::new(root.clone()));
         Ok(())
     })?;
     let all = ids.iter().zip(after.iter().cycle());
-    let held = all.flat_map(|(id, cib)| holding(cib, Asked::Resource { id, name, value }));
-    Ok(Put {
+    let held = all.flat_map(|(id, cib)| {
+        describe_blockers(cib, RequestedAttribute::Resource { id, name, value })
+    });
+    Ok(SetMetaOutcome {
         changed,
         held: held.collect(),
     })
@@ -198,49 +200,65 @@ pub fn set_maintenance(
     access: &mut dyn Access,
     node: &str,
     on: bool,
-    gone: &[Rival],
+    gone: &[ConflictingAttribute],
 ) -> Result<bool, Failure> {
     let value = if on { "on" } else { "off" };
     edit(access, |root| {
-        put_attribute(root, Set::Params, node, "maintenance", Some(value));
-        remove(root, gone);
+        put_attribute(
+            root,
+            AttributeSetKind::Params,
+            node,
+            "maintenance",
+            Some(value),
+        );
+        remove_conflicts(root, gone);
         Ok(())
     })
 }
 
 /// Removes conflicting attributes.
-pub fn remove(root: &mut Element, rivals: &[Rival]) {
+pub fn remove_conflicts(root: &mut Element, rivals: &[ConflictingAttribute]) {
     let none = Default::default();
-    for Rival { whose, name, .. } in rivals.iter().filter(|rival| !rival.of_node) {
+    for ConflictingAttribute { whose, name, .. } in rivals.iter().filter(|rival| !rival.of_node) {
         object::with_resource(root, whose, &mut |element| {
-            object::put(element, Set::Meta, name, None, "", &none);
+            object::put_nvpair(element, AttributeSetKind::Meta, name, None, "", &none);
         });
     }
-    for Rival { whose, name, .. } in rivals.iter().filter(|rival| rival.of_node) {
-        put_attribute(root, Set::Params, whose, name, None);
+    for ConflictingAttribute { whose, name, .. } in rivals.iter().filter(|rival| rival.of_node) {
+        put_attribute(root, AttributeSetKind::Params, whose, name, None);
     }
 }
 
 /// Collects the conflicting attributes of a resource and its members.
-fn beside(element: &Element, name: &str, value: &str, found: &mut Vec<Rival>) {
+fn collect_resource_conflicts(
+    element: &Element,
+    name: &str,
+    value: &str,
+    found: &mut Vec<ConflictingAttribute>,
+) {
     let other = match name {
         "maintenance" => Some("is-managed"),
         "is-managed" => Some("maintenance"),
         _ => None,
     };
-    found.extend(other.and_then(|other| own(element, other)));
+    found.extend(other.and_then(|other| own_conflict(element, other)));
     for member in members(element) {
-        let same = own(member, name).filter(|own| holds_back(name, &own.value, value));
+        let same =
+            own_conflict(member, name).filter(|own| is_more_restrictive(name, &own.value, value));
         found.extend(same.filter(|_| element.is("group")));
-        beside(member, name, value, found);
+        collect_resource_conflicts(member, name, value, found);
     }
 }
 
 /// Collects the conflicting attributes of all resources.
-fn resources(root: &Element, found: &mut Vec<Rival>) {
-    fn below(parent: &Element, found: &mut Vec<Rival>) {
+fn collect_all_conflicts(root: &Element, found: &mut Vec<ConflictingAttribute>) {
+    fn below(parent: &Element, found: &mut Vec<ConflictingAttribute>) {
         for element in members(parent).filter(|element| !element.is("template")) {
-            found.extend(NAMES.into_iter().filter_map(|name| own(element, name)));
+            found.extend(
+                MANAGEMENT_ATTRIBUTES
+                    .into_iter()
+                    .filter_map(|name| own_conflict(element, name)),
+            );
             below(element, found);
         }
     }
@@ -254,9 +272,9 @@ fn members(element: &Element) -> impl Iterator<Item = &Element> {
     all.filter(|child| object::is_resource(child.tag()))
 }
 
-fn own(element: &Element, name: &str) -> Option<Rival> {
-    let value = object::get(element, Set::Meta, name)?;
-    Some(Rival {
+fn own_conflict(element: &Element, name: &str) -> Option<ConflictingAttribute> {
+    let value = object::get_nvpair(element, AttributeSetKind::Meta, name)?;
+    Some(ConflictingAttribute {
         whose: element.id().unwrap_or_default().to_owned(),
         name: name.to_owned(),
         value: value.to_owned(),

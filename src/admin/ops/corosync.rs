@@ -4,11 +4,11 @@
 use crate::xml::Element;
 
 /// The suggested alternative.
-pub const INSTEAD: &str = "mount the disk on one node and export it to the others (cib-examples/nfs-drbd.crm), or keep \
+pub const ALTERNATIVE_HINT: &str = "mount the disk on one node and export it to the others (cib-examples/nfs-drbd.crm), or keep \
      this cluster on Pacemaker";
 
 /// Returns why the resource can never start, or `None` if it does not need Corosync.
-pub fn needed(primitive: &Element) -> Option<&'static str> {
+pub fn why_requires_corosync(primitive: &Element) -> Option<&'static str> {
     let part = |name: &str| primitive.get(name).unwrap_or_default();
     let ocf = part("class") == "ocf";
     match part("type") {

@@ -5,10 +5,10 @@ use crate::{
     cib::Cib,
     clock,
     failure::Failure,
-    ops::resource::no_resource,
+    ops::resource::unknown_resource_error,
     policy::{
         NodeIdx, RscIdx,
-        facts::{self, Facts, Kind},
+        facts::{self, Facts, ResourceKind},
     },
     terms::{CrmExit, OcfExit, Role},
 };
@@ -34,7 +34,7 @@ pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
 
 /// Finds a resource by id. Accepts a numbered instance; the id of a cloned resource gives its first
 /// instance.
-pub fn find(facts: &Facts, id: &str) -> Option<RscIdx> {
+pub fn find_resource(facts: &Facts, id: &str) -> Option<RscIdx> {
     facts.rsc_by_id(id).or_else(|| {
         let mut all = facts.top.iter().flat_map(|top| facts.descend(*top));
         all.find(|rsc| facts.rscs[*rsc].xml_id == id)
@@ -42,9 +42,9 @@ pub fn find(facts: &Facts, id: &str) -> Option<RscIdx> {
 }
 
 /// Like `find`, but fails if the resource does not exist.
-pub fn found(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
-    find(facts, id).ok_or_else(|| {
-        let failure = no_resource(cib.root(), id);
+pub fn require_resource(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
+    find_resource(facts, id).ok_or_else(|| {
+        let failure = unknown_resource_error(cib.root(), id);
         Failure {
             message: format!("Resource '{id}' not found"),
             ..failure
@@ -53,7 +53,7 @@ pub fn found(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
 }
 
 /// Finds a node by name, ignoring case.
-pub fn known_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx, Failure> {
+pub fn require_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx, Failure> {
     let mut order = facts.node_order.iter().copied();
     order
         .find(|node| facts.nodes[*node].name.as_str().eq_ignore_ascii_case(name))
@@ -64,7 +64,7 @@ pub fn known_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx, F
 }
 
 /// Rejects a clone instance id: instances are dynamic, so configuration applies to all of them.
-pub fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> {
+pub fn reject_instance_id(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> {
     let it = &facts.rscs[rsc];
     let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
     if in_clone && it.xml_id != id && it.id == id {
@@ -81,14 +81,14 @@ pub fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> 
 /// clone's instances matches all of them.
 ///
 /// Quirk: the last instance is listed first.
-pub fn places(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
-    let Some(rsc) = find(facts, id) else {
+pub fn active_locations(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
+    let Some(rsc) = find_resource(facts, id) else {
         return Vec::new();
     };
     let it = &facts.rscs[rsc];
     // A cloned group has the instance number in its own id; its configured id matches all
     // instances.
-    let shared = it.id != id && it.xml_id == id && goes_by(facts, rsc, id);
+    let shared = it.id != id && it.xml_id == id && is_recorded_as(facts, rsc, id);
     let instances = if shared || it.clone_facts().is_some() {
         let clone = if shared { facts.top_of(rsc) } else { rsc };
         let depth_of = |instance: &RscIdx| member_named(facts, *instance, id);
@@ -116,7 +116,7 @@ pub fn places(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
 /// Returns the nodes where a resource or any of its children is active.
 pub fn nodes_of(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
     let mut out = Vec::new();
-    for leaf in leaves(facts, rsc) {
+    for leaf in leaf_primitives(facts, rsc) {
         for node in &facts.rscs[leaf].active {
             if !out.contains(node) {
                 out.push(*node);
@@ -128,8 +128,8 @@ pub fn nodes_of(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
 
 /// Returns the primitives of a resource. A bundle's containers, addresses and connections come
 /// before the resources inside it.
-pub fn leaves(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
-    let Kind::Bundle(bundle) = &facts.rscs[rsc].kind else {
+pub fn leaf_primitives(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
+    let ResourceKind::Bundle(bundle) = &facts.rscs[rsc].kind else {
         return facts.leaves(rsc);
     };
     let outside = bundle.replicas.iter().flat_map(|replica| {
@@ -150,7 +150,7 @@ fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
 
 /// Whether the operation history records an instance under this name. Old histories include the
 /// instance number, in which case the name matches the first instance.
-fn goes_by(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
+fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut known = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     known.all(|entry| entry.recorded.id() == id)
 }

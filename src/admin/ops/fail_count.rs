@@ -7,10 +7,10 @@ use crate::{
     xml::Element,
 };
 
-use super::{attribute, node::no_node, object, resource};
+use super::{attribute, node::unknown_node_error, object, resource};
 
 /// Selects fail counts.
-pub struct Failures {
+pub struct FailCountSelector {
     /// The resource.
     pub rsc: String,
     /// The operation and its interval; `None` selects all operations.
@@ -19,16 +19,16 @@ pub struct Failures {
     pub node: String,
 }
 
-impl Failures {
+impl FailCountSelector {
     /// Returns the part of the attribute name that follows `fail-count-`.
-    fn shown_name(&self) -> String {
+    fn attribute_suffix(&self) -> String {
         match &self.operation {
             Some((name, ms)) => format!("{}#{name}_{ms}", self.rsc),
             None => self.rsc.clone(),
         }
     }
 
-    fn counts(&self, name: &str, prefix: &str) -> bool {
+    fn matches_attribute(&self, name: &str, prefix: &str) -> bool {
         let Some(rest) = name
             .strip_prefix(prefix)
             .and_then(|rest| rest.strip_prefix('-'))
@@ -44,8 +44,9 @@ impl Failures {
     }
 
     /// Returns the node's id and the names and values of its transient attributes.
-    fn found(&self, root: &Element) -> Result<(String, Vec<(String, String)>), Failure> {
-        let (_, id) = attribute::known(root, &self.node).map_err(|_| no_node(root, &self.node))?;
+    fn node_attributes(&self, root: &Element) -> Result<(String, Vec<(String, String)>), Failure> {
+        let (_, id) = attribute::resolve_node(root, &self.node)
+            .map_err(|_| unknown_node_error(root, &self.node))?;
         let sets: Vec<&Element> = root
             .child("status")
             .and_then(|status| status.child_by_id("node_state", &id))
@@ -60,48 +61,50 @@ impl Failures {
     }
 
     /// Returns the total fail count in the format of Pacemaker's tools.
-    pub fn told(&self, access: &mut dyn Access, quiet: bool) -> Result<String, Failure> {
+    pub fn format_total(&self, access: &mut dyn Access, quiet: bool) -> Result<String, Failure> {
         let root = access.cib()?.into_root();
-        let (_, pairs) = self.found(&root)?;
+        let (_, pairs) = self.node_attributes(&root)?;
         let counts = pairs
             .iter()
-            .filter(|(name, _)| self.counts(name, "fail-count"))
+            .filter(|(name, _)| self.matches_attribute(name, "fail-count"))
             .map(|(_, value)| Score::parse(value).unwrap_or_default());
         let sum = counts.fold(Score::default(), |sum, count| sum + count);
         Ok(if quiet {
             sum.to_string()
         } else {
-            let name = self.shown_name();
+            let name = self.attribute_suffix();
             format!("scope=status  name=fail-count-{name} value={sum}")
         })
     }
 
     /// Clears the fail counts.
-    pub fn forget(&self, access: &mut dyn Access) -> Result<(), Failure> {
+    pub fn clear(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let root = access.cib()?.into_root();
-        if object::resource(&root, &self.rsc).is_none() {
+        if object::find_resource_element(&root, &self.rsc).is_none() {
             return Err(Failure::new(
                 CrmExit::NO_SUCH,
                 format!("Resource '{}' not found", self.rsc),
             ));
         }
-        let (id, pairs) = self.found(&root)?;
+        let (id, pairs) = self.node_attributes(&root)?;
         let uname = self.node.clone();
         // Clear the failure history together with the count, or the failure would be counted again.
         if self.operation.is_none() {
             resource::clean_up(access, Some(&self.rsc), Some(&uname), false)?;
         } else {
             access::edit(access, |root| {
-                self.forget_result(root, &id);
+                self.clear_last_failure(root, &id);
                 Ok(())
             })?;
         }
         // Also clear a count that was set manually without any failure.
         let root = access.cib()?.into_root();
-        let (_, left) = self.found(&root).unwrap_or((id.clone(), pairs));
+        let (_, left) = self.node_attributes(&root).unwrap_or((id.clone(), pairs));
         for (name, _) in left {
-            if self.counts(&name, "fail-count") || self.counts(&name, "last-failure") {
-                attribute::transient(access, &uname, &id, &name, None)?;
+            if self.matches_attribute(&name, "fail-count")
+                || self.matches_attribute(&name, "last-failure")
+            {
+                attribute::set_transient(access, &uname, &id, &name, None)?;
             }
         }
         Ok(())
@@ -109,7 +112,7 @@ impl Failures {
 
     /// Removes the last failure from the history of node `id` if it belongs to the selected
     /// operation.
-    fn forget_result(&self, root: &mut Element, id: &str) {
+    fn clear_last_failure(&self, root: &mut Element, id: &str) {
         let Some((name, ms)) = &self.operation else {
             return;
         };

@@ -2,13 +2,13 @@
 //! start or stop; it works if its agent's `monitor` succeeds.
 
 use crate::{
-    executor::{Invocation, Outcome, agent::Place},
+    executor::{Invocation, Outcome, agent::AgentEnvironment},
     fencer::{self, Device},
     terms::{ExecStatus, OcfExit},
 };
 
 /// Runs the fence agent for a resource action.
-pub(super) async fn run(place: &Place, call: &Invocation) -> Outcome {
+pub(super) async fn run(place: &AgentEnvironment, call: &Invocation) -> Outcome {
     let action = match call.task.as_str() {
         "start" | "monitor" => "monitor",
         "validate-all" => "validate-all",
@@ -25,7 +25,7 @@ pub(super) async fn run(place: &Place, call: &Invocation) -> Outcome {
         params: call.params.iter().cloned().collect(),
         provides_unfencing: false,
     };
-    let fences = fencer::agent::Place {
+    let fences = fencer::agent::FenceAgentEnv {
         agents: place.fence_agents.clone(),
         path: place.path(),
         secrets: place.secrets.clone(),

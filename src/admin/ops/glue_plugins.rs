@@ -2,7 +2,7 @@
 //! (`stonith:external/sbd`). The plugins are not supported; most have an equivalent fence agent.
 
 /// Plugin name prefixes and their replacements. The first matching prefix applies.
-const INSTEAD: &[(&str, &str)] = &[
+const REPLACEMENTS: &[(&str, &str)] = &[
     (
         "external/sbd",
         "stonith:fence_sbd params devices=/dev/disk/by-id/...",
@@ -100,11 +100,13 @@ const INSTEAD: &[(&str, &str)] = &[
 ];
 
 /// Returns the replacement for a device of this type, or `None` if it is not a plugin.
-pub fn instead(kind: &str) -> Option<&'static str> {
+pub fn replacement_for(kind: &str) -> Option<&'static str> {
     if kind.starts_with("fence_") {
         return None;
     }
-    let known = INSTEAD.iter().find(|(begin, _)| kind.starts_with(begin));
+    let known = REPLACEMENTS
+        .iter()
+        .find(|(begin, _)| kind.starts_with(begin));
     Some(known.map_or(
         "a fence agent for the same hardware: crm ra list stonith",
         |(_, instead)| instead,

@@ -6,29 +6,29 @@ use crate::{
     cib::{config::members, upgrade},
     clock,
     failure::Failure,
-    language::{Document, Mode, Object, Place, SECTIONS, SyntaxError, secret},
+    language::{Document, Mode, Object, ObjectSection, SECTIONS, SyntaxError, secret},
     terms::CrmExit,
     xml::{Element, Limits, parse},
 };
 
 use super::{
     agent_state,
-    configuration::{Session, put, statements},
+    configuration::{ConfigSession, add_statements, parse_statements},
     safeguards,
 };
 
 /// The input format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Language {
+pub enum InputFormat {
     /// crm shell syntax.
     Crm,
     /// XML.
     Xml,
 }
 
-impl Language {
+impl InputFormat {
     /// Detects the format of a text.
-    pub fn of(source: &str) -> Self {
+    pub fn detect(source: &str) -> Self {
         match source.trim_start().starts_with('<') {
             true => Self::Xml,
             false => Self::Crm,
@@ -38,7 +38,7 @@ impl Language {
 
 /// What happens to objects that are not in the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum LoadMode {
     /// They are kept.
     Update,
     /// They are deleted, except for nodes and the state written by agents and fence handlers.
@@ -47,33 +47,34 @@ pub enum How {
 
 /// An input text.
 #[derive(Debug, Clone, Copy)]
-pub struct Text<'a> {
+pub struct LoadInput<'a> {
     /// The name used in error messages, such as the file name.
     pub name: &'a str,
     /// The text.
     pub source: &'a str,
     /// The input format.
-    pub language: Language,
+    pub language: InputFormat,
 }
 
 /// Loads a text into the session. On a running cluster (`live`), nodes that are not members are
 /// skipped. Returns notes for the user.
 pub fn load(
-    session: &mut Session,
-    text: &Text<'_>,
-    how: How,
+    session: &mut ConfigSession,
+    text: &LoadInput<'_>,
+    how: LoadMode,
     live: bool,
 ) -> Result<Vec<String>, Failure> {
-    let Text { name, source, .. } = *text;
+    let LoadInput { name, source, .. } = *text;
     let old = session.document.configuration().clone();
     let mut strangers = Vec::new();
     match (text.language, how) {
-        (Language::Xml, How::Update) => {
+        (InputFormat::Xml, LoadMode::Update) => {
             let mut objects = xml_objects(source, name)?;
             let mut changed = session.document.clone();
             if live {
                 let known = changed.nodes();
-                strangers = names_of(objects.extract_if(.., |object| is_stranger(object, &known)));
+                strangers =
+                    names_of(objects.extract_if(.., |object| is_non_member_node(object, &known)));
             }
             changed.put_all(objects, Mode::Update).map_err(|error| {
                 Failure::new(CrmExit::CONFIG, format!("{name}: {error}"))
@@ -81,11 +82,15 @@ pub fn load(
             })?;
             session.document = changed;
         }
-        (Language::Xml, How::Replace) => strangers = replace_by_xml(session, source, name, live)?,
-        (Language::Crm, How::Update) => put(&mut session.document, source, Mode::Update)?,
-        (Language::Crm, How::Replace) => {
+        (InputFormat::Xml, LoadMode::Replace) => {
+            strangers = replace_by_xml(session, source, name, live)?
+        }
+        (InputFormat::Crm, LoadMode::Update) => {
+            add_statements(&mut session.document, source, Mode::Update)?
+        }
+        (InputFormat::Crm, LoadMode::Replace) => {
             let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-            let objects = statements(source).map_err(wrong)?;
+            let objects = parse_statements(source).map_err(wrong)?;
             let mut changed = session.document.clone();
             changed.replace_all(objects).map_err(wrong)?;
             keep_nodes(&mut changed, &session.document);
@@ -100,19 +105,23 @@ pub fn load(
              {strangers}"
         ));
     }
-    if how == How::Replace {
+    if how == LoadMode::Replace {
         notes.extend(keep_agent_state(session, &old));
-        let removed = safeguards::removed(&old, session.document.configuration(), clock::wall_s());
+        let removed =
+            safeguards::removed_safeguards(&old, session.document.configuration(), clock::wall_s());
         notes.extend(removed.iter().map(|text| format!("{name} {text}")));
     }
     Ok(notes)
 }
 
 /// Carries agent state over from `old`. Returns a note if the input had different values.
-fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
+fn keep_agent_state(session: &mut ConfigSession, old: &Element) -> Option<String> {
     let mut new = session.document.configuration().clone();
     agent_state::carry_over(&mut new, old, &BTreeSet::new());
-    let kept = Vec::from_iter(agent_state::changed(session.document.configuration(), &new));
+    let kept = Vec::from_iter(agent_state::changed_keys(
+        session.document.configuration(),
+        &new,
+    ));
     if kept.is_empty() {
         return None;
     }
@@ -125,12 +134,12 @@ fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
 
 /// Replaces the configuration with XML. Returns the names of nodes that are not in the cluster.
 fn replace_by_xml(
-    session: &mut Session,
+    session: &mut ConfigSession,
     source: &str,
     name: &str,
     live: bool,
 ) -> Result<Vec<String>, Failure> {
-    let root = parsed(source, name)?;
+    let root = parse_document(source, name)?;
     let configuration = match root.tag() {
         "configuration" => Some(&root),
         _ => root.child("configuration"),
@@ -147,7 +156,7 @@ fn replace_by_xml(
     let mut changed = Document::new(configuration);
     let mut strangers = Vec::new();
     if live {
-        strangers = keep_machines(&mut changed, &session.document);
+        strangers = keep_cluster_members(&mut changed, &session.document);
     } else if changed.nodes().is_empty() {
         keep_nodes(&mut changed, &session.document);
     }
@@ -171,7 +180,7 @@ fn keep_nodes(changed: &mut Document, old: &Document) {
 
 /// Keeps the cluster's own members when the document was written for other nodes. Returns the names
 /// of the nodes that are not in the cluster.
-fn keep_machines(changed: &mut Document, old: &Document) -> Vec<String> {
+fn keep_cluster_members(changed: &mut Document, old: &Document) -> Vec<String> {
     let mut configuration = changed.configuration().clone();
     let new = configuration.child("nodes").cloned();
     let is_remote = |node: &Element| node.get("type") == Some("remote");
@@ -198,9 +207,9 @@ fn nodes_of(document: &Document) -> impl Iterator<Item = &Element> {
 
 /// Whether the object is a node that is not a cluster member. Remote nodes are part of the
 /// configuration.
-fn is_stranger(object: &Object, known: &[String]) -> bool {
+fn is_non_member_node(object: &Object, known: &[String]) -> bool {
     let name = object.id();
-    object.place == Place::Node
+    object.place == ObjectSection::Node
         && object.element.get("type") != Some("remote")
         && !known.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
@@ -210,7 +219,7 @@ fn names_of(objects: impl Iterator<Item = Object>) -> Vec<String> {
 }
 
 /// Parses the document. A complete CIB with an older schema is upgraded to the latest one.
-fn parsed(source: &str, file: &str) -> Result<Element, Failure> {
+fn parse_document(source: &str, file: &str) -> Result<Element, Failure> {
     let root = parse(source, &Limits::CIB).map_err(|error| {
         Failure::new(CrmExit::DATA, format!("{file}: {error}"))
             .cure("nothing was changed; correct the file and load it again")
@@ -223,7 +232,7 @@ fn parsed(source: &str, file: &str) -> Result<Element, Failure> {
 
 /// The objects of an XML document: a CIB, a configuration, a section, or one object.
 fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
-    let root = parsed(source, file)?;
+    let root = parse_document(source, file)?;
     let configuration = match root.tag() {
         "cib" => root
             .child("configuration")
@@ -234,7 +243,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
         | "op_defaults" | "acls" | "alerts" | "fencing-topology" => {
             Element::new("configuration").with_child(root)
         }
-        tag => match Place::of_tag(tag) {
+        tag => match ObjectSection::of_tag(tag) {
             Some(place) => Element::new("configuration")
                 .with_child(Element::new(place.section()).with_child(root)),
             None => {
@@ -260,14 +269,16 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             ));
         }
         if section.is("fencing-topology") {
-            found.push(Object::of(Place::Topology, section.clone()));
+            found.push(Object::of(ObjectSection::Topology, section.clone()));
             continue;
         }
         for element in section.children() {
             let place = match section.tag() {
-                "rsc_defaults" => Some(Place::RscDefaults),
-                "op_defaults" => Some(Place::OpDefaults),
-                _ => Place::of_tag(element.tag()).filter(|place| section.is(place.section())),
+                "rsc_defaults" => Some(ObjectSection::RscDefaults),
+                "op_defaults" => Some(ObjectSection::OpDefaults),
+                _ => {
+                    ObjectSection::of_tag(element.tag()).filter(|place| section.is(place.section()))
+                }
             };
             let Some(place) = place else {
                 return Err(Failure::new(
@@ -283,7 +294,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             };
             let mut element = element.clone();
             // Schemas before 2.0 used this type for members.
-            if place == Place::Node && element.get("type") == Some("normal") {
+            if place == ObjectSection::Node && element.get("type") == Some("normal") {
                 element.unset("type");
             }
             found.push(Object::of(place, element));

@@ -3,25 +3,25 @@
 use std::net::SocketAddr;
 
 use crate::{
-    access::{Access, unexpected},
+    access::{Access, unexpected_response},
     failure::Failure,
     raft::Member,
-    rpc::{AdminAnswer, AdminRequest, ClusterStatus, PathState, PathStatus},
+    rpc::{AdminRequest, AdminResponse, ClusterStatus, PathState, PathStatus},
     terms::{CrmExit, NodeId},
 };
 
 /// The membership as seen from this node.
-pub struct Ring {
+pub struct MembershipView {
     /// The status reported by the daemon.
     pub status: ClusterStatus,
 }
 
-impl Ring {
+impl MembershipView {
     /// Fetches the membership from the local daemon.
-    pub fn read(access: &mut dyn Access) -> Result<Self, Failure> {
+    pub fn fetch(access: &mut dyn Access) -> Result<Self, Failure> {
         match access.ask(AdminRequest::Status) {
-            Ok(AdminAnswer::Status(status)) => Ok(Ring { status: *status }),
-            Ok(other) => Err(unexpected(&other)),
+            Ok(AdminResponse::Status(status)) => Ok(MembershipView { status: *status }),
+            Ok(other) => Err(unexpected_response(&other)),
             // Clients expect a single exit code for all errors.
             Err(failure) => Err(Failure {
                 exit: CrmExit::ERROR,
@@ -36,17 +36,17 @@ impl Ring {
     }
 
     /// Whether `member` is the local node.
-    pub fn is_me(&self, member: &Member) -> bool {
+    pub fn is_local(&self, member: &Member) -> bool {
         member.id == self.status.me
     }
 
     /// Returns the local node.
-    pub fn me(&self) -> Option<&Member> {
-        self.members().iter().find(|member| self.is_me(member))
+    pub fn local_member(&self) -> Option<&Member> {
+        self.members().iter().find(|member| self.is_local(member))
     }
 
     /// Returns the address in use to reach a member; `None` if it is unreachable.
-    pub(crate) fn path(&self, id: NodeId) -> Option<SocketAddr> {
+    pub(crate) fn active_address(&self, id: NodeId) -> Option<SocketAddr> {
         let (_, path) = self.status.paths.iter().find(|(node, _)| *node == id)?;
         *path
     }
@@ -62,19 +62,27 @@ impl Ring {
     /// decide.
     pub fn is_linked(&self, member: &Member, number: usize) -> bool {
         let link = self.link(member, number);
-        link.map_or(self.is_here(member), |link| link.state == PathState::Up)
+        link.map_or(self.is_in_partition(member), |link| {
+            link.state == PathState::Up
+        })
     }
 
     /// Whether a member is in the same partition as this node.
-    pub fn is_here(&self, member: &Member) -> bool {
-        self.is_me(member) || self.path(member.id).is_some()
+    pub fn is_in_partition(&self, member: &Member) -> bool {
+        self.is_local(member) || self.active_address(member.id).is_some()
     }
 
     /// Whether a local link is healthy: at least one peer is reachable, and all reachable peers are
     /// reachable over it.
-    pub fn is_sound(&self, number: usize) -> bool {
-        let others = || self.members().iter().filter(|member| !self.is_me(member));
-        let mut here = others().filter(|member| self.is_here(member)).peekable();
+    pub fn is_link_healthy(&self, number: usize) -> bool {
+        let others = || {
+            self.members()
+                .iter()
+                .filter(|member| !self.is_local(member))
+        };
+        let mut here = others()
+            .filter(|member| self.is_in_partition(member))
+            .peekable();
         match here.peek() {
             Some(_) => here.all(|member| self.is_linked(member, number)),
             None => others().next().is_none(),
@@ -84,13 +92,13 @@ impl Ring {
     /// Returns the total votes and the votes in this partition.
     pub fn votes(&self) -> (usize, usize) {
         let voters = self.members().iter().filter(|member| member.role.votes());
-        let here = voters.clone().filter(|member| self.is_here(member));
+        let here = voters.clone().filter(|member| self.is_in_partition(member));
         (voters.count(), here.count())
     }
 
     /// Returns the ring id, made of the leader and the term. It changes whenever the membership
     /// view does.
-    pub(crate) fn id(&self) -> String {
+    pub(crate) fn ring_id(&self) -> String {
         let leader = self.status.leader.unwrap_or(self.status.me);
         format!("{leader}.{:x}", self.status.term.0)
     }

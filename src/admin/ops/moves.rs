@@ -14,14 +14,14 @@ use crate::{
 };
 
 use super::{
-    facts::{facts_of, known_node, running_on},
+    facts::{facts_of, require_node, running_on},
     object,
-    resource::no_resource,
+    resource::unknown_resource_error,
 };
 
 /// A move or ban request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Aim {
+pub struct MoveRequest {
     /// True to move to the node, false to ban from it.
     pub prefer: bool,
     /// The node; `None` moves the resource away from its current node.
@@ -32,7 +32,7 @@ pub struct Aim {
 
 /// The result of a move or ban.
 #[derive(Debug)]
-pub struct Aimed {
+pub struct MoveOutcome {
     /// Whether the CIB changed.
     pub changed: bool,
     /// A note explaining why nothing can start on the target node yet.
@@ -45,12 +45,13 @@ pub struct Aimed {
 pub fn relocate(
     access: &mut dyn Access,
     id: &str,
-    aim: &Aim,
+    aim: &MoveRequest,
     force: bool,
-) -> Result<Aimed, Failure> {
+) -> Result<MoveOutcome, Failure> {
     let cib = access.cib()?;
     let root = cib.root();
-    let (element, _) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+    let (element, _) =
+        object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
     let cloned = matches!(element.tag(), "clone" | "master" | "bundle");
     let facts = facts_of(&cib);
     let current = running_on(&facts, id);
@@ -76,8 +77,8 @@ pub fn relocate(
                 .cure("name another node, or use --force to keep it there"),
         );
     }
-    let changed = put(access, id, &node, prefer, aim.until.as_deref())?;
-    let waits = out_of_use(&facts, &node).filter(|_| prefer).map(|state| {
+    let changed = add_move_constraint(access, id, &node, prefer, aim.until.as_deref())?;
+    let waits = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {
         format!(
             "{node} {state}: {id} will move there when the node is available, unless you run crm \
              resource clear {id} first"
@@ -89,7 +90,7 @@ pub fn relocate(
         .map(|until| format!("{until}, or until "));
     let until = until.unwrap_or_default();
     let banned = || format!("{id} is banned from {node} until {until}crm resource clear {id}");
-    Ok(Aimed {
+    Ok(MoveOutcome {
         changed,
         waits,
         banned: (!prefer).then(banned),
@@ -97,8 +98,8 @@ pub fn relocate(
 }
 
 /// Returns why nothing can start on a node, if that is the case.
-fn out_of_use(facts: &Facts, node: &str) -> Option<&'static str> {
-    let node = &facts.nodes[known_node(facts, node).ok()?];
+fn why_node_unusable(facts: &Facts, node: &str) -> Option<&'static str> {
+    let node = &facts.nodes[require_node(facts, node).ok()?];
     match node {
         node if node.unclean => Some("must be fenced first"),
         node if !node.online => Some("is offline"),
@@ -110,7 +111,7 @@ fn out_of_use(facts: &Facts, node: &str) -> Option<&'static str> {
 
 /// Resolves a node name, whether the node is configured or only has a status entry.
 pub fn node_named(cib: &Cib, name: &str) -> Option<String> {
-    if let Some(node) = object::node(cib.root(), name) {
+    if let Some(node) = object::find_node_element(cib.root(), name) {
         return node.get("uname").map(str::to_owned);
     }
     let facts = facts_of(cib);
@@ -120,7 +121,7 @@ pub fn node_named(cib: &Cib, name: &str) -> Option<String> {
 
 /// Adds a constraint that moves a resource to a node (`prefer`) or bans it, until a given time or
 /// permanently. Removes earlier conflicting move and ban constraints.
-pub(crate) fn put(
+pub(crate) fn add_move_constraint(
     access: &mut dyn Access,
     id: &str,
     node: &str,
@@ -137,8 +138,9 @@ pub(crate) fn put(
         constraints.retain_children(|child| {
             !Move::of(child, now_s).is_some_and(|other| other.rsc == id && other.is_over(now_s))
         });
-        constraints.retain_children(|child| !made_by_us(child, id, (!prefer).then_some(node)));
-        constraints.push(wanted_place(id, node, prefer, until));
+        constraints
+            .retain_children(|child| !is_move_constraint(child, id, (!prefer).then_some(node)));
+        constraints.push(build_move_constraint(id, node, prefer, until));
         Ok(())
     })
 }
@@ -146,22 +148,22 @@ pub(crate) fn put(
 /// Removes a resource's move and ban constraints for one node or all nodes.
 pub fn clear(access: &mut dyn Access, id: &str, node: Option<&str>) -> Result<bool, Failure> {
     edit(access, |root| {
-        object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+        object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
         root.child_or_new("configuration")
             .child_or_new("constraints")
-            .retain_children(|child| !made_by_us(child, id, node));
+            .retain_children(|child| !is_move_constraint(child, id, node));
         Ok(())
     })
 }
 
 /// Returns the default expiry time of a move (`move-lifetime`); `None` if moves are permanent.
-pub fn usual_end(root: &Element) -> Option<String> {
+pub fn default_expiry(root: &Element) -> Option<String> {
     let usual = options::span_ms(&Cib::new(root.clone()), "move-lifetime") / 1000;
-    (usual > 0).then(|| end_after(usual))
+    (usual > 0).then(|| expiry_after(usual))
 }
 
 /// Builds the constraint that `crm_resource --move` and `--ban` create.
-pub fn wanted_place(id: &str, node: &str, prefer: bool, until: Option<&str>) -> Element {
+pub fn build_move_constraint(id: &str, node: &str, prefer: bool, until: Option<&str>) -> Element {
     // Use Pacemaker's ids. Each node can have its own ban with its own lifetime.
     let (score, own, parts) = if prefer {
         let parts = ["rule", "expr", "lifetime-end"].map(|part| format!("cli-prefer-{part}-{id}"));
@@ -203,7 +205,7 @@ pub fn wanted_place(id: &str, node: &str, prefer: bool, until: Option<&str>) -> 
 
 /// Whether a constraint was created by moving or banning this resource and, if `node` is given,
 /// refers to that node.
-pub fn made_by_us(constraint: &Element, rsc: &str, node: Option<&str>) -> bool {
+pub fn is_move_constraint(constraint: &Element, rsc: &str, node: Option<&str>) -> bool {
     let Some(id) = constraint.id() else {
         return false;
     };
@@ -221,7 +223,7 @@ pub fn made_by_us(constraint: &Element, rsc: &str, node: Option<&str>) -> bool {
 }
 
 /// Returns the time `seconds` from now, formatted for a constraint.
-pub fn end_after(seconds: u64) -> String {
+pub fn expiry_after(seconds: u64) -> String {
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
     DateTime::from_epoch(clock::wall_s().saturating_add(seconds)).to_string()
 }

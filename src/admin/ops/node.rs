@@ -11,10 +11,10 @@ use crate::{
     xml::Element,
 };
 
-use super::object::{self, Set};
+use super::object::{self, AttributeSetKind};
 
 /// Returns the error for an unknown node.
-pub fn no_node(root: &Element, name: &str) -> Failure {
+pub fn unknown_node_error(root: &Element, name: &str) -> Failure {
     let nodes = root.descend(&["configuration", "nodes"]);
     let names: Vec<&str> = nodes
         .into_iter()
@@ -28,17 +28,17 @@ pub fn no_node(root: &Element, name: &str) -> Failure {
 }
 
 /// Fails if there is no such node.
-pub fn known(access: &mut dyn Access, name: &str) -> Result<(), Failure> {
+pub fn ensure_node_exists(access: &mut dyn Access, name: &str) -> Result<(), Failure> {
     let root = access.cib()?.into_root();
-    attribute::known(&root, name)
+    attribute::resolve_node(&root, name)
         .map(drop)
-        .map_err(|_| no_node(&root, name))
+        .map_err(|_| unknown_node_error(&root, name))
 }
 
 /// Sets or removes a permanent node attribute. Returns whether anything changed.
 pub fn set(
     access: &mut dyn Access,
-    set: Set,
+    set: AttributeSetKind,
     node: &str,
     name: &str,
     value: Option<&str>,
@@ -61,7 +61,7 @@ pub fn set_transient(
         return Ok(false);
     }
     edit(access, |root| {
-        let id = object::node(root, node).and_then(Element::id);
+        let id = object::find_node_element(root, node).and_then(Element::id);
         let id = id.unwrap_or(node).to_owned();
         object::put_transient(root, &id, node, name, value);
         Ok(())
@@ -73,23 +73,35 @@ pub fn standby(access: &mut dyn Access, node: &str, until_reboot: bool) -> Resul
     if until_reboot {
         set_transient(access, node, "standby", Some("on"))
     } else {
-        set(access, Set::Params, node, "standby", Some("on"))
+        set(
+            access,
+            AttributeSetKind::Params,
+            node,
+            "standby",
+            Some("on"),
+        )
     }
 }
 
 /// Takes a node out of standby.
 pub fn online(access: &mut dyn Access, node: &str) -> Result<bool, Failure> {
     let root = access.cib()?.into_root();
-    let id = object::node(&root, node).and_then(Element::id);
+    let id = object::find_node_element(&root, node).and_then(Element::id);
     let mut changed = false;
-    if object::transient(&root, id.unwrap_or(node), "standby").is_some() {
+    if object::get_transient(&root, id.unwrap_or(node), "standby").is_some() {
         changed = set_transient(access, node, "standby", None)?;
     }
-    Ok(set(access, Set::Params, node, "standby", Some("off"))? || changed)
+    Ok(set(
+        access,
+        AttributeSetKind::Params,
+        node,
+        "standby",
+        Some("off"),
+    )? || changed)
 }
 
 /// Builds the request that fences a node by rebooting it.
-pub fn fencing(node: &str) -> AdminRequest {
+pub fn fence_request(node: &str) -> AdminRequest {
     AdminRequest::Fence {
         node: node.to_owned(),
         action: fencer::Action::Reboot,
@@ -98,7 +110,7 @@ pub fn fencing(node: &str) -> AdminRequest {
 }
 
 /// Returns the names of the member nodes, excluding remote nodes.
-pub fn members(root: &Element) -> Vec<String> {
+pub fn member_names(root: &Element) -> Vec<String> {
     let nodes = root.descend(&["configuration", "nodes"]).into_iter();
     nodes
         .flat_map(|nodes| nodes.children_named("node"))
@@ -110,13 +122,16 @@ pub fn members(root: &Element) -> Vec<String> {
 /// Sets or removes a permanent node attribute.
 pub(crate) fn put_attribute(
     root: &mut Element,
-    set: Set,
+    set: AttributeSetKind,
     node: &str,
     name: &str,
     value: Option<&str>,
 ) {
-    let used = object::used(root);
-    if value.is_some() && object::node(root, node).is_none() && attribute::is_remote(root, node) {
+    let used = object::used_ids(root);
+    if value.is_some()
+        && object::find_node_element(root, node).is_none()
+        && attribute::is_remote(root, node)
+    {
         // Without a type, the entry would be treated as a cluster member.
         let entry = Element::new("node")
             .with("id", node)
@@ -129,7 +144,7 @@ pub(crate) fn put_attribute(
     object::with_node(root, node, |entry| {
         let prefix = format!("nodes-{}", entry.id().unwrap_or(node));
         let own = match set {
-            Set::Utilization => format!("{prefix}-utilization"),
+            AttributeSetKind::Utilization => format!("{prefix}-utilization"),
             _ => prefix.clone(),
         };
         // Use the ids that Pacemaker's tools generate: nodes-ID and nodes-ID-NAME.
@@ -141,7 +156,7 @@ pub(crate) fn put_attribute(
         {
             entry.push(Element::new(set.tag()).with("id", &own));
         }
-        object::put(entry, set, name, value, &prefix, &used);
+        object::put_nvpair(entry, set, name, value, &prefix, &used);
     });
 }
 

@@ -6,7 +6,7 @@ use crate::xml::{Element, id_of};
 
 /// The kind of attribute set that holds an nvpair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Set {
+pub enum AttributeSetKind {
     /// Resource parameters or node attributes.
     Params,
     /// Meta attributes.
@@ -15,19 +15,22 @@ pub enum Set {
     Utilization,
 }
 
-impl Set {
+impl AttributeSetKind {
     /// Returns the XML element name.
     pub fn tag(self) -> &'static str {
         match self {
-            Set::Params => "instance_attributes",
-            Set::Meta => "meta_attributes",
-            Set::Utilization => "utilization",
+            AttributeSetKind::Params => "instance_attributes",
+            AttributeSetKind::Meta => "meta_attributes",
+            AttributeSetKind::Utilization => "utilization",
         }
     }
 }
 
 /// Finds a resource by id, together with its parent resource, if any.
-pub fn resource<'a>(root: &'a Element, id: &str) -> Option<(&'a Element, Option<&'a Element>)> {
+pub fn find_resource_element<'a>(
+    root: &'a Element,
+    id: &str,
+) -> Option<(&'a Element, Option<&'a Element>)> {
     fn below<'a>(parent: &'a Element, id: &str) -> Option<(&'a Element, Option<&'a Element>)> {
         for child in parent.children() {
             if child.id() == Some(id) && is_resource(child.tag()) {
@@ -53,7 +56,7 @@ pub fn is_resource(tag: &str) -> bool {
 }
 
 /// Returns the value of an nvpair, ignoring sets with rules.
-pub fn get<'a>(owner: &'a Element, set: Set, name: &str) -> Option<&'a str> {
+pub fn get_nvpair<'a>(owner: &'a Element, set: AttributeSetKind, name: &str) -> Option<&'a str> {
     owner
         .children_named(set.tag())
         .filter(|set| set.child("rule").is_none())
@@ -89,9 +92,9 @@ pub fn with_resource(root: &mut Element, id: &str, work: &mut dyn FnMut(&mut Ele
 }
 
 /// Sets or removes an nvpair.
-pub(crate) fn put(
+pub(crate) fn put_nvpair(
     owner: &mut Element,
-    set: Set,
+    set: AttributeSetKind,
     name: &str,
     value: Option<&str>,
     prefix: &str,
@@ -116,11 +119,11 @@ pub(crate) fn put(
         return;
     }
     if !owner.children().any(holds) {
-        let id = free(format!("{prefix}-{}", set.tag()), used);
+        let id = unused_id(format!("{prefix}-{}", set.tag()), used);
         owner.push(Element::new(set.tag()).with("id", id));
     }
     if let Some(found) = owner.children_mut().find(|child| holds(child)) {
-        let id = free(format!("{}-{name}", found.id().unwrap_or(prefix)), used);
+        let id = unused_id(format!("{}-{name}", found.id().unwrap_or(prefix)), used);
         found.push(
             Element::new("nvpair")
                 .with("id", id)
@@ -130,7 +133,7 @@ pub(crate) fn put(
     }
 }
 
-fn free(wanted: String, used: &BTreeSet<String>) -> String {
+fn unused_id(wanted: String, used: &BTreeSet<String>) -> String {
     let wanted = id_of(&wanted);
     let mut id = wanted.clone();
     let mut number = 0;
@@ -142,7 +145,7 @@ fn free(wanted: String, used: &BTreeSet<String>) -> String {
 }
 
 /// Returns all ids in use.
-pub(crate) fn used(root: &Element) -> BTreeSet<String> {
+pub(crate) fn used_ids(root: &Element) -> BTreeSet<String> {
     root.child("configuration")
         .into_iter()
         .flat_map(Element::descendants)
@@ -152,7 +155,7 @@ pub(crate) fn used(root: &Element) -> BTreeSet<String> {
 }
 
 /// Finds a node entry by name.
-pub fn node<'a>(root: &'a Element, name: &str) -> Option<&'a Element> {
+pub fn find_node_element<'a>(root: &'a Element, name: &str) -> Option<&'a Element> {
     let nodes = root.descend(&["configuration", "nodes"])?;
     nodes.children().find(|node| {
         node.get("uname")
@@ -218,7 +221,7 @@ pub fn put_transient(
     match at {
         Some(pair) => pair.set("value", value),
         None => {
-            let id = free(format!("status-{node_id}-{name}"), &BTreeSet::new());
+            let id = unused_id(format!("status-{node_id}-{name}"), &BTreeSet::new());
             set.push(
                 Element::new("nvpair")
                     .with("id", id)
@@ -230,7 +233,7 @@ pub fn put_transient(
 }
 
 /// The value of a transient attribute.
-pub fn transient<'a>(root: &'a Element, node_id: &str, name: &str) -> Option<&'a str> {
+pub fn get_transient<'a>(root: &'a Element, node_id: &str, name: &str) -> Option<&'a str> {
     let state = root
         .child("status")?
         .children()

@@ -9,11 +9,11 @@ use crate::{
 
 /// Whether the cluster is idle: no actions are pending or required.
 pub fn is_settled(cib: &Cib) -> bool {
-    left(cib).is_none()
+    describe_remaining_actions(cib).is_none()
 }
 
 /// Summarizes the pending or required actions; `None` if the cluster is idle.
-pub fn left(cib: &Cib) -> Option<String> {
+pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     let mut input = clock::input_at(clock::wall_s());
     input.causes = false;
     let outcome = schedule(cib.root(), &input);

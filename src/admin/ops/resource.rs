@@ -6,29 +6,29 @@ use crate::{
         Cib, Command,
         status::{
             cleanup, history,
-            node_state::{NodeState, Place},
-            record::{self, Counting, Execution},
+            node_state::{NodeIdentity, NodeState},
+            record::{self, Execution, FailCountOffsets},
         },
     },
     clock,
     failure::Failure,
     language::meant,
-    node::reports::flatten,
+    node::reports::flatten_transactions,
     ops::{
-        facts::{facts_of, found, known_node},
-        node::no_node,
+        facts::{facts_of, require_node, require_resource},
+        node::unknown_node_error,
     },
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     terms::{
         AgentName, CrmExit, ExecStatus, FEATURE_SET, OcfExit, OpKey, Role, TransitionKey, text,
     },
     xml::Element,
 };
 
-use super::object::{self, Set};
+use super::object::{self, AttributeSetKind};
 
 /// Returns the error for an unknown resource, suggesting a similar name.
-pub fn no_resource(root: &Element, id: &str) -> Failure {
+pub fn unknown_resource_error(root: &Element, id: &str) -> Failure {
     let resources = root.descend(&["configuration", "resources"]);
     let names: Vec<&str> = resources
         .into_iter()
@@ -45,8 +45,9 @@ pub fn no_resource(root: &Element, id: &str) -> Failure {
 
 /// Returns the resource whose meta attributes apply: the clone for a cloned resource, otherwise the
 /// resource itself.
-pub(crate) fn ruling(root: &Element, id: &str) -> Result<String, Failure> {
-    let (element, parent) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+pub(crate) fn meta_attribute_owner(root: &Element, id: &str) -> Result<String, Failure> {
+    let (element, parent) =
+        object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
     Ok(match parent {
         Some(parent) if matches!(parent.tag(), "clone" | "master") => parent.id(),
         _ => element.id(),
@@ -63,51 +64,58 @@ pub(crate) fn put_meta(
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    let id = ruling(root, id)?;
-    let used = object::used(root);
+    let id = meta_attribute_owner(root, id)?;
+    let used = object::used_ids(root);
     object::with_resource(root, &id, &mut |element| {
-        object::put(element, Set::Meta, name, value, &id, &used);
+        object::put_nvpair(element, AttributeSetKind::Meta, name, value, &id, &used);
         if let Some(value) = value {
-            give_way(element, name, value);
+            remove_member_overrides(element, name, value);
         }
     });
     Ok(())
 }
 
-fn give_way(element: &mut Element, name: &str, asked: &str) {
+fn remove_member_overrides(element: &mut Element, name: &str, asked: &str) {
     // A clone and its child are treated as one resource, whichever is named.
     let one = !element.is("group");
     for member in element
         .children_mut()
         .filter(|child| object::is_resource(child.tag()))
     {
-        let own = object::get(member, Set::Meta, name);
-        if own.is_some_and(|own| one || stands_against(name, own, asked)) {
-            object::put(member, Set::Meta, name, None, "", &Default::default());
+        let own = object::get_nvpair(member, AttributeSetKind::Meta, name);
+        if own.is_some_and(|own| one || is_more_permissive(name, own, asked)) {
+            object::put_nvpair(
+                member,
+                AttributeSetKind::Meta,
+                name,
+                None,
+                "",
+                &Default::default(),
+            );
         }
-        give_way(member, name, asked);
+        remove_member_overrides(member, name, asked);
     }
 }
 
 /// Whether a member's own value is more restrictive than the value requested for its parent.
-pub(crate) fn holds_back(name: &str, own: &str, asked: &str) -> bool {
+pub(crate) fn is_more_restrictive(name: &str, own: &str, asked: &str) -> bool {
     match name {
-        "target-role" => goes(own) < goes(asked),
-        _ => !may_act(name, own) && may_act(name, asked),
+        "target-role" => target_role_rank(own) < target_role_rank(asked),
+        _ => !allows_management(name, own) && allows_management(name, asked),
     }
 }
 
 /// Whether a member's own value is more permissive, so that the group as a whole would not follow
 /// the request.
-fn stands_against(name: &str, own: &str, asked: &str) -> bool {
+fn is_more_permissive(name: &str, own: &str, asked: &str) -> bool {
     match name {
-        "target-role" | "is-managed" | "maintenance" => holds_back(name, asked, own),
+        "target-role" | "is-managed" | "maintenance" => is_more_restrictive(name, asked, own),
         _ => true,
     }
 }
 
 /// Ranks a target role: stopped, unpromoted or unrestricted.
-fn goes(role: &str) -> u8 {
+fn target_role_rank(role: &str) -> u8 {
     match Role::parse(role) {
         Some(Role::Stopped) => 0,
         Some(Role::Unpromoted) => 1,
@@ -116,7 +124,7 @@ fn goes(role: &str) -> u8 {
 }
 
 /// Whether this attribute value lets the cluster manage the resource.
-pub(crate) fn may_act(name: &str, value: &str) -> bool {
+pub(crate) fn allows_management(name: &str, value: &str) -> bool {
     match (name, text::boolean(value)) {
         ("maintenance", Some(on)) => !on,
         ("is-managed", Some(on)) => on,
@@ -127,40 +135,45 @@ pub(crate) fn may_act(name: &str, value: &str) -> bool {
 /// Sets or removes one attribute of a resource.
 pub fn put_pair(
     root: &mut Element,
-    set: Set,
+    set: AttributeSetKind,
     id: &str,
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
-    let used = object::used(root);
+    object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
+    let used = object::used_ids(root);
     object::with_resource(root, id, &mut |element| {
-        object::put(element, set, name, value, id, &used)
+        object::put_nvpair(element, set, name, value, id, &used)
     });
     Ok(())
 }
 
 /// Builds the CIB writes for an offline cleanup. // rules/cluster §18.2
-fn forgetting(cib: &Cib, id: Option<&str>, node: Option<&str>, refresh: bool) -> Vec<Command> {
+fn offline_cleanup_commands(
+    cib: &Cib,
+    id: Option<&str>,
+    node: Option<&str>,
+    refresh: bool,
+) -> Vec<Command> {
     let mut states = NodeState::all(cib);
     states.retain(|state| node.is_none_or(|node| state.name == node));
     let places = states
         .iter()
-        .map(|state| Place::new(&state.id, state.name.as_str()));
+        .map(|state| NodeIdentity::new(&state.id, state.name.as_str()));
     let cleaned = places.flat_map(|place| {
         let known = cleanup::to_forget(cib, &place.id, id, refresh).into_iter();
         known.map(move |rsc| record::cleaned(&place, &rsc))
     });
-    flatten(cleaned.collect())
+    flatten_transactions(cleaned.collect())
 }
 
 /// Injects a failure: increments the fail count so that the cluster recovers the resource.
-pub fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
+pub fn inject_failure(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
-    found(&facts, &cib, id)?;
-    let node = &facts.nodes[known_node(&facts, node)?];
-    let leaves = facts.leaves(found(&facts, &cib, id)?);
+    require_resource(&facts, &cib, id)?;
+    let node = &facts.nodes[require_node(&facts, node)?];
+    let leaves = facts.leaves(require_resource(&facts, &cib, id)?);
     let [leaf] = leaves.as_slice() else {
         return Err(
             Failure::usage(format!("{id} has no agent of its own")).cure("name one of its members")
@@ -177,7 +190,7 @@ pub fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure
             target_rc: 0,
             uuid: uuid::Uuid::new_v4().to_string(),
         },
-        call_id: next_call(&cib, &node.id),
+        call_id: next_call_id(&cib, &node.id),
         status: ExecStatus::Done,
         rc: OcfExit::ERROR,
         exit_reason: "declared as failed by crm_resource --fail".to_owned(),
@@ -193,13 +206,13 @@ pub fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure
         shutdown_lock: None,
         ignore_failure: false,
     };
-    let place = Place::new(&node.id, node.name.clone());
-    let command = record::result(&place, &execution, Counting::of(&cib));
+    let place = NodeIdentity::new(&node.id, node.name.clone());
+    let command = record::result(&place, &execution, FailCountOffsets::of(&cib));
     access.write(command).map(drop)
 }
 
 /// Returns a call id greater than all in the node's history.
-fn next_call(cib: &Cib, node: &str) -> i64 {
+fn next_call_id(cib: &Cib, node: &str) -> i64 {
     let entries = history::of_node(cib, node);
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0) + 1
 }
@@ -208,25 +221,25 @@ fn next_call(cib: &Cib, node: &str) -> i64 {
 pub fn delete(access: &mut dyn Access, id: &str) -> Result<(), Failure> {
     edit(access, |root| {
         let resources = root.child_or_new("configuration").child_or_new("resources");
-        take_out(resources, id);
+        remove_resource_element(resources, id);
         Ok(())
     })
     .map(drop)
 }
 
-fn take_out(parent: &mut Element, id: &str) {
+fn remove_resource_element(parent: &mut Element, id: &str) {
     parent.retain_children(|child| !(object::is_resource(child.tag()) && child.id() == Some(id)));
     for child in parent
         .children_mut()
         .filter(|child| object::is_resource(child.tag()))
     {
-        take_out(child, id);
+        remove_resource_element(child, id);
     }
 }
 
 /// The result of a cleanup.
 #[derive(Debug, Default)]
-pub struct Forgotten {
+pub struct CleanupOutcome {
     /// The daemon's message.
     pub text: Option<String>,
     /// Whether the cleanup may trigger actions to wait for.
@@ -240,29 +253,29 @@ pub fn clean_up(
     id: Option<&str>,
     node: Option<&str>,
     refresh: bool,
-) -> Result<Forgotten, Failure> {
+) -> Result<CleanupOutcome, Failure> {
     let cib = access.cib()?;
     let root = cib.root();
     if let Some(id) = id
-        && object::resource(root, id).is_none()
+        && object::find_resource_element(root, id).is_none()
         && root
             .child("status")
             .is_none_or(|status| status.find_id(id).is_none())
     {
-        return Err(no_resource(root, id));
+        return Err(unknown_resource_error(root, id));
     }
     if let Some(node) = node
-        && super::attribute::known(root, node).is_err()
+        && super::attribute::resolve_node(root, node).is_err()
     {
-        return Err(no_node(root, node));
+        return Err(unknown_node_error(root, node));
     }
     if !access.live() {
-        let commands = forgetting(&cib, id, node, refresh);
+        let commands = offline_cleanup_commands(&cib, id, node, refresh);
         let changed = !commands.is_empty();
         if changed {
             access.write(Command::transaction(commands))?;
         }
-        return Ok(Forgotten {
+        return Ok(CleanupOutcome {
             text: None,
             changed,
         });
@@ -273,10 +286,10 @@ pub fn clean_up(
         refresh,
     })?;
     let text = match answer {
-        AdminAnswer::Text(text) => Some(text.to_string()),
+        AdminResponse::Text(text) => Some(text.to_string()),
         _ => None,
     };
-    Ok(Forgotten {
+    Ok(CleanupOutcome {
         text,
         changed: true,
     })
@@ -302,7 +315,7 @@ pub fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<bool, F
     let facts = facts_of(&cib);
     let rsc = facts
         .rsc_named(id)
-        .ok_or_else(|| no_resource(cib.root(), id))?;
+        .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     if !facts.rscs[facts.top_of(rsc)].flags.promotable {
         let text = format!("{id} is not promotable");
         return Err(Failure::new(CrmExit::CONFIG, text).cure(format!(

@@ -9,28 +9,32 @@ use crate::{
     failure::Failure,
     policy::facts::Facts,
     terms::CrmExit,
-    waiting::{Borrowed, Waiting},
+    waiting::{DeferredTermination, InterruptibleWait},
     xml::Element,
 };
 
 use super::{
-    facts::{facts_of, found, known_node, running_on},
+    facts::{facts_of, require_node, require_resource, running_on},
     moves,
-    object::{self, Set},
+    object::{self, AttributeSetKind},
     plan,
-    resource::{no_resource, put_meta, ruling},
+    resource::{meta_attribute_owner, put_meta, unknown_resource_error},
 };
 
 /// Restarts resources together. Fails with the reason if they are not running afterwards.
 pub fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
     require_live(access)?;
-    let before = Before::of(access.cib()?.root(), ids)?;
-    let borrowed = Borrowed::begin();
-    let stopped = before.stop(access).and_then(|()| stopped(access, ids));
+    let before = SavedTargetRoles::record(access.cib()?.root(), ids)?;
+    let borrowed = DeferredTermination::begin();
+    let stopped = before
+        .stop(access)
+        .and_then(|()| wait_until_stopped(access, ids));
     // Restore the target roles even if the stop failed.
-    let edited = before.back(access);
+    let edited = before.restore(access);
     drop(borrowed);
-    stopped.and(edited).and_then(|()| started(access, ids))
+    stopped
+        .and(edited)
+        .and_then(|()| wait_until_started(access, ids))
 }
 
 fn require_live(access: &dyn Access) -> Result<(), Failure> {
@@ -46,10 +50,10 @@ fn require_live(access: &dyn Access) -> Result<(), Failure> {
 pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = found(&facts, &cib, id)?;
-    let node = facts.nodes[known_node(&facts, node)?].name.as_str();
+    let rsc = require_resource(&facts, &cib, id)?;
+    let node = facts.nodes[require_node(&facts, node)?].name.as_str();
     let top = facts.rscs[facts.top_of(rsc)].xml_id.to_string();
-    let is_cloned = object::resource(cib.root(), &top)
+    let is_cloned = object::find_resource_element(cib.root(), &top)
         .is_some_and(|(it, _)| matches!(it.tag(), "clone" | "master" | "bundle"));
     if !active_nodes(&facts, if is_cloned { &top } else { id }).contains(&node) {
         let message = format!("{id} is not running on {node} and so cannot be restarted");
@@ -61,8 +65,8 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     require_live(access)?;
     let active = active_nodes(&facts, &top).len();
     // The ban expires in case this process is killed.
-    let expiry = moves::end_after(PATIENCE_MS / 1_000);
-    let mut ban = moves::wanted_place(&top, node, false, Some(&expiry));
+    let expiry = moves::expiry_after(WAIT_TIMEOUT_MS / 1_000);
+    let mut ban = moves::build_move_constraint(&top, node, false, Some(&expiry));
     mark_as_temporary(&mut ban);
     let set_ban = |access: &mut dyn Access, is_on: bool| {
         edit(access, |root| {
@@ -78,15 +82,15 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     };
     let ids = [top];
     let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
-    let borrowed = Borrowed::begin();
-    let stopped = set_ban(access, true).and_then(|_| until(access, &ids, "stop", has_left));
+    let borrowed = DeferredTermination::begin();
+    let stopped = set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", has_left));
     let lifted = set_ban(access, false);
     drop(borrowed);
     // With more nodes than instances, it may have started elsewhere.
     let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
     stopped
         .and(lifted)
-        .and_then(|_| until(access, &ids, "start", is_complete))
+        .and_then(|_| wait_until(access, &ids, "start", is_complete))
 }
 
 /// Changes the ids of a ban, so that it does not replace an operator's ban for the same node.
@@ -105,15 +109,17 @@ fn active_nodes<'f>(facts: &'f Facts, id: &str) -> Vec<&'f str> {
 }
 
 /// The target roles of resources before a temporary stop.
-pub(crate) struct Before(Vec<(String, Option<String>)>);
+pub(crate) struct SavedTargetRoles(Vec<(String, Option<String>)>);
 
-impl Before {
+impl SavedTargetRoles {
     /// Records the target roles of `ids`.
-    pub(crate) fn of(root: &Element, ids: &[String]) -> Result<Self, Failure> {
+    pub(crate) fn record(root: &Element, ids: &[String]) -> Result<Self, Failure> {
         let all = ids.iter().map(|id| {
-            let id = ruling(root, id)?;
-            let (element, _) = object::resource(root, &id).ok_or_else(|| no_resource(root, &id))?;
-            let role = object::get(element, Set::Meta, "target-role").map(str::to_owned);
+            let id = meta_attribute_owner(root, id)?;
+            let (element, _) = object::find_resource_element(root, &id)
+                .ok_or_else(|| unknown_resource_error(root, &id))?;
+            let role = object::get_nvpair(element, AttributeSetKind::Meta, "target-role")
+                .map(str::to_owned);
             Ok((id, role))
         });
         all.collect::<Result<_, _>>().map(Self)
@@ -129,7 +135,7 @@ impl Before {
     }
 
     /// Restores the target roles so that the resources run again.
-    pub(crate) fn back(&self, access: &mut dyn Access) -> Result<(), Failure> {
+    pub(crate) fn restore(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let all = |root: &mut _| {
             let mut ids = self.0.iter();
             ids.try_for_each(|(id, role)| {
@@ -142,50 +148,50 @@ impl Before {
 }
 
 /// Maximum time to wait for a stop or a start.
-const PATIENCE_MS: u64 = 600_000;
+const WAIT_TIMEOUT_MS: u64 = 600_000;
 
-fn stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    until(access, ids, "stop", |facts, id| {
+fn wait_until_stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    wait_until(access, ids, "stop", |facts, id| {
         running_on(facts, id).is_none()
     })
 }
 
-fn started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    until(access, ids, "start", |facts, id| {
+fn wait_until_started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    wait_until(access, ids, "start", |facts, id| {
         running_on(facts, id).is_some()
     })
 }
 
 /// Waits until `wanted` holds for all resources. Fails early if the cluster becomes idle first.
-fn until(
+fn wait_until(
     access: &mut dyn Access,
     ids: &[String],
     what: &str,
     wanted: impl Fn(&Facts, &str) -> bool,
 ) -> Result<(), Failure> {
-    let end = clock::Mono::now().plus(PATIENCE_MS);
-    let mut waiting = Waiting::begin();
+    let end = clock::Mono::now().plus(WAIT_TIMEOUT_MS);
+    let mut waiting = InterruptibleWait::begin();
     let mut quiet = 0;
     loop {
         let cib = access.cib()?;
         let facts = facts_of(&cib);
         // A pending action has not completed yet.
-        let busy = |id: &&String| !wanted(&facts, id) || is_under_way(&facts, id);
+        let busy = |id: &&String| !wanted(&facts, id) || is_in_progress(&facts, id);
         let Some(busy) = ids.iter().find(busy) else {
             return Ok(());
         };
         quiet = if plan::is_settled(&cib) { quiet + 1 } else { 0 };
-        let why = if quiet >= QUIET {
+        let why = if quiet >= MAX_IDLE_POLLS {
             "the cluster is idle"
         } else if clock::Mono::now() >= end {
             "timed out after 10 minutes"
         } else {
-            waiting.show(&format!("{what} of {busy}"));
+            waiting.show_progress(&format!("{what} of {busy}"));
             waiting.pause(Duration::from_millis(100))?;
             continue;
         };
         let text = format!("failed to {what} {busy:?}: {why}");
-        let exit = if quiet >= QUIET {
+        let exit = if quiet >= MAX_IDLE_POLLS {
             CrmExit::ERROR
         } else {
             CrmExit::TIMEOUT
@@ -195,9 +201,9 @@ fn until(
 }
 
 /// Number of consecutive idle polls before giving up; the DC may not have seen the write yet.
-const QUIET: u32 = 10;
+const MAX_IDLE_POLLS: u32 = 10;
 
-fn is_under_way(facts: &Facts, id: &str) -> bool {
+fn is_in_progress(facts: &Facts, id: &str) -> bool {
     let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
     let mut leaves = leaves.into_iter().flatten();
     leaves.any(|leaf| facts.rscs[leaf].pending.is_some())

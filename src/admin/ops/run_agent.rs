@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     access::Access,
-    executor::{self, Heard, Invocation},
+    executor::{self, Invocation, RunOutput},
     failure::Failure,
     policy::facts::Facts,
     terms::{AgentName, CrmExit, OcfExit, RscId},
@@ -12,16 +12,16 @@ use crate::{
 
 use super::{
     agents,
-    facts::{facts_of, find, found, places},
+    facts::{active_locations, facts_of, find_resource, require_resource},
     fence_device,
     node::local_node,
 };
 
-const PATIENCE_MS: u64 = 20_000;
+const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
 /// The agent action to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Task {
+pub enum AgentTask {
     /// Validate the parameters.
     Validate,
     /// Check whether the resource is running.
@@ -36,34 +36,34 @@ pub enum Task {
     Demote,
 }
 
-impl Task {
+impl AgentTask {
     /// Returns the name that Pacemaker's tools use in options and output.
-    pub fn word(self) -> &'static str {
+    pub fn option_name(self) -> &'static str {
         match self {
-            Task::Validate => "validate",
-            Task::Check => "force-check",
-            Task::Start => "force-start",
-            Task::Stop => "force-stop",
-            Task::Promote => "force-promote",
-            Task::Demote => "force-demote",
+            AgentTask::Validate => "validate",
+            AgentTask::Check => "force-check",
+            AgentTask::Start => "force-start",
+            AgentTask::Stop => "force-stop",
+            AgentTask::Promote => "force-promote",
+            AgentTask::Demote => "force-demote",
         }
     }
 
     /// Returns the action name passed to the agent.
     fn action(self) -> &'static str {
         match self {
-            Task::Validate => "validate-all",
-            Task::Check => "monitor",
-            Task::Start => "start",
-            Task::Stop => "stop",
-            Task::Promote => "promote",
-            Task::Demote => "demote",
+            AgentTask::Validate => "validate-all",
+            AgentTask::Check => "monitor",
+            AgentTask::Start => "start",
+            AgentTask::Stop => "stop",
+            AgentTask::Promote => "promote",
+            AgentTask::Demote => "demote",
         }
     }
 }
 
 /// The agent to run, with its resource and parameters.
-pub struct Subject {
+pub struct AgentTarget {
     /// The agent.
     pub agent: AgentName,
     /// The resource id, if any.
@@ -72,18 +72,18 @@ pub struct Subject {
 }
 
 /// The result of an agent run.
-pub struct Ran {
+pub struct AgentRunResult {
     /// The agent that was run.
-    pub subject: Subject,
+    pub subject: AgentTarget,
     /// The action that was run.
-    pub task: Task,
+    pub task: AgentTask,
     /// The exit status.
     pub outcome: executor::Outcome,
     /// The agent's output.
-    pub heard: executor::Heard,
+    pub heard: executor::RunOutput,
 }
 
-impl Ran {
+impl AgentRunResult {
     /// Passes the agent's exit code on as the command's exit code.
     pub fn result(&self) -> Result<(), Failure> {
         match self.outcome.rc {
@@ -94,8 +94,12 @@ impl Ran {
 }
 
 /// Runs the agent and waits for it to exit.
-pub fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Result<Ran, Failure> {
-    let timeout_ms = timeout_ms.unwrap_or(PATIENCE_MS);
+pub fn run(
+    subject: AgentTarget,
+    task: AgentTask,
+    timeout_ms: Option<u64>,
+) -> Result<AgentRunResult, Failure> {
+    let timeout_ms = timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS);
     let call = Invocation {
         agent: subject.agent.clone(),
         rsc: RscId::from(subject.rsc.as_deref().unwrap_or("test")),
@@ -107,13 +111,13 @@ pub fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Result<Ran,
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let place = agents::place();
+    let place = agents::agent_search_paths();
     let outcome = runtime.block_on(async {
         let limit = Duration::from_millis(timeout_ms);
         let stop = std::future::pending();
         let run = async {
             match call.agent.is_fencing() {
-                true => (fence_device::run(&place, &call).await, Heard::default()),
+                true => (fence_device::run(&place, &call).await, RunOutput::default()),
                 false => executor::driver::run_and_hear(&place, call, None, None, stop).await,
             }
         };
@@ -122,7 +126,7 @@ pub fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Result<Ran,
     });
     let (outcome, heard) = outcome
         .map_err(|_| Failure::new(CrmExit::TIMEOUT, format!("{} timed out", subject.agent)))?;
-    Ok(Ran {
+    Ok(AgentRunResult {
         subject,
         task,
         outcome,
@@ -130,18 +134,18 @@ pub fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Result<Ran,
     })
 }
 
-impl Subject {
+impl AgentTarget {
     /// Uses a resource's agent and parameters. A resource that may already be running locally is
     /// not started without `force`.
-    pub fn resource(
+    pub fn from_resource(
         access: &mut dyn Access,
         id: &str,
-        task: Task,
+        task: AgentTask,
         force: bool,
     ) -> Result<Self, Failure> {
         let cib = access.cib()?;
         let facts = facts_of(&cib);
-        let rsc = found(&facts, &cib, id)?;
+        let rsc = require_resource(&facts, &cib, id)?;
         let it = &facts.rscs[rsc];
         let Some(leaf) = facts
             .leaves(rsc)
@@ -155,8 +159,12 @@ impl Subject {
             return Err(Failure::usage(format!("{id} has no agent of its own"))
                 .cure("name one of its members"));
         }
-        if matches!(task, Task::Start | Task::Promote | Task::Demote) && !force {
-            refuse_clone(access, &facts, id)?;
+        if matches!(
+            task,
+            AgentTask::Start | AgentTask::Promote | AgentTask::Demote
+        ) && !force
+        {
+            reject_running_clone(access, &facts, id)?;
         }
         let it = &facts.rscs[leaf];
         let mut words = vec![it.agent.class.to_string()];
@@ -175,7 +183,7 @@ impl Subject {
             "crm_feature_set".to_owned(),
             crate::terms::FEATURE_SET.to_owned(),
         ));
-        Ok(Subject {
+        Ok(AgentTarget {
             agent,
             rsc: Some(it.xml_id.to_string()),
             params,
@@ -183,7 +191,7 @@ impl Subject {
     }
 
     /// An agent without a resource.
-    pub fn agent(class: &str, provider: Option<&str>, kind: &str) -> Result<Self, Failure> {
+    pub fn from_agent(class: &str, provider: Option<&str>, kind: &str) -> Result<Self, Failure> {
         let name = match provider {
             Some(provider) => format!("{class}:{provider}:{kind}"),
             None => format!("{class}:{kind}"),
@@ -194,13 +202,13 @@ impl Subject {
         if class == "ocf" && provider.is_none() {
             return Err(unknown());
         }
-        let place = agents::place();
+        let place = agents::agent_search_paths();
         let known = match class {
             "stonith" => executor::agent::find::find_fence(&place, kind),
             _ => executor::agent::find::find(&place, &agent),
         };
         known.map_err(|error| unknown().cure(error.to_string()))?;
-        Ok(Subject {
+        Ok(AgentTarget {
             agent,
             rsc: None,
             params: Vec::new(),
@@ -208,24 +216,24 @@ impl Subject {
     }
 
     /// Overrides a configured parameter.
-    pub fn set(&mut self, name: &str, value: &str) {
+    pub fn set_parameter(&mut self, name: &str, value: &str) {
         self.params.retain(|(known, _)| known != name);
         self.params.push((name.to_owned(), value.to_owned()));
     }
 
     /// Sets the monitor depth (`OCF_CHECK_LEVEL`).
-    pub fn check_level(&mut self, level: &str) {
+    pub fn set_check_level(&mut self, level: &str) {
         let level = ("OCF_CHECK_LEVEL".to_owned(), level.to_owned());
         self.params.push(level);
     }
 }
 
 /// Fails if a clone instance is already running locally, since it would be started twice.
-fn refuse_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), Failure> {
-    let cloned =
-        find(facts, id).is_some_and(|rsc| facts.rscs[facts.top_of(rsc)].clone_facts().is_some());
+fn reject_running_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), Failure> {
+    let cloned = find_resource(facts, id)
+        .is_some_and(|rsc| facts.rscs[facts.top_of(rsc)].clone_facts().is_some());
     let here = local_node(access)?;
-    let runs = places(facts, id)
+    let runs = active_locations(facts, id)
         .iter()
         .any(|(node, _)| facts.nodes[*node].name.as_str() == here);
     if cloned && runs {
@@ -239,7 +247,7 @@ fn refuse_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), 
 }
 
 /// Parses a `NAME=VALUE` parameter override.
-pub fn parameter(text: &str) -> Result<(String, String), Failure> {
+pub fn parse_parameter(text: &str) -> Result<(String, String), Failure> {
     text.split_once('=')
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .ok_or_else(|| Failure::usage(format!("--option {text}: expected NAME=VALUE")))

@@ -5,8 +5,8 @@ use crate::{cib::config::moves::Move, terms::text, xml::Element};
 use super::agent_state;
 
 /// Describes each safeguard that the configuration `old` has and `new` lacks.
-pub fn removed(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
-    let state = agent_state::dropped(old, new).into_iter();
+pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
+    let state = agent_state::dropped_keys(old, new).into_iter();
     let mut removed: Vec<String> = state
         .map(|key| format!("removes {key}, which an agent or fence handler wrote"))
         .collect();
@@ -18,8 +18,9 @@ pub fn removed(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
     if is_on(old) && !is_on(new) {
         removed.push("turns maintenance-mode off".to_owned());
     }
-    for owner in owners(old).filter(|it| has_flag(it, "maintenance")) {
-        let same = owners(new).find(|it| it.tag() == owner.tag() && name(it) == name(owner));
+    for owner in nodes_and_resources(old).filter(|it| has_flag(it, "maintenance")) {
+        let same =
+            nodes_and_resources(new).find(|it| it.tag() == owner.tag() && name(it) == name(owner));
         if same.is_some_and(|it| !has_flag(it, "maintenance")) {
             removed.push(format!("ends the maintenance of {}", name(owner)));
         }
@@ -29,7 +30,8 @@ pub fn removed(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
     let moves = constraints.flat_map(Element::children);
     let moves = moves.filter_map(|constraint| Move::of(constraint, now_s));
     for ban in moves.filter(|it| it.ban && !it.is_over(now_s)) {
-        if new.find_id(&ban.id).is_none() && owners(new).any(|it| name(it) == ban.rsc) {
+        if new.find_id(&ban.id).is_none() && nodes_and_resources(new).any(|it| name(it) == ban.rsc)
+        {
             removed.push(format!("removes the ban {}", ban.id));
         }
     }
@@ -37,7 +39,7 @@ pub fn removed(old: &Element, new: &Element, now_s: i64) -> Vec<String> {
 }
 
 /// Nodes and resources.
-fn owners(configuration: &Element) -> impl Iterator<Item = &Element> {
+fn nodes_and_resources(configuration: &Element) -> impl Iterator<Item = &Element> {
     let tags = ["node", "primitive", "group", "clone", "master", "bundle"];
     let all = configuration.descendants();
     all.filter(move |it| tags.contains(&it.tag()))

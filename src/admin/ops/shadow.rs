@@ -3,15 +3,15 @@
 use std::{ffi::OsStr, fs, os::unix::fs::DirBuilderExt};
 
 use crate::{
-    access::{Access, shadow_file, store as store_file},
+    access::{Access, shadow_file, store_atomically as store_file},
     cib::{Cib, Command, Op, SCHEMA, Target, upgrade},
-    failure::{Failure, system_text},
+    failure::{Failure, errno_message},
     terms::CrmExit,
     xml::{Element, Limits, write},
 };
 
 /// Validates a shadow CIB name.
-pub fn checked(name: &str) -> Result<(), Failure> {
+pub fn validate_name(name: &str) -> Result<(), Failure> {
     if name.is_empty() || name.contains('/') {
         return Err(Failure::usage(format!(
             "{name:?} is not a valid shadow CIB name"
@@ -29,7 +29,7 @@ pub fn read(name: &OsStr) -> Result<Cib, Failure> {
             std::io::ErrorKind::NotFound => CrmExit::NO_SUCH,
             _ => Failure::from(std::io::Error::from(error.kind())).exit,
         };
-        let text = system_text(error.raw_os_error().unwrap_or_default());
+        let text = errno_message(error.raw_os_error().unwrap_or_default());
         Failure::new(
             exit,
             format!("Could not access shadow instance '{shown}': {text}"),
@@ -49,7 +49,7 @@ pub fn active_cib(access: &mut dyn Access) -> Result<Cib, Failure> {
 }
 
 /// Fails if the shadow CIB exists, unless `force` is set.
-fn free(name: &str, force: bool) -> Result<(), Failure> {
+fn ensure_absent(name: &str, force: bool) -> Result<(), Failure> {
     if force || !shadow_file(OsStr::new(name)).exists() {
         return Ok(());
     }
@@ -75,19 +75,19 @@ fn store(name: &str, root: &Element) -> Result<(), Failure> {
 
 /// Creates a shadow copy of the active CIB. Overwriting an existing one requires `force`.
 pub fn create(access: &mut dyn Access, name: &str, force: bool) -> Result<(), Failure> {
-    free(name, force)?;
-    renew(access, name)
+    ensure_absent(name, force)?;
+    reset_to_active(access, name)
 }
 
 /// Resets a shadow CIB to the active CIB.
-pub fn renew(access: &mut dyn Access, name: &str) -> Result<(), Failure> {
+pub fn reset_to_active(access: &mut dyn Access, name: &str) -> Result<(), Failure> {
     let cib = active_cib(access)?;
     store(name, cib.root())
 }
 
 /// Creates an empty shadow CIB for a schema. Returns the schema used.
 pub fn create_empty(name: &str, schema: Option<&str>, force: bool) -> Result<String, Failure> {
-    free(name, force)?;
+    ensure_absent(name, force)?;
     let schema = schema.unwrap_or(SCHEMA);
     let mut root = Cib::empty().into_root();
     root.set("validate-with", schema);

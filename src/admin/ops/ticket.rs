@@ -10,10 +10,10 @@ use crate::{
 };
 
 /// An attribute to set, or to remove (no value).
-pub type Change = (String, Option<String>);
+pub type TicketAttributeChange = (String, Option<String>);
 
 /// Returns the error for an unknown ticket.
-pub fn no_ticket(id: &str) -> Failure {
+pub fn unknown_ticket_error(id: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("No such ticket '{id}'"))
         .cure("`crm_ticket --raw` lists the known tickets")
 }
@@ -32,7 +32,7 @@ pub fn get(access: &mut dyn Access, id: &str, name: &str) -> Result<Option<Strin
 }
 
 /// Returns the error for a missing ticket attribute.
-pub fn no_attribute(id: &str, name: &str) -> Failure {
+pub fn missing_attribute_error(id: &str, name: &str) -> Failure {
     Failure::new(
         CrmExit::NO_SUCH,
         format!("ticket {id} has no attribute {name}"),
@@ -61,10 +61,10 @@ pub fn revoke_needs_force(id: &str) -> Failure {
 }
 
 /// Changes a ticket's attributes. Granting or revoking requires `force`.
-pub fn change(
+pub fn update_attributes(
     access: &mut dyn Access,
     id: &str,
-    changes: &[Change],
+    changes: &[TicketAttributeChange],
     force: bool,
 ) -> Result<(), Failure> {
     let grants = changes
@@ -99,7 +99,7 @@ pub fn change(
         .children_mut()
         .find(|ticket| ticket.id() == Some(id))
     else {
-        return Err(no_ticket(id));
+        return Err(unknown_ticket_error(id));
     };
     let had = text::is_true(ticket.get("granted"));
     for (name, value) in changes {

@@ -8,23 +8,23 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::{
-    access::{Access, question},
+    access::{Access, send_request},
     failure::Failure,
-    rpc::{InputsAsk, InputsRequest, InputsTold, KeptInput},
-    scheduler_inputs::{self, Name, Saved},
+    rpc::{InputsRequest, NodeInputsRequest, NodeInputsResponse, SavedSchedulerInput},
+    scheduler_inputs::{self, InputName, SavedInput},
     terms::CrmExit,
 };
 
 /// Maximum compressed size of a scheduler input, in bytes.
-const MOST: u64 = 256 << 20;
+const MAX_INPUT_BYTES: u64 = 256 << 20;
 
 /// An archived transition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Kept {
+pub struct ArchivedTransition {
     /// When it was archived.
     pub kept_ms: i64,
     /// Its name.
-    pub name: Name,
+    pub name: InputName,
     /// The node that was DC; `None` for the local node if its name is unknown.
     pub node: Option<String>,
     /// Whether it is stored on the local node.
@@ -32,7 +32,7 @@ pub struct Kept {
 }
 
 /// Formats the name used in commands. Transitions of other nodes are prefixed with the node name.
-impl fmt::Display for Kept {
+impl fmt::Display for ArchivedTransition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.node {
             Some(node) if !self.own => write!(f, "{node}:{}", self.name),
@@ -43,14 +43,14 @@ impl fmt::Display for Kept {
 
 /// A node whose transitions could not be listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
+pub struct UnavailableNode {
     /// The node name; `None` means all other nodes.
     pub node: Option<String>,
     /// The reason.
     pub why: String,
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for UnavailableNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = self.node.as_deref().unwrap_or("the other nodes");
         write!(f, "transitions from {node} are missing: {}", self.why)
@@ -59,56 +59,62 @@ impl fmt::Display for Missing {
 
 /// The archived transitions of all nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct All {
+pub struct TransitionListing {
     /// The transitions, newest last.
-    pub found: Vec<Kept>,
+    pub found: Vec<ArchivedTransition>,
     /// Nodes that did not respond.
-    pub missing: Vec<Missing>,
+    pub missing: Vec<UnavailableNode>,
 }
 
 /// Lists the `last` newest transitions across all nodes.
-pub fn list(access: &mut dyn Access, data: &Path, last: usize) -> Result<All, Failure> {
-    let ask = InputsAsk::List { last: last as u64 };
+pub fn list(
+    access: &mut dyn Access,
+    data: &Path,
+    last: usize,
+) -> Result<TransitionListing, Failure> {
+    let ask = NodeInputsRequest::List { last: last as u64 };
     let told = access
         .live()
-        .then(|| question(access, InputsRequest { node: None, ask }));
+        .then(|| send_request(access, InputsRequest { node: None, ask }));
     let told = match told {
         Some(Ok(told)) => told,
         other => {
             let why = other.and_then(Result::err).map(|failure| failure.message);
-            let mut all = here(data)?;
+            let mut all = list_local(data)?;
             all.missing
-                .extend(why.map(|why| Missing { node: None, why }));
-            return Ok(all.newest(last));
+                .extend(why.map(|why| UnavailableNode { node: None, why }));
+            return Ok(all.keep_newest(last));
         }
     };
-    let mut all = All::default();
+    let mut all = TransitionListing::default();
     for node in told {
         let name = Some(node.node);
         match node.told {
-            InputsTold::Listed(listed) => {
-                let read = |it: KeptInput| {
-                    Some(Kept {
+            NodeInputsResponse::Listed(listed) => {
+                let read = |it: SavedSchedulerInput| {
+                    Some(ArchivedTransition {
                         kept_ms: it.kept_ms,
-                        name: Name::parse(&it.name)?,
+                        name: InputName::parse(&it.name)?,
                         node: name.clone(),
                         own: node.own,
                     })
                 };
                 all.found.extend(listed.into_iter().filter_map(read));
             }
-            InputsTold::Failed(why) => all.missing.push(Missing { node: name, why }),
-            InputsTold::Piece { .. } => all.missing.push(Missing {
+            NodeInputsResponse::Failed(why) => {
+                all.missing.push(UnavailableNode { node: name, why })
+            }
+            NodeInputsResponse::Piece { .. } => all.missing.push(UnavailableNode {
                 node: name,
                 why: "unexpected response".to_owned(),
             }),
         }
     }
-    Ok(all.newest(last))
+    Ok(all.keep_newest(last))
 }
 
-impl All {
-    fn newest(mut self, last: usize) -> Self {
+impl TransitionListing {
+    fn keep_newest(mut self, last: usize) -> Self {
         self.found.sort();
         let older = self.found.len().saturating_sub(last);
         self.found.drain(..older);
@@ -116,7 +122,7 @@ impl All {
     }
 }
 
-fn here(data: &Path) -> Result<All, Failure> {
+fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
     let folder = scheduler_inputs::folder(data);
     let names = scheduler_inputs::dated(data).map_err(|error| {
         let failure = Failure::from(error);
@@ -128,21 +134,25 @@ fn here(data: &Path) -> Result<All, Failure> {
     })?;
     let found = names.into_iter().map(|(at, name)| {
         let since = at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        Kept {
+        ArchivedTransition {
             kept_ms: i64::try_from(since.as_millis()).unwrap_or(i64::MAX),
             name,
             node: None,
             own: true,
         }
     });
-    Ok(All {
+    Ok(TransitionListing {
         found: found.collect(),
         missing: Vec::new(),
     })
 }
 
 /// Reads the scheduler input of a transition.
-pub fn read(access: &mut dyn Access, data: &Path, kept: &Kept) -> Result<Saved, Failure> {
+pub fn read(
+    access: &mut dyn Access,
+    data: &Path,
+    kept: &ArchivedTransition,
+) -> Result<SavedInput, Failure> {
     if kept.own
         && let Ok(saved) = scheduler_inputs::read(data, kept.name)
     {
@@ -150,27 +160,28 @@ pub fn read(access: &mut dyn Access, data: &Path, kept: &Kept) -> Result<Saved, 
     }
     match &kept.node {
         Some(node) => fetch(access, node, kept.name),
-        None => scheduler_inputs::read(data, kept.name).map_err(|error| broken(kept.name, &error)),
+        None => scheduler_inputs::read(data, kept.name)
+            .map_err(|error| unreadable_input_error(kept.name, &error)),
     }
 }
 
 /// Fetches a scheduler input from the given node.
-pub fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<Saved, Failure> {
+pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<SavedInput, Failure> {
     let mut packed = Vec::new();
     loop {
         let request = InputsRequest {
             node: Some(node.to_owned()),
-            ask: InputsAsk::Read {
+            ask: NodeInputsRequest::Read {
                 name: name.to_string(),
                 offset: packed.len() as u64,
             },
         };
-        let told = question(access, request)?.pop().map(|it| it.told);
+        let told = send_request(access, request)?.pop().map(|it| it.told);
         let why = match told {
-            Some(InputsTold::Piece { of, .. }) if of > MOST => {
+            Some(NodeInputsResponse::Piece { of, .. }) if of > MAX_INPUT_BYTES => {
                 format!("input too large ({of} bytes)")
             }
-            Some(InputsTold::Piece { bytes, of }) => {
+            Some(NodeInputsResponse::Piece { bytes, of }) => {
                 let bytes = STANDARD.decode(bytes);
                 let bytes = bytes.map_err(|e| Failure::new(CrmExit::PROTOCOL, e.to_string()))?;
                 packed.extend_from_slice(&bytes);
@@ -178,9 +189,9 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<Saved, F
                     continue;
                 }
                 return scheduler_inputs::unpacked(name, &packed)
-                    .map_err(|error| broken(name, &error));
+                    .map_err(|error| unreadable_input_error(name, &error));
             }
-            Some(InputsTold::Failed(why)) => why,
+            Some(NodeInputsResponse::Failed(why)) => why,
             _ => "unexpected response".to_owned(),
         };
         let text = format!("failed to fetch scheduler input {name} from {node}: {why}");
@@ -190,7 +201,7 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<Saved, F
     }
 }
 
-fn broken(name: Name, error: &scheduler_inputs::Error) -> Failure {
+fn unreadable_input_error(name: InputName, error: &scheduler_inputs::Error) -> Failure {
     Failure::new(CrmExit::NO_INPUT, format!("{name}: {error}"))
         .cure("crm history lists the archived transitions")
 }

@@ -6,31 +6,31 @@ use crate::{
     access::Access,
     clock::Mono,
     failure::Failure,
-    ops::{cluster, plan::left},
-    rpc::CheckupRequest,
+    ops::{cluster, plan::describe_remaining_actions},
+    rpc::HealthReportRequest,
     terms::CrmExit,
-    waiting::Waiting,
+    waiting::InterruptibleWait,
 };
 
 /// Polling interval.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Interval between checks for actions that repeat without effect, in milliseconds.
-const DOUBT_MS: u64 = 5_000;
+const REPEAT_CHECK_INTERVAL_MS: u64 = 5_000;
 
 /// Waits until the daemon, which may just have started, responds, and then until the cluster is
 /// idle.
-pub fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
+pub fn until_ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
     let end = Mono::now().plus(seconds * 1000);
-    let mut waiting = Waiting::begin();
+    let mut waiting = InterruptibleWait::begin();
     loop {
         match access.cib() {
             Err(failure) if failure.exit == CrmExit::DISCONNECTED && Mono::now() < end => {
-                waiting.show("the daemon is not responding yet");
-                waiting.pause(PAUSE)?;
+                waiting.show_progress("the daemon is not responding yet");
+                waiting.pause(POLL_INTERVAL)?;
             }
             Err(failure) => return Err(failure),
-            Ok(_) => return idle(access, end.since(Mono::now()).div_ceil(1000)),
+            Ok(_) => return until_idle(access, end.since(Mono::now()).div_ceil(1000)),
         }
     }
 }
@@ -39,24 +39,24 @@ pub fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails on timeout, or if the cluster keeps repeating actions without effect.
-pub fn idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
+pub fn until_idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
     if !access.live() {
         return Ok(());
     }
     let end = Mono::now().plus(seconds * 1000);
     let mut quiet = 0;
-    let mut doubt = Mono::now().plus(DOUBT_MS);
-    let mut waiting = Waiting::begin();
+    let mut doubt = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
+    let mut waiting = InterruptibleWait::begin();
     loop {
         let cib = access.cib()?;
-        match left(&cib) {
+        match describe_remaining_actions(&cib) {
             None => quiet += 1,
             Some(left) => {
                 quiet = 0;
-                waiting.show(&left);
+                waiting.show_progress(&left);
                 if Mono::now() >= doubt {
-                    is_of_use(access)?;
-                    doubt = Mono::now().plus(DOUBT_MS);
+                    ensure_converging(access)?;
+                    doubt = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
                 }
             }
         }
@@ -70,15 +70,15 @@ pub fn idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
             )
             .cure("see crm status and crm explain RESOURCE"));
         }
-        waiting.pause(PAUSE)?;
+        waiting.pause(POLL_INTERVAL)?;
     }
 }
 
 /// Fails if actions repeat without effect. An unchanged transition is retried with a backoff of up
 /// to 15 minutes, which is too long to wait for.
-fn is_of_use(access: &mut dyn Access) -> Result<(), Failure> {
+fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
     // A user who may not request the reports keeps waiting.
-    let Ok(nodes) = cluster::reports(access, CheckupRequest::default()) else {
+    let Ok(nodes) = cluster::fetch_node_reports(access, HealthReportRequest::default()) else {
         return Ok(());
     };
     let deeds: Vec<String> = nodes.into_iter().flat_map(|node| node.in_vain).collect();
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use crate::{
         cib::{Cib, Command},
-        rpc::{AdminAnswer, AdminRequest, NodeReport},
+        rpc::{AdminRequest, AdminResponse, NodeHealthReport},
         xml::Element,
     };
 
@@ -113,13 +113,13 @@ mod tests {
             Ok(None)
         }
 
-        fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
-            let second = NodeReport {
+        fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
+            let second = NodeHealthReport {
                 in_vain: self.0.clone(),
-                ..NodeReport::default()
+                ..NodeHealthReport::default()
             };
-            let nodes = vec![NodeReport::default(), second];
-            Ok(AdminAnswer::Json(
+            let nodes = vec![NodeHealthReport::default(), second];
+            Ok(AdminResponse::Json(
                 serde_json::to_value(nodes).unwrap_or_default(),
             ))
         }
@@ -133,7 +133,7 @@ mod tests {
     fn wait_fails_when_actions_repeat_without_effect() {
         let of = |deeds: &[&str]| {
             let deeds = deeds.iter().map(ToString::to_string).collect();
-            is_of_use(&mut Two(deeds))
+            ensure_converging(&mut Two(deeds))
         };
         assert!(of(&[]).is_ok());
         let failure = of(&["vip_start_0 on n1"]).expect_err("an hour of waiting");

@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::{
-    language::Secrets,
-    raft::{HistoryEntry, Touched},
+    language::SecretMasker,
+    raft::{AffectedObject, HistoryEntry},
     show::json_fields::moment,
     xml::{Limits, parse, write},
 };
@@ -34,7 +34,7 @@ pub struct ChangeReport {
     /// The user's comment.
     pub comment: String,
     /// The affected objects.
-    pub objects: Vec<Touched>,
+    pub objects: Vec<AffectedObject>,
     /// The change as an XML patch, if available.
     pub patch: Option<String>,
     /// The resulting configuration as XML, if available.
@@ -64,5 +64,5 @@ impl From<&HistoryEntry> for ChangeReport {
 /// Returns compact XML with secrets masked; `None` if it cannot be parsed.
 fn mask_secrets(xml: &str) -> Option<String> {
     let element = parse(xml.as_bytes(), &Limits::STORED).ok()?;
-    Some(write::compact(&Secrets::default().masked(&element)))
+    Some(write::compact(&SecretMasker::default().masked(&element)))
 }

@@ -2,11 +2,11 @@
 
 use crate::{
     access::Access,
-    analysis::doctor::{Finding, Patient, examine, request},
+    analysis::doctor::{DoctorInput, Finding, checkup_request, examine},
     clock,
     failure::Failure,
     ops::{
-        cluster::{cluster_status, reports},
+        cluster::{cluster_status, fetch_node_reports},
         facts::facts_of,
     },
 };
@@ -17,12 +17,12 @@ pub fn run_checks(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
     let facts = facts_of(&cib);
     let (cluster, nodes) = if access.live() {
         let cluster = cluster_status(access)?;
-        let nodes = reports(access, request(&facts, &cluster))?;
+        let nodes = fetch_node_reports(access, checkup_request(&facts, &cluster))?;
         (Some(cluster), nodes)
     } else {
         (None, Vec::new())
     };
-    Ok(examine(&Patient {
+    Ok(examine(&DoctorInput {
         cib: &cib,
         facts: &facts,
         cluster: cluster.as_ref(),

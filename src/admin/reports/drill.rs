@@ -5,8 +5,8 @@ use serde::Serialize;
 use crate::{
     access::Access,
     analysis::{
-        forecast::{self, Fate, Verdict, fate_text},
-        quorum::Votes,
+        forecast::{self, DrillOutcome, DrillResult, outcome_text},
+        quorum::VoterAvailability,
         takeover,
     },
     cib::Cib,
@@ -79,8 +79,8 @@ pub struct RemainingCapacity {
     pub of: i64,
 }
 
-impl From<&Verdict> for DrillReport {
-    fn from(verdict: &Verdict) -> Self {
+impl From<&DrillResult> for DrillReport {
+    fn from(verdict: &DrillResult) -> Self {
         let resources = verdict.fates.iter();
         let capacity = verdict.capacity.iter().cloned();
         Self {
@@ -88,7 +88,7 @@ impl From<&Verdict> for DrillReport {
             nodes: verdict.failure.nodes.clone(),
             quorate: verdict.failure.quorate,
             fenced: verdict.fenced.clone(),
-            survives: verdict.lost().next().is_none(),
+            survives: verdict.lost_resources().next().is_none(),
             resources: resources
                 .map(|(rsc, fate)| resource_outcome(verdict, rsc, fate))
                 .collect(),
@@ -104,23 +104,23 @@ impl From<&Verdict> for DrillReport {
     }
 }
 
-fn resource_outcome(verdict: &Verdict, rsc: &str, fate: &Fate) -> ResourceOutcome {
+fn resource_outcome(verdict: &DrillResult, rsc: &str, fate: &DrillOutcome) -> ResourceOutcome {
     let downtime = verdict.interruptions.iter().find(|it| it.rsc == rsc);
     let wait = verdict.waits.get(rsc);
     let (keyword, nodes, why) = match fate {
-        Fate::Stays => ("survives", None, None),
-        Fate::Fewer { on, .. } => ("fewer", Some(on), None),
-        Fate::Moves { to, .. } => ("moves", Some(to), None),
-        Fate::Promotes { on } => ("promoted", Some(on), None),
-        Fate::Unpromoted { on } => ("unpromoted", Some(on), None),
-        Fate::Lost { why } => ("lost", None, Some(why)),
+        DrillOutcome::Stays => ("survives", None, None),
+        DrillOutcome::Fewer { on, .. } => ("fewer", Some(on), None),
+        DrillOutcome::Moves { to, .. } => ("moves", Some(to), None),
+        DrillOutcome::Promotes { on } => ("promoted", Some(on), None),
+        DrillOutcome::Unpromoted { on } => ("unpromoted", Some(on), None),
+        DrillOutcome::Lost { why } => ("lost", None, Some(why)),
     };
     ResourceOutcome {
         resource: rsc.to_owned(),
         verdict: keyword,
         lost: fate.is_lost(),
         nodes: nodes.cloned(),
-        text: fate_text(fate),
+        text: outcome_text(fate),
         why: why.cloned(),
         expected_ms: downtime.and_then(|it| it.ms),
         all_times_known: downtime.map(|it| it.known),
@@ -151,19 +151,20 @@ pub fn simulate(
     access: &mut dyn Access,
     cib: &Cib,
     scenario: &Scenario,
-) -> Result<Vec<Verdict>, Failure> {
+) -> Result<Vec<DrillResult>, Failure> {
     let cluster = match access.live() {
         true => Some(cluster_status(access)?),
         false => None,
     };
     let input = clock::input_at(clock::wall_s());
     let facts = facts_of(cib);
-    let votes = Votes::of(cluster.as_ref(), &facts);
+    let votes = VoterAvailability::from_status(cluster.as_ref(), &facts);
     failures(&facts, &votes, scenario)?
         .iter()
         .map(|failure| {
-            let waits = takeover::waits(cib, &facts, cluster.as_ref(), &failure.nodes);
-            forecast::drill(cib.root(), failure, &input).map(|it| Verdict { waits, ..it })
+            let waits = takeover::takeover_delays(cib, &facts, cluster.as_ref(), &failure.nodes);
+            forecast::simulate_failure(cib.root(), failure, &input)
+                .map(|it| DrillResult { waits, ..it })
         })
         .collect::<Result<_, _>>()
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
@@ -172,11 +173,11 @@ pub fn simulate(
 /// Resolves a scenario to the sets of nodes that fail together.
 fn failures(
     facts: &Facts,
-    votes: &Votes,
+    votes: &VoterAvailability,
     scenario: &Scenario,
-) -> Result<Vec<forecast::Failure>, Failure> {
-    let failure = |name: String, nodes: Vec<String>| forecast::Failure {
-        quorate: votes.quorate(&nodes),
+) -> Result<Vec<forecast::FailureScenario>, Failure> {
+    let failure = |name: String, nodes: Vec<String>| forecast::FailureScenario {
+        quorate: votes.quorate_without(&nodes),
         name,
         nodes,
     };
@@ -218,5 +219,5 @@ fn failures(
         }
         return Ok(vec![failure(format!("{by} {site}"), nodes)]);
     }
-    Ok(forecast::single_failures(facts, votes))
+    Ok(forecast::single_node_scenarios(facts, votes))
 }

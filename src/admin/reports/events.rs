@@ -16,7 +16,10 @@ use super::{
 };
 use crate::{
     access::Access,
-    analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
+    analysis::events::{
+        ClusterEventKind, ClusterEventRecord, OperationEvents, collect_operations,
+        load_daemon_events,
+    },
     cib::Cib,
     failure::Failure,
     ops::{object, transition_archive},
@@ -43,12 +46,12 @@ pub struct EventReport {
     pub about: Vec<String>,
 }
 
-impl From<&Event> for EventReport {
-    fn from(event: &Event) -> Self {
+impl From<&ClusterEventRecord> for EventReport {
+    fn from(event: &ClusterEventRecord) -> Self {
         Self {
             time_s: event.time_s,
             at: moment(event.time_s.saturating_mul(1000)),
-            kind: event.kind.word(),
+            kind: event.kind.as_str(),
             text: event.text.clone(),
             about: event.about.clone(),
         }
@@ -83,11 +86,11 @@ pub fn resolve_filter(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Optio
         if known.contains(word.as_str()) {
             names.push(word.clone());
             // The operations of a group or clone are recorded for its members.
-            let whole = object::resource(cib.root(), word).map(|(element, _)| element);
+            let whole = object::find_resource_element(cib.root(), word).map(|(element, _)| element);
             let inside = whole.into_iter().flat_map(Element::descendants);
             let inside = inside.filter(|element| object::is_resource(element.tag()));
             names.extend(inside.filter_map(Element::id).map(str::to_owned));
-        } else if word.starts_with('-') || scheduler_inputs::Name::parse(word).is_some() {
+        } else if word.starts_with('-') || scheduler_inputs::InputName::parse(word).is_some() {
             let (transition, _) = load_transition(&Paths::from_env().data, word)?;
             from_s = Some(transition.input.now_s);
         } else {
@@ -117,14 +120,14 @@ pub fn collect(
     data: &Path,
     last: usize,
     include: &dyn Fn(&str) -> bool,
-) -> Result<Vec<Event>, Failure> {
+) -> Result<Vec<ClusterEventRecord>, Failure> {
     let cib = access.cib()?;
-    let mut operations = Operations::new();
-    done_by_agents(cib.root(), &mut operations);
+    let mut operations = OperationEvents::new();
+    collect_operations(cib.root(), &mut operations);
     let mut events = transitions(access, data, last, include, &mut operations);
     events.extend(operations.into_values());
     if access.live() {
-        events.extend(remembered(access)?);
+        events.extend(load_daemon_events(access)?);
     }
     Ok(events)
 }
@@ -135,8 +138,8 @@ fn transitions(
     data: &Path,
     last: usize,
     include: &dyn Fn(&str) -> bool,
-    operations: &mut Operations,
-) -> Vec<Event> {
+    operations: &mut OperationEvents,
+) -> Vec<ClusterEventRecord> {
     let all = transition_archive::list(access, data, last).unwrap_or_default();
     let mut events = Vec::new();
     for name in &all.found {
@@ -144,7 +147,7 @@ fn transitions(
         let Ok(kept) = transition_archive::read(access, data, name) else {
             continue;
         };
-        done_by_agents(&kept.cib, operations);
+        collect_operations(&kept.cib, operations);
         let mut report = TransitionReport::new(name, &kept);
         report.summary.retain(|line| include(line));
         let what = match report.summary.as_slice() {
@@ -154,9 +157,9 @@ fn transitions(
         let named = names_in(&kept.cib);
         let about = report.summary.iter().flat_map(|line| split_words(line));
         let about = about.filter(|word| named.contains(word));
-        events.push(Event {
+        events.push(ClusterEventRecord {
             time_s: report.time_s,
-            kind: Kind::Transition,
+            kind: ClusterEventKind::Transition,
             number: i64::from(name.name.number),
             text: format!("{name}: {what}"),
             about: about.map(str::to_owned).collect(),

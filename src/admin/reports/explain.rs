@@ -5,12 +5,12 @@ use std::path::Path;
 use crate::{
     access::{self, Access},
     analysis::explain::{
-        Asked, agent_output, node, resource, transition,
+        ExplainContext, agent_output, node, resource, transition,
         types::{NodeExplanation, ResourceExplanation, TransitionExplanation},
     },
     cib::Cib,
     failure::Failure,
-    ops::{resource::no_resource, transition_archive},
+    ops::{resource::unknown_resource_error, transition_archive},
     scheduler_inputs,
     show::json_fields::TimeFormat,
     terms::CrmExit,
@@ -24,12 +24,12 @@ pub fn explain_resource(
     only: Option<&str>,
     format: TimeFormat,
 ) -> Result<Vec<ResourceExplanation>, Failure> {
-    let asked = Asked::present(access)?;
-    let only = only.map(|name| asked.node(name)).transpose()?;
+    let asked = ExplainContext::load_current(access)?;
+    let only = only.map(|name| asked.find_node(name)).transpose()?;
     let rsc = asked
-        .resource(id)
-        .ok_or_else(|| no_resource(asked.cib.root(), id))?;
-    let output = agent_output::said(access, &asked, rsc);
+        .find_resource(id)
+        .ok_or_else(|| unknown_resource_error(asked.cib.root(), id))?;
+    let output = agent_output::fetch_failure_output(access, &asked, rsc);
     Ok(resource::explain_primitives(
         &asked, rsc, only, &output, format,
     ))
@@ -37,31 +37,31 @@ pub fn explain_resource(
 
 /// Explains a node's state and resources.
 pub fn explain_node(access: &mut dyn Access, name: &str) -> Result<NodeExplanation, Failure> {
-    let asked = Asked::present(access)?;
-    let node = asked.node(name)?;
+    let asked = ExplainContext::load_current(access)?;
+    let node = asked.find_node(name)?;
     Ok(node::explain(&asked, node, false).1)
 }
 
 /// Explains each action of a saved transition.
 pub fn explain_transition(
-    saved: scheduler_inputs::Saved,
+    saved: scheduler_inputs::SavedInput,
     format: TimeFormat,
 ) -> TransitionExplanation {
     let name = saved.name.to_string();
     transition::explain(&evaluate(saved), Some(&name), format).1
 }
 
-fn evaluate(saved: scheduler_inputs::Saved) -> Asked {
-    Asked::of(Cib::new(saved.cib), None, saved.transition.is_none())
+fn evaluate(saved: scheduler_inputs::SavedInput) -> ExplainContext {
+    ExplainContext::from_cib(Cib::new(saved.cib), None, saved.transition.is_none())
 }
 
 /// Loads and evaluates a saved scheduler input, given by number or path. Also returns its name.
-pub fn load_transition(data: &Path, which: &str) -> Result<(Asked, String), Failure> {
+pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, String), Failure> {
     if which.contains('/') || which.ends_with(".xml") {
         return load_file(which);
     }
     if let Some((node, number)) = which.split_once(':')
-        && let Some(name) = scheduler_inputs::Name::parse(number)
+        && let Some(name) = scheduler_inputs::InputName::parse(number)
     {
         let kept = transition_archive::fetch(&mut *access::daemon(), node, name)?;
         return Ok((evaluate(kept), format!("{node}:{name}")));
@@ -74,7 +74,7 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(Asked, String), Fail
     Ok((evaluate(kept), name.to_string()))
 }
 
-fn load_file(path: &str) -> Result<(Asked, String), Failure> {
+fn load_file(path: &str) -> Result<(ExplainContext, String), Failure> {
     let failed = |error: String| Failure::new(CrmExit::NO_INPUT, format!("{path}: {error}"));
     let mut text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
     if path.ends_with(".bz2") {
@@ -82,13 +82,16 @@ fn load_file(path: &str) -> Result<(Asked, String), Failure> {
     }
     let cib = Cib::parse(&text, &Limits::STORED).map_err(|error| failed(error.to_string()))?;
     let sanitized = scheduler_inputs::transition_of(&text).is_none();
-    Ok((Asked::of(cib, None, sanitized), path.to_owned()))
+    Ok((
+        ExplainContext::from_cib(cib, None, sanitized),
+        path.to_owned(),
+    ))
 }
 
 /// Returns the error for an unreadable scheduler input, with a hint on where to find others.
 fn unreadable(
     data: &Path,
-    name: scheduler_inputs::Name,
+    name: scheduler_inputs::InputName,
     error: scheduler_inputs::Error,
 ) -> Failure {
     let folder = scheduler_inputs::folder(data);
@@ -129,7 +132,7 @@ mod tests {
                 .contains("the node that was the coordinator")
         );
         std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
-        let name = scheduler_inputs::Name::parse("pe-warn-3").expect("a name");
+        let name = scheduler_inputs::InputName::parse("pe-warn-3").expect("a name");
         let packed =
             scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
         std::fs::write(scheduler_inputs::file(data.path(), name), packed)
@@ -145,7 +148,7 @@ mod tests {
                 .contains("the newest is pe-warn-3")
         );
         assert!(missing("seven").message.contains("not a transition"));
-        let older = scheduler_inputs::Name::parse("2").expect("a name");
+        let older = scheduler_inputs::InputName::parse("2").expect("a name");
         let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900).expect("memory takes all");
         std::fs::write(scheduler_inputs::file(data.path(), older), packed)
             .expect("a file is written");

@@ -5,7 +5,9 @@ use serde::Serialize;
 use crate::{
     balance::status::{Picture, Server},
     policy::{NodeIdx, RscIdx, facts::Facts},
-    show::virtual_server::{is_speaker, is_virtual_server, pictures, stories, weights},
+    show::virtual_server::{
+        is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses, weights,
+    },
     vrrp::status::Story,
 };
 
@@ -97,12 +99,12 @@ pub struct DroppedAdvertisements {
 /// Returns a virtual server's state on each node where it runs; `None` for other resources.
 pub(super) fn virtual_servers(facts: &Facts, rsc: RscIdx) -> Option<Vec<VirtualServerStatus>> {
     is_virtual_server(&facts.rscs[rsc])
-        .then(|| on_active_nodes(facts, rsc, pictures, virtual_server))
+        .then(|| on_active_nodes(facts, rsc, virtual_server_statuses, virtual_server))
 }
 
 /// Returns a VRRP speaker's state on each node where it runs; `None` for other resources.
 pub(super) fn speakers(facts: &Facts, rsc: RscIdx) -> Option<Vec<SpeakerStatus>> {
-    is_speaker(&facts.rscs[rsc]).then(|| on_active_nodes(facts, rsc, stories, speaker))
+    is_speaker(&facts.rscs[rsc]).then(|| on_active_nodes(facts, rsc, speaker_statuses, speaker))
 }
 
 /// Converts the states that the resource's active nodes publish.

@@ -13,14 +13,14 @@ use crate::{
     failure::Failure,
     ops::{
         cluster::{coordinator, quorate},
-        config_history::{Wish, wishes},
+        config_history::{Wish, move_constraints},
         facts::facts_of,
     },
     policy::{
         RscIdx,
-        facts::{Facts, FailedOp, Kind, Node},
+        facts::{Facts, FailedOp, Node, ResourceKind},
     },
-    rpc::{PathStatus, TrialNote},
+    rpc::{PathStatus, UnconfirmedChangeInfo},
     show,
     terms::OcfExit,
 };
@@ -62,7 +62,7 @@ pub struct StatusReport {
     /// Move and ban constraints.
     pub moves: Vec<MoveConstraint>,
     /// The change that is awaiting confirmation.
-    pub trial: Option<TrialNote>,
+    pub trial: Option<UnconfirmedChangeInfo>,
 }
 
 /// The status of a node.
@@ -255,10 +255,10 @@ pub struct MoveConstraint {
 pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
     let (cib, cluster) = access.whole()?;
     let cluster = cluster.as_ref();
-    let moves = wishes(access, &cib);
+    let moves = move_constraints(access, &cib);
     let facts = &facts_of(&cib);
     let protections = show::protections(&cib, facts);
-    let problems = problems::troubles(&cib, facts, cluster);
+    let problems = problems::find_problems(&cib, facts, cluster);
     let this_node = cluster.and_then(|it| it.members.iter().find(|member| member.id == it.me));
     let version = cib.version();
     let now_s = clock::wall_s();
@@ -326,10 +326,10 @@ fn resource(facts: &Facts, rsc: RscIdx) -> ResourceStatus {
     ResourceStatus {
         id: it.id.to_string(),
         kind: match it.kind {
-            Kind::Primitive => "primitive",
-            Kind::Group(_) => "group",
-            Kind::Clone(_) => "clone",
-            Kind::Bundle(_) => "bundle",
+            ResourceKind::Primitive => "primitive",
+            ResourceKind::Group(_) => "group",
+            ResourceKind::Clone(_) => "clone",
+            ResourceKind::Bundle(_) => "bundle",
         },
         managed: it.flags.managed,
         failed: it.flags.failed,
@@ -377,7 +377,7 @@ fn failed_operation(facts: &Facts, op: &FailedOp) -> FailedOperation {
     }
 }
 
-fn problem(problem: problems::Trouble) -> ClusterProblem {
+fn problem(problem: problems::ClusterProblem) -> ClusterProblem {
     ClusterProblem {
         what: problem.what,
         why: problem.why,

@@ -13,10 +13,10 @@ use crate::{
     graph::{self, Graph},
     ops::{
         plan::summary,
-        transition_archive::{self, Kept, Missing},
+        transition_archive::{self, ArchivedTransition, UnavailableNode},
     },
     policy::{Input, schedule},
-    scheduler_inputs::{Name, Saved},
+    scheduler_inputs::{InputName, SavedInput},
     show::json_fields::{TimeFields, TimeFormat},
     xml::Element,
 };
@@ -26,7 +26,7 @@ use crate::{
 pub struct TransitionReport {
     /// Name of the scheduler input on the node that stores it.
     #[serde(skip)]
-    pub name: Name,
+    pub name: InputName,
     /// The name in the form that commands accept: `NODE:NAME` if another node stores it.
     pub input: String,
     /// The transition's number, if recorded.
@@ -49,7 +49,7 @@ pub struct TransitionReport {
 
 impl TransitionReport {
     /// Summarizes a transition listed in the archive.
-    pub fn new(entry: &Kept, saved: &Saved) -> Self {
+    pub fn new(entry: &ArchivedTransition, saved: &SavedInput) -> Self {
         let cib = &saved.cib;
         let time_s = execution_time_s(cib).unwrap_or(0);
         let input = Input {
@@ -72,8 +72,8 @@ impl TransitionReport {
     }
 
     /// Summarizes a transition fetched from `node`.
-    pub fn from_node(node: &str, saved: &Saved) -> Self {
-        let entry = Kept {
+    pub fn from_node(node: &str, saved: &SavedInput) -> Self {
+        let entry = ArchivedTransition {
             kept_ms: 0,
             name: saved.name,
             node: Some(node.to_owned()),
@@ -89,7 +89,7 @@ pub fn list(
     access: &mut dyn Access,
     data: &Path,
     last: usize,
-) -> Result<(Vec<TransitionReport>, Vec<Missing>), Failure> {
+) -> Result<(Vec<TransitionReport>, Vec<UnavailableNode>), Failure> {
     let all = transition_archive::list(access, data, last)?;
     // The input may have been overwritten since it was listed.
     let found = all.found.iter().filter_map(|entry| {
@@ -109,7 +109,7 @@ pub fn compute_graph(cib: &Element, now_s: i64) -> Graph {
 }
 
 /// Renders the graph of a saved transition as SVG.
-pub fn render_svg(saved: &Saved) -> String {
+pub fn render_svg(saved: &SavedInput) -> String {
     let now_s = execution_time_s(&saved.cib).unwrap_or_else(clock::wall_s);
     graph::svg(&compute_graph(&saved.cib, now_s))
 }

@@ -1,11 +1,11 @@
 //! Formats the result and output of a manually run agent.
 
-use crate::{ops::run_agent::Ran, terms::ExecStatus};
+use crate::{ops::run_agent::AgentRunResult, terms::ExecStatus};
 
 /// Formats the agent's exit status, or why it could not be run.
 #[doc(hidden)]
-pub fn by_hand(ran: &Ran) -> String {
-    let (agent, command) = (&ran.subject.agent, ran.task.word());
+pub fn format_agent_result(ran: &AgentRunResult) -> String {
+    let (agent, command) = (&ran.subject.agent, ran.task.option_name());
     let who = match &ran.subject.rsc {
         Some(id) => format!("for {id} ({agent})"),
         None => format!("({agent})"),

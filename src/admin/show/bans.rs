@@ -1,7 +1,7 @@
 //! Constraints that keep a resource off a node. (rules/simulation §6.5)
 
-use super::options::Wanted;
-use super::page::Entry;
+use super::options::DisplayOptions;
+use super::page::PageEntry;
 use super::xml::yes_no;
 use crate::policy::NodeIdx;
 use crate::policy::causes::Cause;
@@ -11,8 +11,13 @@ use crate::terms::Score;
 use crate::xml::Element;
 
 /// Builds the `Negative Location Constraints` section for the ids that start with `prefix`.
-pub fn ban_list(facts: &Facts, cib: &Element, prefix: &str, wanted: &Wanted) -> Option<Entry> {
-    let lines: Vec<Entry> = bans(facts, cib, prefix, wanted)
+pub fn ban_list(
+    facts: &Facts,
+    cib: &Element,
+    prefix: &str,
+    wanted: &DisplayOptions,
+) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = bans(facts, cib, prefix, wanted)
         .into_iter()
         .map(|(ban, node, _)| {
             let role = if is_promoted(&ban) {
@@ -22,13 +27,13 @@ pub fn ban_list(facts: &Facts, cib: &Element, prefix: &str, wanted: &Wanted) -> 
             };
             let rsc = &facts.rscs[ban.rsc].id;
             let name = super::node_name(facts, node, wanted);
-            Entry::Item(format!(
+            PageEntry::Item(format!(
                 "{}\tprevents {rsc} from running {role}on {name}",
                 ban.id
             ))
         })
         .collect();
-    (!lines.is_empty()).then(|| Entry::List("Negative Location Constraints".into(), lines))
+    (!lines.is_empty()).then(|| PageEntry::List("Negative Location Constraints".into(), lines))
 }
 
 /// Builds the same section as a `bans` element.
@@ -36,7 +41,7 @@ pub fn ban_elements(
     facts: &Facts,
     cib: &Element,
     prefix: &str,
-    wanted: &Wanted,
+    wanted: &DisplayOptions,
 ) -> Option<Element> {
     let elements: Vec<Element> = bans(facts, cib, prefix, wanted)
         .into_iter()
@@ -62,7 +67,7 @@ fn bans(
     facts: &Facts,
     cib: &Element,
     prefix: &str,
-    wanted: &Wanted,
+    wanted: &DisplayOptions,
 ) -> Vec<(Location, NodeIdx, Score)> {
     let mut found = constraints::read(facts, cib).locations;
     // A rule is listed under its own id.

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::page::Entry;
+use super::page::PageEntry;
 use super::resources::agent;
 use crate::policy::RscIdx;
 use crate::policy::facts::Facts;
 
 /// Formats `1/2 (ocf:pacemaker:Dummy): Active n1`, with or without totals. Ignores the node filter,
 /// since totals cover all nodes.
-pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<Entry> {
+pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<PageEntry> {
     let mut lines = Vec::new();
-    for (agent, members) in by_agent(facts, rscs) {
+    for (agent, members) in group_by_agent(facts, rscs) {
         let total = members.len();
-        let counts = by_node(facts, &members);
+        let counts = count_by_node(facts, &members);
         if counts.is_empty() && with_totals {
-            lines.push(Entry::Item(format!("0/{total}\t({agent}):\tActive")));
+            lines.push(PageEntry::Item(format!("0/{total}\t({agent}):\tActive")));
         }
         for (place, count) in counts {
             let node = facts.node_order.get(place);
@@ -25,7 +25,7 @@ pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<En
             } else {
                 String::new()
             };
-            lines.push(Entry::Item(format!(
+            lines.push(PageEntry::Item(format!(
                 "{count}{of}\t({agent}):\tActive {name}"
             )));
         }
@@ -36,18 +36,18 @@ pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<En
 /// Formats the counts under a node, omitting the node name.
 ///
 /// Quirk: a resource that is also active on other nodes gets a line for each of them.
-pub(super) fn lines_below(facts: &Facts, rscs: &[RscIdx]) -> Vec<Entry> {
+pub(super) fn lines_under_node(facts: &Facts, rscs: &[RscIdx]) -> Vec<PageEntry> {
     let mut lines = Vec::new();
-    for (agent, members) in by_agent(facts, rscs) {
-        for (_, count) in by_node(facts, &members) {
-            lines.push(Entry::Item(format!("{count}\t({agent}):\tActive ")));
+    for (agent, members) in group_by_agent(facts, rscs) {
+        for (_, count) in count_by_node(facts, &members) {
+            lines.push(PageEntry::Item(format!("{count}\t({agent}):\tActive ")));
         }
     }
     lines
 }
 
 /// Counts the active resources on each node, ordered by node name.
-fn by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
+fn count_by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
     let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
     for rsc in members {
         let it = &facts.rscs[*rsc];
@@ -65,7 +65,7 @@ fn by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
     counts
 }
 
-fn by_agent(facts: &Facts, rscs: &[RscIdx]) -> BTreeMap<String, Vec<RscIdx>> {
+fn group_by_agent(facts: &Facts, rscs: &[RscIdx]) -> BTreeMap<String, Vec<RscIdx>> {
     let mut agents: BTreeMap<String, Vec<RscIdx>> = BTreeMap::new();
     for rsc in rscs {
         agents.entry(agent(facts, *rsc)).or_default().push(*rsc);

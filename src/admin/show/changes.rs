@@ -4,15 +4,15 @@ use similar::TextDiff;
 
 use crate::{
     cib::config::constraint::ENDS,
-    language::{Document, Secrets},
-    ops::config_history::author,
+    language::{Document, SecretMasker},
+    ops::config_history::format_author,
     raft::HistoryEntry,
     terms::DateTime,
     xml::Element,
 };
 
 /// Maximum number of objects listed per change.
-const NAMED: usize = 6;
+const MAX_LISTED_OBJECTS: usize = 6;
 
 /// Formats a change on one line: number, time, version, client, author, node, objects and comment.
 pub fn line(entry: &HistoryEntry) -> String {
@@ -21,30 +21,33 @@ pub fn line(entry: &HistoryEntry) -> String {
         entry.number,
         DateTime::from_epoch(entry.time_s),
         entry.version,
-        by_and_what(entry)
+        format_author_and_objects(entry)
     )
 }
 
 /// Formats a change without its time and version.
 pub fn told(entry: &HistoryEntry) -> String {
-    format!("{}: {}", entry.number, by_and_what(entry))
+    format!("{}: {}", entry.number, format_author_and_objects(entry))
 }
 
-fn by_and_what(entry: &HistoryEntry) -> String {
+fn format_author_and_objects(entry: &HistoryEntry) -> String {
     let client = match entry.client.as_str() {
         "" => "?",
         client => client,
     };
-    let mut out = format!("{client} by {}", author(entry));
+    let mut out = format!("{client} by {}", format_author(entry));
     if !entry.node.is_empty() {
         out.push_str(&format!(" on {}", entry.node));
     }
     let names: Vec<String> = entry.objects.iter().map(ToString::to_string).collect();
     if !names.is_empty() {
-        out.push_str(&format!("  {}", names[..names.len().min(NAMED)].join(" ")));
+        out.push_str(&format!(
+            "  {}",
+            names[..names.len().min(MAX_LISTED_OBJECTS)].join(" ")
+        ));
     }
-    if names.len() > NAMED {
-        out.push_str(&format!(" and {} more", names.len() - NAMED));
+    if names.len() > MAX_LISTED_OBJECTS {
+        out.push_str(&format!(" and {} more", names.len() - MAX_LISTED_OBJECTS));
     }
     if !entry.comment.is_empty() {
         out.push_str(&format!("  # {}", entry.comment));
@@ -54,12 +57,12 @@ fn by_and_what(entry: &HistoryEntry) -> String {
 
 /// Renders a configuration for display, with secrets masked.
 pub fn text_of(configuration: &Element) -> String {
-    Document::new(Secrets::default().masked(configuration)).show(|_, _| true)
+    Document::new(SecretMasker::default().masked(configuration)).show(|_, _| true)
 }
 
 /// Like `text_of`, limited to these objects and the objects that refer to them.
 pub fn text_about(configuration: &Element, ids: &[&str]) -> String {
-    Document::new(Secrets::default().masked(configuration))
+    Document::new(SecretMasker::default().masked(configuration))
         .show(|_, element| ids.iter().any(|id| mentions(element, id)))
 }
 

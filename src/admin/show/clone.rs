@@ -5,24 +5,28 @@ use std::collections::BTreeMap;
 
 use super::{
     nodes::bracketed,
-    options::{Wanted, is_active},
-    page::Entry,
-    resources::{entry, is_disabled, management, masked_probe, shown_role, suffix},
+    options::{DisplayOptions, is_active},
+    page::PageEntry,
+    resources::{entry, is_disabled, management_label, masked_probe, shown_role, suffix},
     virtual_server,
 };
 use crate::policy::facts::Facts;
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{Role, text::compare_names};
 
-pub(super) fn clone_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+pub(super) fn clone_entry(
+    facts: &Facts,
+    rsc: RscIdx,
+    wanted: &DisplayOptions,
+) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
-    let mut gathered = Gathered::default();
+    let mut gathered = CollapsedInstances::default();
     let mut entries = Vec::new();
     for child in &it.children {
-        if !wanted.shows_rsc(facts, *child) || wanted.elsewhere(facts, *child) {
+        if !wanted.shows_rsc(facts, *child) || wanted.runs_only_on_hidden_nodes(facts, *child) {
             continue;
         }
-        let full = in_full(facts, rsc, *child, wanted, &mut gathered);
+        let full = needs_own_line(facts, rsc, *child, wanted, &mut gathered);
         if full || wanted.detail {
             entries.extend(entry(facts, *child, wanted));
         }
@@ -30,22 +34,22 @@ pub(super) fn clone_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option
     if !wanted.detail {
         entries.extend(gathered.lines(facts, rsc));
         if wanted.inactive && !it.flags.unique {
-            entries.extend(stopped(facts, rsc, gathered.count(), wanted));
+            entries.extend(stopped_entries(facts, rsc, gathered.count(), wanted));
         }
     }
     if wanted.states {
-        let states = virtual_server::below(facts, rsc).into_iter();
-        entries.extend(states.map(Entry::Item));
+        let states = virtual_server::clone_status_lines(facts, rsc).into_iter();
+        entries.extend(states.map(PageEntry::Item));
     }
     let nothing_known =
         it.allowed.is_empty() && facts.known[rsc].is_empty() && gathered.count() == 0;
     if entries.is_empty() && !(wanted.inactive && nothing_known) {
         return None;
     }
-    Some(Entry::List(title(facts, rsc, wanted), entries))
+    Some(PageEntry::List(title(facts, rsc, wanted), entries))
 }
 
-fn title(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
+fn title(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> String {
     let it = &facts.rscs[rsc];
     let mut notes = Vec::new();
     if it.flags.promotable {
@@ -57,7 +61,7 @@ fn title(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
     if is_disabled(facts, rsc) {
         notes.push("disabled".into());
     }
-    notes.extend(management(facts, rsc).map(str::to_owned));
+    notes.extend(management_label(facts, rsc).map(str::to_owned));
     let configured = it
         .element
         .children()
@@ -79,17 +83,17 @@ fn title(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
 
 /// Nodes with an instance that needs no line of its own.
 #[derive(Default)]
-struct Gathered<'f> {
+struct CollapsedInstances<'f> {
     promoted: Vec<&'f str>,
     started: Vec<&'f str>,
 }
 
-impl<'f> Gathered<'f> {
+impl<'f> CollapsedInstances<'f> {
     fn count(&self) -> usize {
         self.promoted.len() + self.started.len()
     }
 
-    fn lines(&mut self, facts: &Facts, rsc: RscIdx) -> Vec<Entry> {
+    fn lines(&mut self, facts: &Facts, rsc: RscIdx) -> Vec<PageEntry> {
         self.promoted.sort_by(|a, b| compare_names(a, b));
         self.started.sort_by(|a, b| compare_names(a, b));
         let started = if !facts.rscs[rsc].flags.promotable {
@@ -102,7 +106,7 @@ impl<'f> Gathered<'f> {
         [("Promoted", &self.promoted), (started, &self.started)]
             .into_iter()
             .filter(|(_, names)| !names.is_empty())
-            .map(|(title, names)| Entry::Item(format!("{title}: {}", bracketed(names))))
+            .map(|(title, names)| PageEntry::Item(format!("{title}: {}", bracketed(names))))
             .collect()
     }
 }
@@ -116,12 +120,12 @@ pub(super) fn configured_role(facts: &Facts, rsc: RscIdx) -> Option<Role> {
 }
 
 /// Whether an instance gets its own line; if not, adds its node to `gathered`.
-fn in_full<'f>(
+fn needs_own_line<'f>(
     facts: &'f Facts,
     clone: RscIdx,
     child: RscIdx,
-    wanted: &Wanted,
-    gathered: &mut Gathered<'f>,
+    wanted: &DisplayOptions,
+    gathered: &mut CollapsedInstances<'f>,
 ) -> bool {
     let it = &facts.rscs[child];
     let some = is_active(facts, child, false);
@@ -168,7 +172,12 @@ fn in_full<'f>(
 }
 
 /// Lists the nodes where an instance could run but none does.
-fn stopped(facts: &Facts, rsc: RscIdx, running: usize, wanted: &Wanted) -> Vec<Entry> {
+fn stopped_entries(
+    facts: &Facts,
+    rsc: RscIdx,
+    running: usize,
+    wanted: &DisplayOptions,
+) -> Vec<PageEntry> {
     let it = &facts.rscs[rsc];
     let max = it.clone_facts().map_or(0, |clone| clone.max as usize);
     if max <= running {
@@ -201,7 +210,7 @@ fn stopped(facts: &Facts, rsc: RscIdx, running: usize, wanted: &Wanted) -> Vec<E
         .into_iter()
         .map(|(text, mut names)| {
             names.sort_by(|a, b| compare_names(a, b));
-            Entry::Item(format!("{text}: {}", bracketed(&names)))
+            PageEntry::Item(format!("{text}: {}", bracketed(&names)))
         })
         .collect()
 }

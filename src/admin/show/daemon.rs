@@ -37,17 +37,17 @@ pub fn options(name: &str) -> Option<(&'static str, Vec<&'static ClusterOption>)
 /// Converts options to agent parameters, omitting their legacy names.
 pub fn parameters(options: &'static [ClusterOption]) -> impl Iterator<Item = Element> {
     let options = options.iter();
-    options.map(|option| parameter(option.name, option, option.help))
+    options.map(|option| parameter_element(option.name, option, option.help))
 }
 
 /// Formats options as agent metadata, using OCF type names.
 pub fn metadata(name: &str, what: &str, options: Vec<&'static ClusterOption>) -> Element {
     let mut parameters = Element::new("parameters");
     for option in options {
-        parameters.push(parameter(option.name, option, option.help));
+        parameters.push(parameter_element(option.name, option, option.help));
         if let Some(old) = option.old_name {
             let help = format!("Deprecated, use {} instead", option.name);
-            parameters.push(parameter(old, option, &help));
+            parameters.push(parameter_element(old, option, &help));
         }
     }
     Element::new("resource-agent")
@@ -58,7 +58,7 @@ pub fn metadata(name: &str, what: &str, options: Vec<&'static ClusterOption>) ->
         .with_child(parameters)
 }
 
-fn parameter(name: &str, option: &ClusterOption, help: &str) -> Element {
+fn parameter_element(name: &str, option: &ClusterOption, help: &str) -> Element {
     let kind = match option.kind {
         Kind::Boolean => "boolean",
         Kind::Integer | Kind::Count | Kind::Score => "integer",

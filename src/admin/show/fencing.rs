@@ -3,25 +3,25 @@
 
 use std::cmp::Reverse;
 
-use super::options::Wanted;
-use super::page::Entry;
+use super::options::DisplayOptions;
+use super::page::PageEntry;
 use crate::fencer::{A_HUMAN, Action, Record, State};
 use crate::rpc::ClusterStatus;
 use crate::xml::Element;
 
 /// The history of fencing, newest first.
 #[derive(Debug, Clone, Default)]
-pub struct Fencing {
+pub struct FencingHistoryView {
     records: Vec<Record>,
     /// Whether all records are shown, including those repeated later.
     full: bool,
 }
 
-impl Fencing {
+impl FencingHistoryView {
     /// Creates the full history: pending operations first, then newest first.
     pub fn new(mut records: Vec<Record>) -> Self {
         records.sort_by_key(|record| {
-            let pending = !is_open(record);
+            let pending = !is_pending(record);
             (pending, Reverse(record.completed_ms), record.op.clone())
         });
         Self {
@@ -49,7 +49,7 @@ impl Fencing {
                     && newer.state == record.state
                     && (record.state != State::Failed || newer.delegate == record.delegate)
             };
-            if is_open(record) || records.iter().find(same).is_none() {
+            if is_pending(record) || records.iter().find(same).is_none() {
                 records.push(record.clone());
             }
         }
@@ -89,34 +89,39 @@ impl Fencing {
     }
 
     /// `Failed Fencing Actions`.
-    pub fn failed(&self, wanted: &Wanted) -> Option<Entry> {
+    pub fn failed(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
         let failed = |record: &Record| record.state == State::Failed;
         self.list("Failed Fencing Actions", wanted, failed)
     }
 
     /// `Pending Fencing Actions`.
-    pub fn pending(&self, wanted: &Wanted) -> Option<Entry> {
-        self.list("Pending Fencing Actions", wanted, is_open)
+    pub fn pending(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
+        self.list("Pending Fencing Actions", wanted, is_pending)
     }
 
     /// `Fencing History`: all but failures.
-    pub fn history(&self, wanted: &Wanted) -> Option<Entry> {
+    pub fn history(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
         let others = |record: &Record| record.state != State::Failed;
         self.list("Fencing History", wanted, others)
     }
 
-    fn list(&self, title: &str, wanted: &Wanted, which: fn(&Record) -> bool) -> Option<Entry> {
-        let lines: Vec<Entry> = self
+    fn list(
+        &self,
+        title: &str,
+        wanted: &DisplayOptions,
+        which: fn(&Record) -> bool,
+    ) -> Option<PageEntry> {
+        let lines: Vec<PageEntry> = self
             .records
             .iter()
-            .filter(|record| which(record) && shows(wanted, record))
-            .map(|record| Entry::Item(self.line(record, wanted)))
+            .filter(|record| which(record) && is_selected(wanted, record))
+            .map(|record| PageEntry::Item(self.line(record, wanted)))
             .collect();
-        (!lines.is_empty()).then(|| Entry::List(title.into(), lines))
+        (!lines.is_empty()).then(|| PageEntry::List(title.into(), lines))
     }
 
     /// Formats one operation as a line.
-    pub fn line(&self, record: &Record, wanted: &Wanted) -> String {
+    pub fn line(&self, record: &Record, wanted: &DisplayOptions) -> String {
         let action = match record.action {
             Action::On => "unfencing",
             Action::Off => "turning off",
@@ -133,17 +138,17 @@ impl Fencing {
         let reason = reason.map_or(String::new(), |why| format!(" ({why})"));
         let time = record
             .completed_ms
-            .filter(|_| !is_open(record))
-            .map(|ms| moment(ms, wanted.utc_offset_s));
-        let later =
-            self.later(record)
-                .map_or(String::new(), |later| match later.delegate.as_deref() {
-                    Some(A_HUMAN) => " (later confirmed manually)".to_owned(),
-                    by => {
-                        let by = by.unwrap_or(later.origin.as_str());
-                        format!(" (a later attempt from {by} succeeded)")
-                    }
-                });
+            .filter(|_| !is_pending(record))
+            .map(|ms| format_timestamp(ms, wanted.utc_offset_s));
+        let later = self.later_success(record).map_or(String::new(), |later| {
+            match later.delegate.as_deref() {
+                Some(A_HUMAN) => " (later confirmed manually)".to_owned(),
+                by => {
+                    let by = by.unwrap_or(later.origin.as_str());
+                    format!(" (a later attempt from {by} succeeded)")
+                }
+            }
+        });
         let (client, origin) = (&record.client, &record.origin);
         if wanted.technical {
             let by = record.delegate.as_ref();
@@ -160,7 +165,7 @@ impl Fencing {
         }
         let by = record.delegate.as_ref();
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
-        let last = if self.full || is_open(record) {
+        let last = if self.full || is_pending(record) {
             ""
         } else {
             " last"
@@ -170,7 +175,7 @@ impl Fencing {
     }
 
     /// Finds a later success of the same operation, preferably by the same delegate.
-    fn later(&self, record: &Record) -> Option<&Record> {
+    fn later_success(&self, record: &Record) -> Option<&Record> {
         if record.state != State::Failed {
             return None;
         }
@@ -189,24 +194,27 @@ impl Fencing {
     }
 
     /// `fence_event` elements.
-    pub fn events(&self, wanted: &Wanted) -> impl Iterator<Item = Element> {
-        let shown = self.records.iter().filter(|record| shows(wanted, record));
+    pub fn events(&self, wanted: &DisplayOptions) -> impl Iterator<Item = Element> {
+        let shown = self
+            .records
+            .iter()
+            .filter(|record| is_selected(wanted, record));
         let offset = wanted.utc_offset_s;
-        shown.map(move |record| event(record, offset))
+        shown.map(move |record| event_element(record, offset))
     }
 
     /// `fence_history`, if there is any.
-    pub fn element(&self, wanted: &Wanted) -> Option<Element> {
+    pub fn element(&self, wanted: &DisplayOptions) -> Option<Element> {
         let events: Vec<Element> = self.events(wanted).collect();
         (!events.is_empty()).then(|| Element::new("fence_history").with_children(events))
     }
 }
 
-fn is_open(record: &Record) -> bool {
+fn is_pending(record: &Record) -> bool {
     matches!(record.state, State::Querying | State::Executing)
 }
 
-fn shows(wanted: &Wanted, record: &Record) -> bool {
+fn is_selected(wanted: &DisplayOptions, record: &Record) -> bool {
     let same = |name: &String| name.eq_ignore_ascii_case(record.target.as_str());
     wanted
         .nodes
@@ -214,8 +222,8 @@ fn shows(wanted: &Wanted, record: &Record) -> bool {
         .is_none_or(|names| names.iter().any(same))
 }
 
-fn event(record: &Record, offset_s: i32) -> Element {
-    let open = is_open(record);
+fn event_element(record: &Record, offset_s: i32) -> Element {
+    let open = is_pending(record);
     let failed = record.state == State::Failed;
     let completed = record.completed_ms.filter(|_| !open);
     Element::new("fence_event")
@@ -228,11 +236,14 @@ fn event(record: &Record, offset_s: i32) -> Element {
         // Agents that wait for fencing to finish look for this attribute.
         .with_some("extended-status", open.then_some("pending"))
         .with_some("delegate", record.delegate.as_deref())
-        .with_some("completed", completed.map(|ms| moment(ms, offset_s)))
+        .with_some(
+            "completed",
+            completed.map(|ms| format_timestamp(ms, offset_s)),
+        )
 }
 
 /// `2026-11-27 04:05:06.123456 +01:00`, or with a `Z` in UTC.
-fn moment(ms: i64, offset_s: i32) -> String {
+fn format_timestamp(ms: i64, offset_s: i32) -> String {
     let (Ok(at), Ok(offset)) = (
         jiff::Timestamp::from_millisecond(ms),
         jiff::tz::Offset::from_seconds(offset_s),
@@ -270,8 +281,8 @@ mod tests {
         }
     }
 
-    fn history() -> Fencing {
-        Fencing::new(vec![
+    fn history() -> FencingHistoryView {
+        FencingHistoryView::new(vec![
             record(1, "a", Some("n2"), State::Failed),
             record(2, "a", Some("n2"), State::Failed),
             record(3, "a", Some("n3"), State::Done),
@@ -283,12 +294,12 @@ mod tests {
         ])
     }
 
-    fn lines(entry: Option<Entry>) -> Vec<String> {
+    fn lines(entry: Option<PageEntry>) -> Vec<String> {
         match entry {
-            Some(Entry::List(title, entries)) => std::iter::once(title)
+            Some(PageEntry::List(title, entries)) => std::iter::once(title)
                 .chain(entries.into_iter().map(|entry| match entry {
-                    Entry::Item(text) => text,
-                    Entry::List(title, _) => title,
+                    PageEntry::Item(text) => text,
+                    PageEntry::List(title, _) => title,
                 }))
                 .collect(),
             _ => Vec::new(),
@@ -298,7 +309,7 @@ mod tests {
     // rules/simulation §14.6
     #[test]
     fn reduced_history_shows_latest_operations() {
-        let wanted = Wanted::default();
+        let wanted = DisplayOptions::default();
         let all = history();
         assert_eq!(lines(all.failed(&wanted)).len(), 4);
         let reduced = all.reduced();
@@ -315,11 +326,11 @@ mod tests {
             lines(reduced.pending(&wanted)),
             ["Pending Fencing Actions", "reboot of b for tool@n1 pending"]
         );
-        let technical = Wanted {
+        let technical = DisplayOptions {
             technical: true,
             utc_offset_s: 3600,
             nodes: Some(vec!["A".into()]),
-            ..Wanted::default()
+            ..DisplayOptions::default()
         };
         assert_eq!(
             lines(reduced.history(&technical)),
@@ -333,7 +344,7 @@ mod tests {
 
     #[test]
     fn successful_fencing_hides_earlier_failures() {
-        let wanted = Wanted::default();
+        let wanted = DisplayOptions::default();
         let open = history().unmended();
         let failed = lines(open.failed(&wanted));
         assert_eq!(failed.len(), 2, "{failed:?}");
@@ -342,7 +353,7 @@ mod tests {
 
     #[test]
     fn formats_events_as_xml() {
-        let wanted = Wanted::default();
+        let wanted = DisplayOptions::default();
         let element = history().element(&wanted).expect("there are some");
         let text = crate::xml::write::compact(&element);
         let first = r#"<fence_history><fence_event action="reboot" target="b" client="tool" origin="n1" status="pending" extended-status="pending"/>"#;
@@ -354,6 +365,6 @@ mod tests {
             ),
             "{text}"
         );
-        assert!(Fencing::default().element(&wanted).is_none());
+        assert!(FencingHistoryView::default().element(&wanted).is_none());
     }
 }

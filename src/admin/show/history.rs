@@ -1,15 +1,15 @@
 //! Formats the operation history and fail counts of each resource on each node.
 //! (rules/simulation §6.2)
 
-use super::options::Wanted;
-use super::page::Entry;
+use super::options::DisplayOptions;
+use super::page::PageEntry;
 use crate::policy::facts::{Facts, FailQuery, HistoryEntry, HistoryOp};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{OcfExit, Verb};
 use crate::xml::Element;
 
 /// One resource on one node.
-struct Line<'f> {
+struct ResourceHistoryRow<'f> {
     entry: HistoryEntry<'f>,
     rsc: RscIdx,
     fail_count: i64,
@@ -17,7 +17,10 @@ struct Line<'f> {
 }
 
 /// Returns the online nodes in status section order, each with its resource histories.
-fn lines<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<(NodeIdx, Vec<Line<'f>>)> {
+fn histories_by_node<'f>(
+    facts: &'f Facts,
+    wanted: &DisplayOptions,
+) -> Vec<(NodeIdx, Vec<ResourceHistoryRow<'f>>)> {
     let mut off = facts.timeouts_off.clone();
     let states = facts.status();
     let states = states
@@ -43,7 +46,7 @@ fn lines<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<(NodeIdx, Vec<Line<'f>>)>
                     launched: false,
                 };
                 let failed = facts.fail_count(&mut off, rsc, node, query);
-                Line {
+                ResourceHistoryRow {
                     entry,
                     rsc,
                     fail_count: i64::from(failed.count.value()),
@@ -56,12 +59,12 @@ fn lines<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<(NodeIdx, Vec<Line<'f>>)>
 }
 
 /// Whether an operation is shown. Notifications and probes that found the resource stopped are not.
-fn is_news(op: &HistoryOp) -> bool {
+fn is_shown_operation(op: &HistoryOp) -> bool {
     let nothing = op.is_probe() && op.rc == Some(OcfExit::NOT_RUNNING.0);
     op.task != Verb::Notify && !nothing
 }
 
-fn task(op: &HistoryOp) -> &str {
+fn task_name(op: &HistoryOp) -> &str {
     if op.is_probe() {
         "probe"
     } else {
@@ -71,18 +74,18 @@ fn task(op: &HistoryOp) -> &str {
 
 /// Builds the `Operations` section, or `Migration Summary` with fail counts only; `None` if no node
 /// is shown.
-pub fn operations(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<Entry> {
+pub fn operations(facts: &Facts, wanted: &DisplayOptions, operations: bool) -> Option<PageEntry> {
     let mut lists = Vec::new();
-    let nodes = lines(facts, wanted);
+    let nodes = histories_by_node(facts, wanted);
     let some = !nodes.is_empty();
     for (node, lines) in nodes {
-        let entries: Vec<Entry> = lines
+        let entries: Vec<PageEntry> = lines
             .iter()
             .filter_map(|line| rsc_entry(facts, line, wanted, operations))
             .collect();
         if !entries.is_empty() {
             let name = super::node_name(facts, node, wanted);
-            lists.push(Entry::List(format!("Node: {name}"), entries));
+            lists.push(PageEntry::List(format!("Node: {name}"), entries));
         }
     }
     let title = if operations {
@@ -90,10 +93,15 @@ pub fn operations(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<En
     } else {
         "Migration Summary"
     };
-    some.then(|| Entry::List(title.into(), lists))
+    some.then(|| PageEntry::List(title.into(), lists))
 }
 
-fn rsc_entry(facts: &Facts, line: &Line<'_>, wanted: &Wanted, operations: bool) -> Option<Entry> {
+fn rsc_entry(
+    facts: &Facts,
+    line: &ResourceHistoryRow<'_>,
+    wanted: &DisplayOptions,
+    operations: bool,
+) -> Option<PageEntry> {
     let it = &facts.rscs[line.rsc];
     let name = if operations {
         it.printable_id().as_str()
@@ -105,19 +113,26 @@ fn rsc_entry(facts: &Facts, line: &Line<'_>, wanted: &Wanted, operations: bool) 
         text.push_str(&format!(" fail-count={}", line.fail_count));
     }
     if line.last_failure_s > 0 {
-        let date = wanted.date(line.last_failure_s);
+        let date = wanted.format_date(line.last_failure_s);
         text.push_str(&format!(" last-failure='{date}'"));
     }
     if !operations {
-        return (line.fail_count > 0).then_some(Entry::Item(text));
+        return (line.fail_count > 0).then_some(PageEntry::Item(text));
     }
-    let news = line.entry.recorded.ops.iter().filter(|op| is_news(op));
-    let ops: Vec<Entry> = news.map(|op| Entry::Item(op_line(op, wanted))).collect();
-    (!ops.is_empty()).then_some(Entry::List(text, ops))
+    let news = line
+        .entry
+        .recorded
+        .ops
+        .iter()
+        .filter(|op| is_shown_operation(op));
+    let ops: Vec<PageEntry> = news
+        .map(|op| PageEntry::Item(op_line(op, wanted)))
+        .collect();
+    (!ops.is_empty()).then_some(PageEntry::List(text, ops))
 }
 
-fn op_line(op: &HistoryOp, wanted: &Wanted) -> String {
-    let mut line = format!("({}) {}", op.call_id, task(op));
+fn op_line(op: &HistoryOp, wanted: &DisplayOptions) -> String {
+    let mut line = format!("({}) {}", op.call_id, task_name(op));
     if op.interval_ms > 0 || wanted.timing {
         line.push(':');
     }
@@ -126,9 +141,12 @@ fn op_line(op: &HistoryOp, wanted: &Wanted) -> String {
     }
     if wanted.timing {
         if let Some(time_s) = op.last_rc_change.filter(|time_s| *time_s > 0) {
-            line.push_str(&format!(" last-rc-change=\"{}\"", wanted.date(time_s)));
+            line.push_str(&format!(
+                " last-rc-change=\"{}\"",
+                wanted.format_date(time_s)
+            ));
         }
-        for (name, value) in times(op) {
+        for (name, value) in timing_fields(op) {
             line.push_str(&format!(" {name}=\"{value}ms\""));
         }
         let rc = OcfExit(op.rc.unwrap_or(-1));
@@ -137,15 +155,15 @@ fn op_line(op: &HistoryOp, wanted: &Wanted) -> String {
     line
 }
 
-fn times(op: &HistoryOp) -> impl Iterator<Item = (&'static str, &str)> {
+fn timing_fields(op: &HistoryOp) -> impl Iterator<Item = (&'static str, &str)> {
     let names = ["exec-time", "queue-time"].into_iter();
     names.filter_map(|name| Some((name, op.element.get(name)?)))
 }
 
 /// Builds `node_history`, even if the shown nodes have no history.
-pub fn node_history(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<Element> {
+pub fn node_history(facts: &Facts, wanted: &DisplayOptions, operations: bool) -> Option<Element> {
     let mut element = Element::new("node_history");
-    let nodes = lines(facts, wanted);
+    let nodes = histories_by_node(facts, wanted);
     let some = !nodes.is_empty();
     for (node, lines) in nodes {
         let found: Vec<Element> = lines
@@ -162,8 +180,8 @@ pub fn node_history(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<
 
 fn rsc_element(
     facts: &Facts,
-    line: &Line<'_>,
-    wanted: &Wanted,
+    line: &ResourceHistoryRow<'_>,
+    wanted: &DisplayOptions,
     operations: bool,
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
@@ -176,7 +194,7 @@ fn rsc_element(
         .with("migration-threshold", it.threshold.value().to_string())
         .with_some("fail-count", failed.then(|| line.fail_count.to_string()));
     if line.last_failure_s > 0 {
-        element.set("last-failure", &wanted.date(line.last_failure_s));
+        element.set("last-failure", &wanted.format_date(line.last_failure_s));
     }
     if !operations {
         return failed.then_some(element);
@@ -186,26 +204,26 @@ fn rsc_element(
         .recorded
         .ops
         .iter()
-        .filter(|op| is_news(op))
+        .filter(|op| is_shown_operation(op))
         .map(|op| op_element(op, wanted))
         .collect();
     (!ops.is_empty()).then(|| element.with_children(ops))
 }
 
-fn op_element(op: &HistoryOp, wanted: &Wanted) -> Element {
+fn op_element(op: &HistoryOp, wanted: &DisplayOptions) -> Element {
     let rc = OcfExit(op.rc.unwrap_or(-1));
     let interval = (op.interval_ms > 0).then(|| format!("{}ms", op.interval_ms));
     let mut element = Element::new("operation_history")
         .with("call", op.call_id.to_string())
-        .with("task", task(op))
+        .with("task", task_name(op))
         .with("rc", rc.0.to_string())
         .with("rc_text", rc.text())
         .with_some("interval", interval);
     if wanted.timing {
         if let Some(time_s) = op.last_rc_change.filter(|time_s| *time_s > 0) {
-            element.set("last-rc-change", &wanted.date(time_s));
+            element.set("last-rc-change", &wanted.format_date(time_s));
         }
-        for (name, value) in times(op) {
+        for (name, value) in timing_fields(op) {
             element.set(name, &format!("{value}ms"));
         }
     }

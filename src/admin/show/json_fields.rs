@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::terms::DateTime;
 
 /// Keys of numeric timestamps: seconds since the Unix epoch, unless the name says otherwise.
-const MOMENTS: [&str; 7] = [
+const TIMESTAMP_KEYS: [&str; 7] = [
     "time",
     "since",
     "until",
@@ -17,7 +17,7 @@ const MOMENTS: [&str; 7] = [
     "completed_ms",
 ];
 /// Keys of states, which are either a string or an object tagged with the state name.
-const STATES: [&str; 2] = ["state", "action"];
+const STATE_KEYS: [&str; 2] = ["state", "action"];
 
 /// Formats milliseconds since the Unix epoch as `2026-12-24T12:29:03.25Z`.
 pub fn moment(ms: i64) -> String {
@@ -70,7 +70,7 @@ pub fn beside(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(beside),
         Value::Object(object) => {
-            let more: Vec<(String, Value)> = MOMENTS
+            let more: Vec<(String, Value)> = TIMESTAMP_KEYS
                 .iter()
                 .filter_map(|name| Some((*name, object.get(*name)?.as_i64()?)))
                 .map(|(name, at)| {
@@ -78,14 +78,14 @@ pub fn beside(value: &mut Value) {
                         true => at,
                         false => at.saturating_mul(1000),
                     };
-                    (named(name), moment(ms).into())
+                    (timestamp_field_name(name), moment(ms).into())
                 })
                 .collect();
             object.extend(more);
             // Attribute names are user-defined; leave them alone.
             for (name, inside) in object.iter_mut().filter(|(name, _)| *name != "attributes") {
                 if matches!(name.as_str(), "peers" | "history") {
-                    each(inside, with_words);
+                    for_each_object(inside, add_state_names);
                 }
                 beside(inside);
             }
@@ -94,7 +94,7 @@ pub fn beside(value: &mut Value) {
     }
 }
 
-fn named(name: &str) -> String {
+fn timestamp_field_name(name: &str) -> String {
     let name = name.trim_end_matches("_ms").trim_end_matches("_s");
     match name {
         "time" => "at".to_owned(),
@@ -102,13 +102,13 @@ fn named(name: &str) -> String {
     }
 }
 
-fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
+fn for_each_object(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
     let all = list.as_array_mut().into_iter().flatten();
     all.filter_map(Value::as_object_mut).for_each(&mut work);
 }
 
-fn with_words(object: &mut Map<String, Value>) {
-    for name in STATES {
+fn add_state_names(object: &mut Map<String, Value>) {
+    for name in STATE_KEYS {
         let word = match object.get(name) {
             Some(Value::String(word)) => word.to_lowercase(),
             Some(Value::Object(tagged)) => match tagged.keys().next() {

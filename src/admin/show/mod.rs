@@ -39,18 +39,18 @@ mod watchdog;
 pub mod xml;
 
 #[doc(hidden)]
-pub use agent_result::by_hand;
+pub use agent_result::format_agent_result;
 pub use bans::{ban_elements, ban_list};
-pub use fencing::Fencing;
+pub use fencing::FencingHistoryView;
 pub use history::{node_history, operations};
 pub use moves::move_list;
-pub use nodes::{NodeWords, mixed_version, node_list, node_name, node_words};
+pub use nodes::{StyledNode, mixed_version, node_list, node_name, node_words};
 #[doc(hidden)]
-pub use operation_list::recorded;
-pub use options::Wanted;
-pub use page::{Entry, Page};
+pub use operation_list::recorded_operations;
+pub use options::DisplayOptions;
+pub use page::{PageEntry, TextPage};
 #[doc(hidden)]
-pub use paths::{lost_paths, path};
+pub use paths::{format_path, lost_paths};
 pub use protection::{FenceDevice, Protection, fence_device_states, fence_devices, protections};
 pub use resources::resource_list;
 #[doc(hidden)]
@@ -61,6 +61,16 @@ pub use status::{counts_line, instances, status};
 pub use watchdog::LocalWatchdog;
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::DisplayOptions as Wanted;
+#[doc(hidden)]
+pub use self::FencingHistoryView as Fencing;
+#[doc(hidden)]
+pub use self::PageEntry as Entry;
+#[doc(hidden)]
+pub use self::StyledNode as NodeWords;
+#[doc(hidden)]
+pub use self::TextPage as Page;
 #[doc(hidden)]
 pub use crate::ops::config_history::Wish;
 #[doc(hidden)]

@@ -1,18 +1,18 @@
 //! Formats `move` and `ban` constraints with their author, age and expiry.
 
-use super::page::Entry;
+use super::page::PageEntry;
 use crate::{ops::config_history::Wish, terms::span};
 
 /// `Temporary Placement`.
-pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<Entry> {
-    let lines: Vec<Entry> = wishes
+pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = wishes
         .iter()
-        .map(|wish| Entry::Item(line(wish, now_s)))
+        .map(|wish| PageEntry::Item(format_move(wish, now_s)))
         .collect();
-    (!lines.is_empty()).then(|| Entry::List("Temporary Placement".into(), lines))
+    (!lines.is_empty()).then(|| PageEntry::List("Temporary Placement".into(), lines))
 }
 
-fn line(wish: &Wish, now_s: i64) -> String {
+fn format_move(wish: &Wish, now_s: i64) -> String {
     let it = &wish.what;
     let how = if it.ban { "banned from" } else { "moved to" };
     let node = it.node.as_deref().unwrap_or("some nodes");
@@ -25,17 +25,17 @@ fn line(wish: &Wish, now_s: i64) -> String {
         out.push_str(&format!(", by {by}"));
     }
     if let Some(since_s) = wish.since_s {
-        out.push_str(&format!(" {} ago", seconds(now_s - since_s)));
+        out.push_str(&format!(" {} ago", format_seconds(now_s - since_s)));
     }
     out.push_str(&match it.until_s {
         Some(end) if end <= now_s => ", over".to_owned(),
-        Some(end) => format!(", ends in {}", seconds(end - now_s)),
+        Some(end) => format!(", ends in {}", format_seconds(end - now_s)),
         None => format!(", until crm resource clear {}", it.rsc),
     });
     out
 }
 
-fn seconds(seconds: i64) -> String {
+fn format_seconds(seconds: i64) -> String {
     span::readable(
         u64::try_from(seconds.max(0))
             .unwrap_or(0)
@@ -47,7 +47,7 @@ fn seconds(seconds: i64) -> String {
 mod tests {
     use super::*;
     use crate::cib::config::moves::Move;
-    use crate::show::Page;
+    use crate::show::TextPage;
 
     #[test]
     fn shows_age_author_and_remaining_time() {
@@ -64,7 +64,7 @@ mod tests {
             by: Some("root (0)".into()),
             since_s: Some(1_000),
         };
-        let mut page = Page::new();
+        let mut page = TextPage::new();
         let wishes = [it(Some(1_160)), it(Some(1_050)), it(None)];
         page.entry(0, &move_list(&wishes, 1_060).expect("three"));
         assert_eq!(

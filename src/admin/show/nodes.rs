@@ -1,15 +1,15 @@
 //! Formats the node list: notable nodes on their own lines, the others grouped by state.
 //! (rules/simulation §4)
 
-use super::options::Wanted;
-use super::page::Entry;
+use super::options::DisplayOptions;
+use super::page::PageEntry;
 use super::resources::primitive_entry;
 use crate::policy::facts::{Facts, NodeKind, options::HealthStrategy};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::Score;
 
 /// Builds the `Node List` section; `None` if no node is shown.
-pub fn node_list(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
+pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
     let mut single = Vec::new();
     let mut gathered: [(&str, Vec<&str>); 5] = [
         "Online",
@@ -30,12 +30,12 @@ pub fn node_list(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
         let it = &facts.nodes[node];
         if wanted.by_node {
             let line = node_line(facts, node, wanted);
-            let below = below(facts, node, wanted);
-            single.extend(below.map(|below| Entry::List(line, vec![below])));
+            let below = resources_under_node(facts, node, wanted);
+            single.extend(below.map(|below| PageEntry::List(line, vec![below])));
             continue;
         }
-        if wanted.detail || has_something_to_say(facts, node) {
-            single.push(Entry::Item(node_line(facts, node, wanted)));
+        if wanted.detail || has_notable_state(facts, node) {
+            single.push(PageEntry::Item(node_line(facts, node, wanted)));
             continue;
         }
         let list = match (facts.node_kind(node), it.online) {
@@ -51,43 +51,47 @@ pub fn node_list(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
     let lists = gathered
         .into_iter()
         .filter(|(_, names)| !names.is_empty())
-        .map(|(title, names)| Entry::Item(format!("{title}: {}", bracketed(&names))));
-    let entries: Vec<Entry> = single.into_iter().chain(lists).collect();
+        .map(|(title, names)| PageEntry::Item(format!("{title}: {}", bracketed(&names))));
+    let entries: Vec<PageEntry> = single.into_iter().chain(lists).collect();
     // Quirk: the heading is printed even if every node is omitted because it runs nothing.
-    (bare || !entries.is_empty()).then(|| Entry::List("Node List".into(), entries))
+    (bare || !entries.is_empty()).then(|| PageEntry::List("Node List".into(), entries))
 }
 
 /// A node for coloured output: its name and its state phrases with their CSS classes.
-pub struct NodeWords {
+pub struct StyledNode {
     /// The name, as shown in the other lists.
     pub name: String,
     /// Class and text of each part of its state; a part without a class is plain.
     pub words: Vec<(&'static str, String)>,
     /// Its resources, if resources are grouped by node.
-    pub below: Option<Entry>,
+    pub below: Option<PageEntry>,
 }
 
 /// Returns each shown node separately. (rules/simulation §16)
-pub fn node_words(facts: &Facts, wanted: &Wanted) -> Vec<NodeWords> {
+pub fn node_words(facts: &Facts, wanted: &DisplayOptions) -> Vec<StyledNode> {
     let shown = facts.node_order.iter().copied();
     let shown = shown.filter(|node| wanted.shows_node(facts, *node));
     shown
         .filter_map(|node| {
             let below = if wanted.by_node {
-                Some(below(facts, node, wanted)?)
+                Some(resources_under_node(facts, node, wanted)?)
             } else {
                 None
             };
-            Some(NodeWords {
+            Some(StyledNode {
                 name: node_name(facts, node, wanted),
-                words: state_words(facts, node, wanted),
+                words: state_phrases(facts, node, wanted),
                 below,
             })
         })
         .collect()
 }
 
-fn state_words(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Vec<(&'static str, String)> {
+fn state_phrases(
+    facts: &Facts,
+    node: NodeIdx,
+    wanted: &DisplayOptions,
+) -> Vec<(&'static str, String)> {
     let it = &facts.nodes[node];
     let mut words = vec![if it.online {
         ("online", " online".to_owned())
@@ -130,15 +134,19 @@ pub(super) fn bracketed(names: &[&str]) -> String {
 
 /// Lists the resources under a node. In brief mode, a node without resources is omitted.
 /// (rules/simulation §14.3)
-fn below(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Option<Entry> {
+fn resources_under_node(
+    facts: &Facts,
+    node: NodeIdx,
+    wanted: &DisplayOptions,
+) -> Option<PageEntry> {
     let running = facts.nodes[node].running.iter().copied();
     let running: Vec<RscIdx> = running
         .filter(|rsc| wanted.shows_rsc(facts, *rsc))
         .collect();
-    let entries: Vec<Entry> = if wanted.brief {
-        super::brief::lines_below(facts, &running)
+    let entries: Vec<PageEntry> = if wanted.brief {
+        super::brief::lines_under_node(facts, &running)
     } else {
-        let wanted = Wanted {
+        let wanted = DisplayOptions {
             below_node: true,
             ..wanted.clone()
         };
@@ -148,10 +156,10 @@ fn below(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Option<Entry> {
             .collect()
     };
     let left_out = wanted.brief && entries.is_empty();
-    (!left_out).then(|| Entry::List("Resources".into(), entries))
+    (!left_out).then(|| PageEntry::List("Resources".into(), entries))
 }
 
-fn has_something_to_say(facts: &Facts, node: NodeIdx) -> bool {
+fn has_notable_state(facts: &Facts, node: NodeIdx) -> bool {
     let it = &facts.nodes[node];
     it.unclean
         || it.pending
@@ -162,7 +170,7 @@ fn has_something_to_say(facts: &Facts, node: NodeIdx) -> bool {
 }
 
 /// Formats `Node a: standby (with active resources)`, with guest hosts and ids only in detail mode.
-pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String {
+pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> String {
     let kind = match facts.node_kind(node) {
         NodeKind::Cluster => "Node",
         NodeKind::Remote => "RemoteNode",
@@ -182,7 +190,7 @@ pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String
 }
 
 /// Formats a node name; detail mode adds a guest's host and the node id.
-pub fn node_name(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String {
+pub fn node_name(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> String {
     let it = &facts.nodes[node];
     let mut text = it.name.to_string();
     if wanted.detail {

@@ -12,7 +12,7 @@ use super::state_line;
 /// Returns the recorded operations, optionally limited to resources that are not stopped
 /// (`active`), one resource or one node. Each is returned as a text line and an XML element.
 #[doc(hidden)]
-pub fn recorded(
+pub fn recorded_operations(
     cib: &Cib,
     facts: &Facts,
     rsc: Option<&str>,
@@ -63,7 +63,7 @@ fn agent(entry: &HistoryEntry<'_>) -> String {
     format!("{}:{}:{}", part("class"), part("provider"), part("type"))
 }
 
-fn changed(op: &HistoryOp) -> Option<String> {
+fn last_change_time(op: &HistoryOp) -> Option<String> {
     op.last_rc_change
         .map(|time_s| DateTime::from_epoch(time_s).ctime())
 }
@@ -77,7 +77,7 @@ fn element(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> Element {
         .with("status", status(op))
         .with("rsc", rsc_name(facts, entry))
         .with("agent", agent(entry))
-        .with_some("last-rc-change", changed(op))
+        .with_some("last-rc-change", last_change_time(op))
         .with_some("exec-time", op.element.get("exec-time"))
 }
 
@@ -92,7 +92,7 @@ fn line(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> String {
         format!("call={}", op.call_id),
         format!("rc={}", op.rc.unwrap_or_default()),
     ];
-    notes.extend(changed(op).map(|date| format!("last-rc-change='{date}'")));
+    notes.extend(last_change_time(op).map(|date| format!("last-rc-change='{date}'")));
     let took = op.element.get("exec-time");
     notes.extend(took.map(|ms| format!("exec={ms}ms")));
     format!("{who}: {} ({}): {}", op.key(), notes.join(", "), status(op))

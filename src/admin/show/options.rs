@@ -3,7 +3,7 @@
 use crate::{
     policy::{
         NodeIdx, RscIdx,
-        facts::{Facts, Kind, Replica},
+        facts::{Facts, Replica, ResourceKind},
     },
     terms::DateTime,
 };
@@ -14,7 +14,7 @@ use crate::{
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-pub struct Wanted {
+pub struct DisplayOptions {
     /// Include inactive resources.
     pub inactive: bool,
     /// Show pending actions as `Starting` or `Stopping`.
@@ -53,7 +53,7 @@ pub struct Wanted {
     pub utc_offset_s: i32,
 }
 
-impl Wanted {
+impl DisplayOptions {
     /// Whether a node is selected.
     pub(super) fn shows_node(&self, facts: &Facts, node: NodeIdx) -> bool {
         let name = facts.nodes[node].name.as_str();
@@ -63,12 +63,15 @@ impl Wanted {
     }
 
     /// Whether the resource runs only on nodes that are not selected.
-    pub(super) fn elsewhere(&self, facts: &Facts, rsc: RscIdx) -> bool {
+    pub(super) fn runs_only_on_hidden_nodes(&self, facts: &Facts, rsc: RscIdx) -> bool {
         if self.nodes.is_none() || !is_active(facts, rsc, false) {
             return false;
         }
         let on = |rsc: RscIdx| facts.rscs[rsc].active.iter().copied();
-        let mut nodes = parts(facts, rsc).into_iter().chain([rsc]).flat_map(on);
+        let mut nodes = primitives_in_display_order(facts, rsc)
+            .into_iter()
+            .chain([rsc])
+            .flat_map(on);
         !nodes.any(|node| self.shows_node(facts, node))
     }
 
@@ -79,7 +82,7 @@ impl Wanted {
         }
         let mut at = Some(rsc);
         while let Some(rsc) = at {
-            if self.names(facts, rsc) {
+            if self.selects_by_name(facts, rsc) {
                 return true;
             }
             at = facts.rscs[rsc].parent;
@@ -87,28 +90,28 @@ impl Wanted {
         facts
             .descend(rsc)
             .into_iter()
-            .any(|part| self.names(facts, part))
+            .any(|part| self.selects_by_name(facts, part))
     }
 
     /// Whether a primitive's history is shown. Selecting another instance of its clone or part of
     /// its bundle shows it; selecting another member of its group does not. (rules/simulation §5.7)
     pub(super) fn shows_history_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
         let root = facts.root_of(rsc);
-        if matches!(facts.rscs[root].kind, Kind::Group(_)) {
+        if matches!(facts.rscs[root].kind, ResourceKind::Group(_)) {
             return self.shows_rsc(facts, rsc);
         }
         let mut parts = facts.descend(root).into_iter();
-        self.shows_rsc(facts, rsc) || parts.any(|part| self.names(facts, part))
+        self.shows_rsc(facts, rsc) || parts.any(|part| self.selects_by_name(facts, part))
     }
 
     /// Whether a failure is shown. The resource must be selected by its own name, not by its group
     /// or clone.
     pub(super) fn shows_failure_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
-        self.rscs.is_none() || self.names(facts, rsc)
+        self.rscs.is_none() || self.selects_by_name(facts, rsc)
     }
 
     /// Whether the resource is selected by its own name.
-    pub(super) fn names(&self, facts: &Facts, rsc: RscIdx) -> bool {
+    pub(super) fn selects_by_name(&self, facts: &Facts, rsc: RscIdx) -> bool {
         let it = &facts.rscs[rsc];
         let named = |id: &String| it.id == id.as_str() || *it.printable_id() == id.as_str();
         self.rscs.as_ref().is_some_and(|ids| ids.iter().any(named))
@@ -144,7 +147,7 @@ impl Wanted {
     }
 
     /// A date in local time.
-    pub(super) fn date(&self, time_s: i64) -> String {
+    pub(super) fn format_date(&self, time_s: i64) -> String {
         ctime(time_s, self.utc_offset_s)
     }
 }
@@ -153,11 +156,11 @@ impl Wanted {
 pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
     let it = &facts.rscs[rsc];
     match &it.kind {
-        Kind::Primitive => it.active.iter().any(|node| {
+        ResourceKind::Primitive => it.active.iter().any(|node| {
             let node = &facts.nodes[*node];
             node.unclean || node.online || !it.flags.managed
         }),
-        Kind::Group(_) | Kind::Clone(_) => {
+        ResourceKind::Group(_) | ResourceKind::Clone(_) => {
             let mut children = it
                 .children
                 .iter()
@@ -168,8 +171,8 @@ pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
                 children.any(|active| active)
             }
         }
-        Kind::Bundle(bundle) => {
-            let mut parts = bundle.replicas.iter().flat_map(parts_of);
+        ResourceKind::Bundle(bundle) => {
+            let mut parts = bundle.replicas.iter().flat_map(replica_parts);
             let found = parts.find(|part| is_active(facts, *part, all) != all);
             found.is_none() == all
         }
@@ -177,7 +180,7 @@ pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
 }
 
 /// Returns the parts of a replica in display order.
-pub(super) fn parts_of(replica: &Replica) -> impl Iterator<Item = RscIdx> + use<> {
+pub(super) fn replica_parts(replica: &Replica) -> impl Iterator<Item = RscIdx> + use<> {
     [
         replica.ip,
         replica.child,
@@ -189,15 +192,15 @@ pub(super) fn parts_of(replica: &Replica) -> impl Iterator<Item = RscIdx> + use<
 }
 
 /// Returns the primitives of a resource, with replica parts in display order.
-pub(super) fn parts(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
+pub(super) fn primitives_in_display_order(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     let it = &facts.rscs[rsc];
     match &it.kind {
-        Kind::Primitive => vec![rsc],
-        Kind::Bundle(bundle) => bundle.replicas.iter().flat_map(parts_of).collect(),
-        Kind::Group(_) | Kind::Clone(_) => it
+        ResourceKind::Primitive => vec![rsc],
+        ResourceKind::Bundle(bundle) => bundle.replicas.iter().flat_map(replica_parts).collect(),
+        ResourceKind::Group(_) | ResourceKind::Clone(_) => it
             .children
             .iter()
-            .flat_map(|child| parts(facts, *child))
+            .flat_map(|child| primitives_in_display_order(facts, *child))
             .collect(),
     }
 }

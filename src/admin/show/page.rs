@@ -2,23 +2,23 @@
 
 /// One line, or a list below a title.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Entry {
+pub enum PageEntry {
     /// A line.
     Item(String),
     /// A title and its entries; an empty title only indents.
-    List(String, Vec<Entry>),
+    List(String, Vec<PageEntry>),
 }
 
 /// Text under construction.
 #[derive(Debug, Default)]
-pub struct Page {
+pub struct TextPage {
     text: String,
 }
 
-impl Page {
+impl TextPage {
     /// An empty page.
     pub fn new() -> Self {
-        Page::default()
+        TextPage::default()
     }
 
     /// Returns the text so far.
@@ -51,10 +51,10 @@ impl Page {
 
     /// Appends an entry at this depth, with two spaces per level and a bullet except at the top
     /// level.
-    pub fn entry(&mut self, depth: usize, entry: &Entry) {
+    pub fn entry(&mut self, depth: usize, entry: &PageEntry) {
         match entry {
-            Entry::Item(text) => self.bullet(depth, text),
-            Entry::List(title, entries) => {
+            PageEntry::Item(text) => self.bullet(depth, text),
+            PageEntry::List(title, entries) => {
                 if !title.is_empty() {
                     self.bullet(depth, &format!("{title}:"));
                 }
@@ -80,10 +80,10 @@ mod tests {
 
     #[test]
     fn lists_are_indented_below_their_titles() {
-        let item = |text: &str| Entry::Item(text.to_owned());
-        let inner = Entry::List("Clone Set: c [r]".into(), vec![item("Started: [ n1 ]")]);
-        let outer = Entry::List("Full List of Resources".into(), vec![inner, item("r2")]);
-        let mut page = Page::new();
+        let item = |text: &str| PageEntry::Item(text.to_owned());
+        let inner = PageEntry::List("Clone Set: c [r]".into(), vec![item("Started: [ n1 ]")]);
+        let outer = PageEntry::List("Full List of Resources".into(), vec![inner, item("r2")]);
+        let mut page = TextPage::new();
         page.entry(0, &outer);
         assert_eq!(
             page.text(),

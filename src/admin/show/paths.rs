@@ -7,13 +7,13 @@ use crate::{
 
 /// Formats one path: its endpoints, state, round-trip time and error.
 #[doc(hidden)]
-pub fn path(link: &PathStatus) -> String {
+pub fn format_path(link: &PathStatus) -> String {
     let from = link.local.map(|local| local.ip().to_string());
     let from = from.unwrap_or_else(|| "?".into());
     let since = span::readable(link.for_ms);
     let state = match (link.state, &link.error) {
         (PathState::Up, _) => {
-            let round_trip = link.round_trip_us.map(milliseconds);
+            let round_trip = link.round_trip_us.map(format_milliseconds);
             let round_trip = round_trip.map(|text| format!(", round trip {text} ms"));
             let used = if link.used { ", in use" } else { "" };
             format!("up for {since}{}{used}", round_trip.unwrap_or_default())
@@ -25,7 +25,7 @@ pub fn path(link: &PathStatus) -> String {
     format!("{from} -> {}: {state}", link.remote)
 }
 
-fn milliseconds(us: u64) -> String {
+fn format_milliseconds(us: u64) -> String {
     format!("{}.{}", us / 1000, us % 1000 / 100)
 }
 
@@ -44,7 +44,7 @@ pub fn lost_paths(status: &ClusterStatus) -> Vec<String> {
         .map(|link| {
             let member = status.members.iter().find(|it| it.id == link.node);
             let name = member.map_or_else(|| link.node.to_string(), |it| it.name.to_string());
-            format!("{name}: {}", path(link))
+            format!("{name}: {}", format_path(link))
         })
         .collect()
 }
@@ -67,13 +67,13 @@ mod tests {
             error: None,
         };
         assert_eq!(
-            path(&link),
+            format_path(&link),
             "10.0.0.1 -> 10.0.0.2:5405: up for 12s, round trip 0.3 ms, in use"
         );
         link.state = PathState::Down;
         link.error = Some("no answer within 1000 ms".into());
         assert_eq!(
-            path(&link),
+            format_path(&link),
             "10.0.0.1 -> 10.0.0.2:5405: DOWN for 12s: no answer within 1000 ms"
         );
         let mut status = ClusterStatus {

@@ -41,20 +41,20 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
             let watchdog_ms: u64 = get("watchdog-ms")
                 .and_then(|ms| ms.parse().ok())
                 .unwrap_or(0);
-            let keeps = get("lets-go") == Some("false") || goes_on(facts);
+            let keeps = get("lets-go") == Some("false") || continues_without_quorum(facts);
             let (by, text) = if options.is_none() {
                 let why = "ACLs hide the cluster options";
                 ("unknown", format!("unknown: {why}"))
             } else if facts.options.fencing_enabled {
                 let obeyed = state.and_then(coordinator::obeyed);
                 let obeys = obeyed.is_some_and(|(_, disks)| !disks.is_empty());
-                with_fencing(cib, name, &devices, watchdog_ms, obeys)
+                protection_with_fencing(cib, name, &devices, watchdog_ms, obeys)
             } else if keeps {
                 let why =
                     "no-quorum-policy lets it keep running without quorum, and nothing can stop it";
                 ("nothing", format!("nothing: {why}"))
             } else if watchdog_ms > 0 {
-                ("watchdog", watchdog(watchdog_ms))
+                ("watchdog", describe_watchdog(watchdog_ms))
             } else {
                 (
                     "lease",
@@ -85,19 +85,19 @@ fn current_proof(state: &Element) -> Option<&str> {
     (is_fenced || lease_expired).then_some(proof)
 }
 
-fn goes_on(facts: &Facts) -> bool {
+fn continues_without_quorum(facts: &Facts) -> bool {
     matches!(
         facts.options.no_quorum_policy,
         QuorumPolicy::Ignore | QuorumPolicy::Freeze
     )
 }
 
-fn watchdog(ms: u64) -> String {
+fn describe_watchdog(ms: u64) -> String {
     let time = span::readable(ms);
     format!("watchdog: it resets the node {time} after its lease expires")
 }
 
-fn with_fencing(
+fn protection_with_fencing(
     cib: &Cib,
     name: &str,
     devices: &[FenceDevice],
@@ -118,7 +118,7 @@ fn with_fencing(
     let mut own = states.filter(|state| state.get("uname") == Some(name));
     let lets_go = !own.any(|state| state.get("lets-go") == Some("false"));
     if counts && watchdog_ms > 0 && lets_go {
-        return ("watchdog", watchdog(watchdog_ms));
+        return ("watchdog", describe_watchdog(watchdog_ms));
     }
     let cure = if !in_vain.is_empty() {
         "it does not watch its SBD slot on a shared disk"

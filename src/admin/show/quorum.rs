@@ -3,14 +3,14 @@
 use crate::{
     clock,
     failure::Failure,
-    ops::membership::Ring,
+    ops::membership::MembershipView,
     raft::Member,
     terms::{CrmExit, DateTime, NodeId},
 };
 
 /// How members are listed.
 #[derive(Debug, Default)]
-pub struct Style {
+pub struct MemberListStyle {
     /// Whether to add the quorum device column that scripts expect.
     pub parsable: bool,
     /// Whether to print node ids in hexadecimal.
@@ -20,12 +20,12 @@ pub struct Style {
     /// Whether to print all addresses of each node.
     pub all: bool,
     /// The sort order.
-    pub by: Order,
+    pub by: MemberSortKey,
 }
 
 /// The sort key for members.
 #[derive(Debug, Default, Clone, Copy)]
-pub enum Order {
+pub enum MemberSortKey {
     #[default]
     Address,
     Name,
@@ -33,11 +33,14 @@ pub enum Order {
 }
 
 /// Formats quorum, votes and the member list.
-pub fn status(ring: &Ring, style: &Style) -> String {
+pub fn status(ring: &MembershipView, style: &MemberListStyle) -> String {
     let now = clock::wall_s();
     let now = DateTime::from_epoch(now).at_offset(clock::utc_offset_s(now));
     let (expected, total) = ring.votes();
-    let here = ring.members().iter().filter(|member| ring.is_here(member));
+    let here = ring
+        .members()
+        .iter()
+        .filter(|member| ring.is_in_partition(member));
     let (yes, flags) = match ring.status.quorate {
         true => ("Yes", "Quorate"),
         false => ("No", ""),
@@ -60,8 +63,8 @@ pub fn status(ring: &Ring, style: &Style) -> String {
          Flags:            {flags}\n\n{}",
         now.ctime(),
         here.count(),
-        number(ring.status.me, style),
-        ring.id(),
+        format_node_id(ring.status.me, style),
+        ring.ring_id(),
         expected / 2 + 1,
         if ring.status.quorate {
             "  "
@@ -72,7 +75,7 @@ pub fn status(ring: &Ring, style: &Style) -> String {
     )
 }
 
-fn number(id: NodeId, style: &Style) -> String {
+fn format_node_id(id: NodeId, style: &MemberListStyle) -> String {
     match style.hexadecimal {
         true => format!("0x{:08x}", id.0),
         false => id.to_string(),
@@ -80,16 +83,16 @@ fn number(id: NodeId, style: &Style) -> String {
 }
 
 /// Formats the reachable members.
-pub fn members(ring: &Ring, style: &Style) -> String {
+pub fn members(ring: &MembershipView, style: &MemberListStyle) -> String {
     let mut here: Vec<&Member> = ring
         .members()
         .iter()
-        .filter(|member| ring.is_here(member))
+        .filter(|member| ring.is_in_partition(member))
         .collect();
     match style.by {
-        Order::Address => here.sort_by_key(|member| member.addresses.first().copied()),
-        Order::Name => here.sort_by(|a, b| a.name.cmp(&b.name)),
-        Order::Id => here.sort_by_key(|member| member.id),
+        MemberSortKey::Address => here.sort_by_key(|member| member.addresses.first().copied()),
+        MemberSortKey::Name => here.sort_by(|a, b| a.name.cmp(&b.name)),
+        MemberSortKey::Id => here.sort_by_key(|member| member.id),
     }
     let mut text = String::from("Membership information\n----------------------\n");
     // Scripts read the fourth column. There is never a quorum device vote.
@@ -100,17 +103,21 @@ pub fn members(ring: &Ring, style: &Style) -> String {
     text.push_str(head);
     for member in here {
         let votes = u8::from(member.role.votes());
-        let local = if ring.is_me(member) { " (local)" } else { "" };
+        let local = if ring.is_local(member) {
+            " (local)"
+        } else {
+            ""
+        };
         text.push_str(&format!(
             "\n{:>10} {votes:>10}{device} {}{local}",
-            number(member.id, style),
-            shown(member, style),
+            format_node_id(member.id, style),
+            format_member(member, style),
         ));
     }
     text
 }
 
-fn shown(member: &Member, style: &Style) -> String {
+fn format_member(member: &Member, style: &MemberListStyle) -> String {
     if !style.addresses && !style.all {
         return member.name.to_string();
     }
@@ -121,9 +128,15 @@ fn shown(member: &Member, style: &Style) -> String {
 }
 
 /// Fails with exit code 2 if there is no quorum.
-pub fn result(ring: &Ring) -> Result<(), Failure> {
+pub fn result(ring: &MembershipView) -> Result<(), Failure> {
     match ring.status.quorate {
         true => Ok(()),
         false => Err(Failure::new(CrmExit(2), "")),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::MemberListStyle as Style;
+#[doc(hidden)]
+pub use self::MemberSortKey as Order;

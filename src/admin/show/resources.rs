@@ -3,27 +3,27 @@
 use super::{
     brief,
     clone::clone_entry,
-    options::{Wanted, is_active, parts_of},
-    page::Entry,
+    options::{DisplayOptions, is_active, replica_parts},
+    page::PageEntry,
     virtual_server,
 };
 use crate::{
     policy::{
         NodeIdx, RscIdx,
-        facts::{Facts, Kind, Replica},
+        facts::{Facts, Replica, ResourceKind},
     },
     terms::{OcfExit, OpKey, Role, Verb},
 };
 
 /// Builds the resource section, with a placeholder line if it is empty.
-pub fn resource_list(facts: &Facts, wanted: &Wanted) -> Entry {
+pub fn resource_list(facts: &Facts, wanted: &DisplayOptions) -> PageEntry {
     let shown = facts
         .top
         .iter()
         .copied()
         .filter(|rsc| is_shown(facts, *rsc, wanted));
     let (counted, single): (Vec<RscIdx>, Vec<RscIdx>) = shown.partition(|rsc| {
-        wanted.brief && !wanted.by_node && matches!(facts.rscs[*rsc].kind, Kind::Primitive)
+        wanted.brief && !wanted.by_node && matches!(facts.rscs[*rsc].kind, ResourceKind::Primitive)
     });
     let mut entries = brief::lines(facts, &counted, wanted.inactive);
     entries.extend(
@@ -37,12 +37,12 @@ pub fn resource_list(facts: &Facts, wanted: &Wanted) -> Entry {
         (false, false) => ("Active Resources", "No active resources"),
     };
     if entries.is_empty() {
-        entries.push(Entry::Item(nothing.into()));
+        entries.push(PageEntry::Item(nothing.into()));
     }
-    Entry::List(title.into(), entries)
+    PageEntry::List(title.into(), entries)
 }
 
-fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> bool {
+fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> bool {
     if facts.rscs[rsc].flags.removed && !is_active(facts, rsc, true) {
         return false;
     }
@@ -57,22 +57,26 @@ fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> bool {
         return false;
     }
     // In brief mode, primitives are counted separately for each node.
-    let counted = wanted.brief && matches!(facts.rscs[rsc].kind, Kind::Primitive);
-    counted || !wanted.elsewhere(facts, rsc)
+    let counted = wanted.brief && matches!(facts.rscs[rsc].kind, ResourceKind::Primitive);
+    counted || !wanted.runs_only_on_hidden_nodes(facts, rsc)
 }
 
 /// Formats a resource and its children.
 #[doc(hidden)]
-pub fn entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+pub fn entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
     match &facts.rscs[rsc].kind {
-        Kind::Primitive => primitive_entry(facts, rsc, wanted),
-        Kind::Group(_) => group_entry(facts, rsc, wanted),
-        Kind::Clone(_) => clone_entry(facts, rsc, wanted),
-        Kind::Bundle(_) => bundle_entry(facts, rsc, wanted),
+        ResourceKind::Primitive => primitive_entry(facts, rsc, wanted),
+        ResourceKind::Group(_) => group_entry(facts, rsc, wanted),
+        ResourceKind::Clone(_) => clone_entry(facts, rsc, wanted),
+        ResourceKind::Bundle(_) => bundle_entry(facts, rsc, wanted),
     }
 }
 
-pub(super) fn primitive_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+pub(super) fn primitive_entry(
+    facts: &Facts,
+    rsc: RscIdx,
+    wanted: &DisplayOptions,
+) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
     if it.flags.internal && !wanted.detail {
         return None;
@@ -89,7 +93,7 @@ pub(super) fn primitive_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Op
     {
         line.push_str(&format!(", {state}"));
     }
-    Some(Entry::Item(line))
+    Some(PageEntry::Item(line))
 }
 
 fn lock_node(facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
@@ -118,7 +122,7 @@ pub(super) fn primitive_line(
     rsc: RscIdx,
     name: &str,
     node: Option<NodeIdx>,
-    wanted: &Wanted,
+    wanted: &DisplayOptions,
 ) -> String {
     let it = &facts.rscs[rsc];
     let several = it.active.len() > 1;
@@ -134,7 +138,7 @@ pub(super) fn primitive_line(
             words.push(role.to_string());
         }
     } else {
-        let pending = pending_word(facts, rsc).filter(|_| wanted.pending);
+        let pending = pending_label(facts, rsc).filter(|_| wanted.pending);
         words.push(pending.map_or_else(|| role.to_string(), str::to_owned));
     }
     if let Some(node) = node {
@@ -166,10 +170,10 @@ pub(super) fn primitive_line(
 /// Formats a primitive and its state without the node.
 #[doc(hidden)]
 pub fn state_line(facts: &Facts, rsc: RscIdx) -> String {
-    let wanted = Wanted {
+    let wanted = DisplayOptions {
         below_node: true,
         pending: true,
-        ..Wanted::default()
+        ..DisplayOptions::default()
     };
     let name = facts.rscs[rsc].printable_id();
     primitive_line(facts, rsc, name.as_str(), None, &wanted)
@@ -184,7 +188,7 @@ pub(super) fn agent(facts: &Facts, rsc: RscIdx) -> String {
 }
 
 /// Returns the word for a pending action.
-pub(super) fn pending_word(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
+pub(super) fn pending_label(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     match facts.rscs[rsc].pending.as_ref()?.task {
         Verb::Start => Some("Starting"),
         Verb::Stop => Some("Stopping"),
@@ -195,7 +199,12 @@ pub(super) fn pending_word(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     }
 }
 
-fn flags(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>, wanted: &Wanted) -> Vec<String> {
+fn flags(
+    facts: &Facts,
+    rsc: RscIdx,
+    node: Option<NodeIdx>,
+    wanted: &DisplayOptions,
+) -> Vec<String> {
     let it = &facts.rscs[rsc];
     let mut flags = Vec::new();
     if node.is_some_and(|node| !facts.nodes[node].online && facts.nodes[node].unclean) {
@@ -273,13 +282,13 @@ pub(super) fn is_masked(facts: &Facts, failed: &crate::policy::facts::FailedOp) 
             || failed.status == NOT_INSTALLED)
 }
 
-fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
     if !wanted.inactive && !is_active(facts, rsc, false) {
         return None;
     }
     let active = |child: &RscIdx| is_active(facts, *child, false);
-    let named = |child: &RscIdx| wanted.names(facts, *child);
+    let named = |child: &RscIdx| wanted.selects_by_name(facts, *child);
     let inactive = it.children.iter().filter(|child| !active(child)).count();
     let mut notes = Vec::new();
     if !wanted.inactive && inactive > 0 {
@@ -291,10 +300,10 @@ fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
     if is_disabled(facts, rsc) {
         notes.push("disabled".into());
     }
-    notes.extend(management(facts, rsc).map(str::to_owned));
+    notes.extend(management_label(facts, rsc).map(str::to_owned));
     let asked = it.children.iter().copied();
     let asked = asked.filter(|child| wanted.shows_rsc(facts, *child));
-    let members: Vec<Entry> = if wanted.brief {
+    let members: Vec<PageEntry> = if wanted.brief {
         // Inactive members are included in the totals.
         brief::lines(facts, &asked.collect::<Vec<_>>(), true)
     } else {
@@ -308,11 +317,11 @@ fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
         it.id,
         suffix(facts, rsc, &notes, wanted)
     );
-    (!members.is_empty()).then_some(Entry::List(title, members))
+    (!members.is_empty()).then_some(PageEntry::List(title, members))
 }
 
 /// `maintenance` or `unmanaged`, if either.
-pub(super) fn management(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
+pub(super) fn management_label(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     let flags = &facts.rscs[rsc].flags;
     if flags.maintenance {
         Some("maintenance")
@@ -322,29 +331,38 @@ pub(super) fn management(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
 }
 
 /// Returns the parenthesized notes after the title of a group or clone.
-pub(super) fn suffix(facts: &Facts, rsc: RscIdx, notes: &[String], wanted: &Wanted) -> String {
+pub(super) fn suffix(
+    facts: &Facts,
+    rsc: RscIdx,
+    notes: &[String],
+    wanted: &DisplayOptions,
+) -> String {
     let mut text = String::new();
     if !notes.is_empty() {
         text.push_str(&format!(" ({})", notes.join(", ")));
     }
-    text + &described(facts, rsc, wanted)
+    text + &description_suffix(facts, rsc, wanted)
 }
 
-fn described(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
+fn description_suffix(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> String {
     let text = description(facts, rsc, wanted);
     text.map_or_else(String::new, |text| format!(" ({text})"))
 }
 
 /// Returns the description if it was requested or the resource is active on several nodes.
 /// (rules/simulation §5.2)
-pub(super) fn description<'f>(facts: &'f Facts, rsc: RscIdx, wanted: &Wanted) -> Option<&'f str> {
+pub(super) fn description<'f>(
+    facts: &'f Facts,
+    rsc: RscIdx,
+    wanted: &DisplayOptions,
+) -> Option<&'f str> {
     let it = &facts.rscs[rsc];
     let asked = wanted.below_node || wanted.detail || wanted.descriptions;
     let several = it.active.len() > 1;
     it.element.get("description").filter(|_| asked || several)
 }
 
-fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
     let bundle = it.bundle()?;
     let set = if bundle.replicas.len() > 1 {
@@ -356,22 +374,22 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
     if it.flags.unique {
         title.push_str(" (unique)");
     }
-    title.push_str(&described(facts, rsc, wanted));
-    if let Some(word) = management(facts, rsc) {
+    title.push_str(&description_suffix(facts, rsc, wanted));
+    if let Some(word) = management_label(facts, rsc) {
         title.push_str(&format!(" ({word})"));
     }
     let shown = bundle.replicas.iter().filter(|replica| {
-        if !parts_of(replica).any(|part| wanted.shows_rsc(facts, part)) {
+        if !replica_parts(replica).any(|part| wanted.shows_rsc(facts, part)) {
             return false;
         }
         let active = &facts.rscs[replica.container].active;
         active.is_empty() || active.iter().any(|node| wanted.shows_node(facts, *node))
     });
-    let whole = wanted.rscs.is_none() || wanted.names(facts, rsc);
-    let replicas: Vec<Entry> = shown
+    let whole = wanted.rscs.is_none() || wanted.selects_by_name(facts, rsc);
+    let replicas: Vec<PageEntry> = shown
         .flat_map(|replica| replica_entries(facts, (bundle.replicas.len(), whole), replica, wanted))
         .collect();
-    (!replicas.is_empty()).then_some(Entry::List(title, replicas))
+    (!replicas.is_empty()).then_some(PageEntry::List(title, replicas))
 }
 
 /// `of` is the number of replicas; `whole` is whether the whole bundle is selected rather than
@@ -380,18 +398,18 @@ fn replica_entries(
     facts: &Facts,
     (of, whole): (usize, bool),
     replica: &Replica,
-    wanted: &Wanted,
-) -> Vec<Entry> {
+    wanted: &DisplayOptions,
+) -> Vec<PageEntry> {
     if wanted.detail || !whole {
-        let implicit = Wanted {
+        let implicit = DisplayOptions {
             detail: true,
             ..wanted.clone()
         };
-        let parts = parts_of(replica)
+        let parts = replica_parts(replica)
             .filter(|part| wanted.shows_rsc(facts, *part))
             .filter_map(|part| primitive_entry(facts, part, &implicit));
-        let parts = Entry::List(String::new(), parts.collect());
-        let title = (of > 1).then(|| Entry::Item(format!("Replica[{}]", replica.offset)));
+        let parts = PageEntry::List(String::new(), parts.collect());
+        let title = (of > 1).then(|| PageEntry::Item(format!("Replica[{}]", replica.offset)));
         return title.into_iter().chain([parts]).collect();
     }
     let named = replica.connection.unwrap_or(replica.container);
@@ -403,7 +421,7 @@ fn replica_entries(
     let node = facts
         .current_node(replica.container)
         .or_else(|| lock_node(facts, described));
-    vec![Entry::Item(primitive_line(
+    vec![PageEntry::Item(primitive_line(
         facts, described, &name, node, wanted,
     ))]
 }

@@ -1,7 +1,7 @@
 //! The remaining status sections: node attributes, failures and tickets. (rules/simulation §6)
 
-use super::options::Wanted;
-use super::page::Entry;
+use super::options::DisplayOptions;
+use super::page::PageEntry;
 use super::resources::is_masked;
 use crate::{
     policy::{
@@ -12,24 +12,27 @@ use crate::{
 };
 
 /// Builds `Node Attributes` for the online nodes that have visible attributes.
-pub fn node_attributes(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
-    let lists: Vec<Entry> = shown_attributes(facts, wanted)
+pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
+    let lists: Vec<PageEntry> = shown_attributes(facts, wanted)
         .into_iter()
         .map(|(node, attributes)| {
-            let lines = attributes
-                .into_iter()
-                .map(|(name, value, expected)| Entry::Item(attribute_line(name, value, expected)));
+            let lines = attributes.into_iter().map(|(name, value, expected)| {
+                PageEntry::Item(attribute_line(name, value, expected))
+            });
             let name = super::node_name(facts, node, wanted);
-            Entry::List(format!("Node: {name}"), lines.collect())
+            PageEntry::List(format!("Node: {name}"), lines.collect())
         })
         .collect();
-    (!lists.is_empty()).then(|| Entry::List("Node Attributes".into(), lists))
+    (!lists.is_empty()).then(|| PageEntry::List("Node Attributes".into(), lists))
 }
 
 /// A node with its attributes: name, value, and what a ping resource would set if all its hosts answered.
 type Attributes<'f> = (NodeIdx, Vec<(&'f str, &'f str, Option<i64>)>);
 
-pub(super) fn shown_attributes<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<Attributes<'f>> {
+pub(super) fn shown_attributes<'f>(
+    facts: &'f Facts,
+    wanted: &DisplayOptions,
+) -> Vec<Attributes<'f>> {
     let online = facts
         .node_order
         .iter()
@@ -105,16 +108,16 @@ fn expected_connectivity(facts: &Facts, node: NodeIdx, name: &str) -> Option<i64
 }
 
 /// `Failed Resource Actions`, in the technical form or as a sentence.
-pub fn failed_actions(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
-    let lines: Vec<Entry> = shown_failures(facts, wanted)
-        .map(|failed| Entry::Item(failed_line(facts, failed, wanted)))
+pub fn failed_actions(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = shown_failures(facts, wanted)
+        .map(|failed| PageEntry::Item(failed_line(facts, failed, wanted)))
         .collect();
-    (!lines.is_empty()).then(|| Entry::List("Failed Resource Actions".into(), lines))
+    (!lines.is_empty()).then(|| PageEntry::List("Failed Resource Actions".into(), lines))
 }
 
 pub(super) fn shown_failures<'f>(
     facts: &'f Facts,
-    wanted: &Wanted,
+    wanted: &DisplayOptions,
 ) -> impl Iterator<Item = &'f FailedOp> {
     facts.failed_ops.iter().filter(|failed| {
         !is_masked(facts, failed)
@@ -123,7 +126,7 @@ pub(super) fn shown_failures<'f>(
     })
 }
 
-fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &Wanted) -> String {
+fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &DisplayOptions) -> String {
     let (entry, at) = failed.entry;
     let op = &facts.history.at(entry).recorded.ops[at];
     let node = &facts.nodes[failed.node].name;
@@ -133,7 +136,7 @@ fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &Wanted) -> String {
         .element
         .get("exit-reason")
         .filter(|text| !text.is_empty());
-    let date = op.last_rc_change.map(|time_s| wanted.date(time_s));
+    let date = op.last_rc_change.map(|time_s| wanted.format_date(time_s));
     let exec_ms = op
         .element
         .get("exec-time")
@@ -160,9 +163,14 @@ fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &Wanted) -> String {
     // The operation key gives the action and instance, even if the resource has since changed its
     // kind.
     let (rsc, task) = failed.key.parse::<OpKey>().map_or_else(
-        |_| (rsc_name(facts, failed.rsc).to_owned(), task_words(op)),
+        |_| {
+            (
+                rsc_name(facts, failed.rsc).to_owned(),
+                describe_operation(op),
+            )
+        },
         |key| {
-            let words = words_for(key.task.as_str(), key.interval_ms);
+            let words = describe_task(key.task.as_str(), key.interval_ms);
             (key.rsc.to_string(), words)
         },
     );
@@ -192,11 +200,11 @@ fn rsc_name(facts: &Facts, rsc: RscIdx) -> &str {
 }
 
 /// `probe`, `10s-interval monitor`, `start`
-fn task_words(op: &HistoryOp) -> String {
-    words_for(op.task.as_str(), op.interval_ms)
+fn describe_operation(op: &HistoryOp) -> String {
+    describe_task(op.task.as_str(), op.interval_ms)
 }
 
-fn words_for(task: &str, interval_ms: u64) -> String {
+fn describe_task(task: &str, interval_ms: u64) -> String {
     match (task, interval_ms) {
         ("monitor", 0) => "probe".into(),
         (_, 0) => task.to_owned(),
@@ -205,8 +213,8 @@ fn words_for(task: &str, interval_ms: u64) -> String {
 }
 
 /// Builds the `Tickets` section with all tickets.
-pub fn tickets(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
-    let lines: Vec<Entry> = facts
+pub fn tickets(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = facts
         .tickets
         .iter()
         .map(|(id, ticket)| {
@@ -216,11 +224,11 @@ pub fn tickets(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
             if ticket.last_granted >= 0 {
                 line.push_str(&format!(
                     " last-granted=\"{}\"",
-                    wanted.date(ticket.last_granted)
+                    wanted.format_date(ticket.last_granted)
                 ));
             }
-            Entry::Item(line)
+            PageEntry::Item(line)
         })
         .collect();
-    (!lines.is_empty()).then(|| Entry::List("Tickets".into(), lines))
+    (!lines.is_empty()).then(|| PageEntry::List("Tickets".into(), lines))
 }

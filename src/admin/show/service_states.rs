@@ -3,7 +3,9 @@
 
 use std::net::SocketAddr;
 
-use super::virtual_server::{is_speaker, is_virtual_server, pictures, stories};
+use super::virtual_server::{
+    is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
+};
 use crate::{
     balance::{config, status::Picture},
     policy::{
@@ -14,32 +16,32 @@ use crate::{
 };
 
 /// A resource and its status on each node where it can run.
-pub struct Said<T> {
+pub struct PerNodeStatus<T> {
     pub id: String,
     pub nodes: Vec<(String, Option<T>)>,
 }
 
 /// The selected virtual servers and speakers.
 #[derive(Default)]
-pub struct States {
+pub struct LoadBalancerStates {
     /// Each with all real servers that are configured or reported by a node.
-    pub virtual_servers: Vec<(Said<Picture>, Vec<SocketAddr>)>,
-    pub speakers: Vec<Said<Story>>,
+    pub virtual_servers: Vec<(PerNodeStatus<Picture>, Vec<SocketAddr>)>,
+    pub speakers: Vec<PerNodeStatus<Story>>,
     pub now_s: i64,
 }
 
-impl States {
+impl LoadBalancerStates {
     /// Collects the states of the whole cluster.
     pub fn all(facts: &Facts) -> Self {
-        Self::of(facts, facts.rscs.indexes())
+        Self::collect(facts, facts.rscs.indexes())
     }
 
     /// Collects the states of a resource's primitives.
     pub fn within(facts: &Facts, rsc: RscIdx) -> Self {
-        Self::of(facts, facts.leaves(rsc).into_iter())
+        Self::collect(facts, facts.leaves(rsc).into_iter())
     }
 
-    fn of(facts: &Facts, rscs: impl Iterator<Item = RscIdx>) -> Self {
+    fn collect(facts: &Facts, rscs: impl Iterator<Item = RscIdx>) -> Self {
         let mut found = Self {
             now_s: facts.now_s,
             ..Self::default()
@@ -55,11 +57,17 @@ impl States {
             }
             seen.push(id);
             if balances {
-                let all = pictures(facts, id);
+                let all = virtual_server_statuses(facts, id);
                 let servers = servers(facts, rsc, &all);
-                found.virtual_servers.push((said(facts, id, all), servers));
+                found
+                    .virtual_servers
+                    .push((status_on_active_nodes(facts, id, all), servers));
             } else {
-                found.speakers.push(said(facts, id, stories(facts, id)));
+                found.speakers.push(status_on_active_nodes(
+                    facts,
+                    id,
+                    speaker_statuses(facts, id),
+                ));
             }
         }
         found
@@ -67,7 +75,11 @@ impl States {
 }
 
 /// Keeps a status only where an instance runs, since an attribute can outlive its speaker.
-fn said<T>(facts: &Facts, id: &str, mut all: Vec<(NodeIdx, T)>) -> Said<T> {
+fn status_on_active_nodes<T>(
+    facts: &Facts,
+    id: &str,
+    mut all: Vec<(NodeIdx, T)>,
+) -> PerNodeStatus<T> {
     let runs_on = |node: &NodeIdx| {
         let running = &facts.nodes[*node].running;
         let mut running = running.iter();
@@ -82,7 +94,7 @@ fn said<T>(facts: &Facts, id: &str, mut all: Vec<(NodeIdx, T)>) -> Said<T> {
         let name = facts.nodes[node].name.to_string();
         (name, own.map(|at| all.swap_remove(at).1))
     });
-    Said {
+    PerNodeStatus {
         id: id.to_owned(),
         nodes: nodes.collect(),
     }
@@ -101,3 +113,9 @@ fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<Socket
     servers.dedup();
     servers
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::LoadBalancerStates as States;
+#[doc(hidden)]
+pub use self::PerNodeStatus as Said;

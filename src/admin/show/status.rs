@@ -2,8 +2,8 @@
 
 use super::{
     failed_actions, node_attributes, node_list, operations,
-    options::{Wanted, parts},
-    page::Entry,
+    options::{DisplayOptions, primitives_in_display_order},
+    page::PageEntry,
     resource_list,
     resources::is_disabled,
     tickets,
@@ -11,7 +11,7 @@ use super::{
 use crate::{policy::facts::Facts, terms::Role};
 
 /// Returns the selected sections in display order.
-pub fn status(facts: &Facts, wanted: &Wanted) -> Vec<Entry> {
+pub fn status(facts: &Facts, wanted: &DisplayOptions) -> Vec<PageEntry> {
     let mut sections = Vec::new();
     sections.extend(node_list(facts, wanted));
     if !wanted.by_node || wanted.inactive {
@@ -36,7 +36,7 @@ pub fn status(facts: &Facts, wanted: &Wanted) -> Vec<Entry> {
 pub fn instances(facts: &Facts) -> (usize, usize, usize) {
     let mut counts = (0, 0, 0);
     for top in &facts.top {
-        for leaf in parts(facts, *top) {
+        for leaf in primitives_in_display_order(facts, *top) {
             let it = &facts.rscs[leaf];
             if it.flags.removed && it.role <= Role::Stopped {
                 continue;

@@ -12,34 +12,38 @@ use crate::{
 };
 
 /// Maximum number of servers listed by name; the rest are counted.
-const NAMED: usize = 3;
+const MAX_LISTED_SERVERS: usize = 3;
 
 /// Whether the resource is a virtual server.
 pub(crate) fn is_virtual_server(rsc: &Rsc) -> bool {
-    is_ours(rsc, "VirtualServer")
+    uses_builtin_agent(rsc, "VirtualServer")
 }
 
 /// Whether the resource is a VRRP speaker.
 pub(crate) fn is_speaker(rsc: &Rsc) -> bool {
-    is_ours(rsc, "vrrp")
+    uses_builtin_agent(rsc, "vrrp")
 }
 
-fn is_ours(rsc: &Rsc, kind: &str) -> bool {
+fn uses_builtin_agent(rsc: &Rsc, kind: &str) -> bool {
     let agent = &rsc.agent;
     rsc.is_primitive() && agent.provider.as_deref() == Some("systole") && &*agent.kind == kind
 }
 
 /// Returns the status of this virtual server on each online node.
-pub(crate) fn pictures(facts: &Facts, id: &str) -> Vec<(NodeIdx, Picture)> {
-    said(facts, &Picture::attribute(id), Picture::read)
+pub(crate) fn virtual_server_statuses(facts: &Facts, id: &str) -> Vec<(NodeIdx, Picture)> {
+    parse_node_statuses(facts, &Picture::attribute(id), Picture::read)
 }
 
 /// Returns the status of this VRRP speaker on each online node.
-pub(crate) fn stories(facts: &Facts, id: &str) -> Vec<(NodeIdx, Story)> {
-    said(facts, &Story::attribute(id), Story::read)
+pub(crate) fn speaker_statuses(facts: &Facts, id: &str) -> Vec<(NodeIdx, Story)> {
+    parse_node_statuses(facts, &Story::attribute(id), Story::read)
 }
 
-fn said<T>(facts: &Facts, name: &str, read: fn(&str) -> Option<T>) -> Vec<(NodeIdx, T)> {
+fn parse_node_statuses<T>(
+    facts: &Facts,
+    name: &str,
+    read: fn(&str) -> Option<T>,
+) -> Vec<(NodeIdx, T)> {
     let nodes = facts.node_order.iter().copied();
     let up = nodes.filter(|node| facts.nodes[*node].online);
     up.filter_map(|node| Some((node, read(facts.nodes[node].attributes.get(name)?)?)))
@@ -54,20 +58,20 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
     }
     let id = it.xml_id.as_str();
     if is_virtual_server(it) {
-        let mut all = pictures(facts, id).into_iter();
+        let mut all = virtual_server_statuses(facts, id).into_iter();
         let (_, picture) = all.find(|(of, _)| *of == node)?;
-        return Some(of_picture(&picture, facts.now_s));
+        return Some(format_virtual_server_status(&picture, facts.now_s));
     }
     if is_speaker(it) {
-        let mut all = stories(facts, id).into_iter();
+        let mut all = speaker_statuses(facts, id).into_iter();
         let (_, story) = all.find(|(of, _)| *of == node)?;
-        return Some(of_story(&story));
+        return Some(format_speaker_status(&story));
     }
     None
 }
 
 /// Returns the status lines under a clone: one per node and virtual server or speaker.
-pub(super) fn below(facts: &Facts, clone: RscIdx) -> Vec<String> {
+pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
     let leaves = facts.leaves(clone);
     let is_one = leaves
         .iter()
@@ -87,10 +91,10 @@ pub(super) fn below(facts: &Facts, clone: RscIdx) -> Vec<String> {
 }
 
 /// `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`
-pub(crate) fn of_picture(picture: &Picture, now_s: i64) -> String {
+pub(crate) fn format_virtual_server_status(picture: &Picture, now_s: i64) -> String {
     let servers = &picture.servers;
-    let mut away = downs(servers, now_s);
-    away.extend(drained(servers));
+    let mut away = describe_down_servers(servers, now_s);
+    away.extend(describe_drained_servers(servers));
     if picture.quorum {
         let serving = servers.iter().filter(|it| it.weight > 0).count();
         let (weight, all) = weights(picture);
@@ -127,7 +131,7 @@ pub(crate) fn weights(picture: &Picture) -> (u64, u64) {
 
 /// Describes the real servers that are down, grouped by reason, with the longest downtime of each
 /// group.
-fn downs(servers: &[Server], now_s: i64) -> Vec<String> {
+fn describe_down_servers(servers: &[Server], now_s: i64) -> Vec<String> {
     let mut groups: Vec<(String, i64, Vec<String>)> = Vec::new();
     for server in servers {
         let Some(trouble) = &server.trouble else {
@@ -147,12 +151,12 @@ fn downs(servers: &[Server], now_s: i64) -> Vec<String> {
     groups
         .map(|(why, since_s, all)| {
             let time = ago(now_s - since_s);
-            format!("{} down for {time} ({why})", listed(&all))
+            format!("{} down for {time} ({why})", join_truncated(&all))
         })
         .collect()
 }
 
-fn drained(servers: &[Server]) -> Vec<String> {
+fn describe_drained_servers(servers: &[Server]) -> Vec<String> {
     let drained = servers.iter().filter(|it| it.drained);
     drained
         .map(|it| format!("{} {}", it.at, drained_text(it)))
@@ -183,16 +187,16 @@ pub fn of_server(server: &Server, now_s: i64) -> String {
 }
 
 /// `a`, `a and b`, `a, b, c and 4 more`
-fn listed(all: &[String]) -> String {
+fn join_truncated(all: &[String]) -> String {
     match all {
-        [some @ .., last] if !some.is_empty() && all.len() <= NAMED => {
+        [some @ .., last] if !some.is_empty() && all.len() <= MAX_LISTED_SERVERS => {
             format!("{} and {last}", some.join(", "))
         }
         [one] => one.clone(),
         _ => format!(
             "{} and {} more",
-            all[..NAMED.min(all.len())].join(", "),
-            all.len().saturating_sub(NAMED)
+            all[..MAX_LISTED_SERVERS.min(all.len())].join(", "),
+            all.len().saturating_sub(MAX_LISTED_SERVERS)
         ),
     }
 }
@@ -210,7 +214,7 @@ pub fn ago(seconds: i64) -> String {
 
 /// Formats a speaker's status, e.g. `backup of 192.0.2.7 (priority 110, ours 100)`, and any dropped
 /// adverts.
-pub(crate) fn of_story(story: &Story) -> String {
+pub(crate) fn format_speaker_status(story: &Story) -> String {
     match &story.refused {
         Some(refused) => format!(
             "{}; drops adverts of {}: {}",
@@ -223,7 +227,7 @@ pub(crate) fn of_story(story: &Story) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balance::status::Trouble;
+    use crate::balance::status::ServerProblem;
 
     fn server(at: &str, weight: u32, down: Option<(&str, i64)>) -> Server {
         Server {
@@ -232,7 +236,7 @@ mod tests {
             of: weight,
             drained: false,
             connections: None,
-            trouble: down.map(|(why, since_s)| Trouble {
+            trouble: down.map(|(why, since_s)| ServerProblem {
                 check: "HTTP_GET".into(),
                 why: why.into(),
                 since_s,
@@ -256,7 +260,7 @@ mod tests {
             ..Picture::default()
         };
         assert_eq!(
-            of_picture(&picture, 1250),
+            format_virtual_server_status(&picture, 1250),
             "2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; \
              10.0.3.1:80 down for 4m (HTTP_GET: connection refused)"
         );
@@ -265,14 +269,14 @@ mod tests {
         picture.servers[1].connections = Some(7);
         picture.quorum = false;
         assert_eq!(
-            of_picture(&picture, 1030),
+            format_virtual_server_status(&picture, 1030),
             "no quorum: 10.0.1.1:80 and 10.0.3.1:80 down for 30s (HTTP_GET: connection refused); \
              10.0.2.1:80 drained, 7 connections left, sorry server 10.0.9.1:80"
         );
         picture.servers = vec![server("10.0.1.1:80", 1, None)];
         picture.sorry = None;
         assert_eq!(
-            of_picture(&picture, 0),
+            format_virtual_server_status(&picture, 0),
             "no quorum: weight 1 of 1 (quorum 2)"
         );
     }
@@ -280,9 +284,9 @@ mod tests {
     #[test]
     fn abbreviates_long_lists_and_durations() {
         let names = |count: u8| -> Vec<String> { (0..count).map(|n| n.to_string()).collect() };
-        assert_eq!(listed(&names(1)), "0");
-        assert_eq!(listed(&names(3)), "0, 1 and 2");
-        assert_eq!(listed(&names(9)), "0, 1, 2 and 6 more");
+        assert_eq!(join_truncated(&names(1)), "0");
+        assert_eq!(join_truncated(&names(3)), "0, 1 and 2");
+        assert_eq!(join_truncated(&names(9)), "0, 1, 2 and 6 more");
         let times = [-5, 59, 299, 7505, 90_000 + 59].map(ago);
         assert_eq!(times, ["0s", "59s", "4m", "2h5m", "1d1h"]);
     }

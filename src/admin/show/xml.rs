@@ -4,10 +4,10 @@
 use super::{
     clone::configured_role,
     nodes::{Health, feature_set, health},
-    options::{Wanted, is_active, parts_of},
-    resources::{description, is_disabled, pending_word, shown_role},
+    options::{DisplayOptions, is_active, replica_parts},
+    resources::{description, is_disabled, pending_label, shown_role},
 };
-use crate::policy::facts::{Facts, Kind, NodeKind, Ticket};
+use crate::policy::facts::{Facts, NodeKind, ResourceKind, Ticket};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{CrmExit, DateTime, ExecStatus, OcfExit, Verb};
 use crate::xml::{Element, Node};
@@ -51,7 +51,7 @@ pub fn envelope(
 }
 
 /// `nodes`: every node that passes the filter.
-pub fn nodes(facts: &Facts, wanted: &Wanted) -> Element {
+pub fn nodes(facts: &Facts, wanted: &DisplayOptions) -> Element {
     let shown = facts
         .node_order
         .iter()
@@ -60,7 +60,7 @@ pub fn nodes(facts: &Facts, wanted: &Wanted) -> Element {
     Element::new("nodes").with_children(shown.map(|node| node_element(facts, node, wanted)))
 }
 
-fn node_element(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Element {
+fn node_element(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> Element {
     let it = &facts.nodes[node];
     let kind = facts.node_kind(node);
     let member = kind == NodeKind::Cluster;
@@ -93,7 +93,7 @@ fn node_element(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Element {
             host.map(|rsc| facts.rscs[rsc].id.as_str()),
         );
     if wanted.by_node {
-        let wanted = &Wanted {
+        let wanted = &DisplayOptions {
             below_node: true,
             ..wanted.clone()
         };
@@ -109,10 +109,10 @@ fn node_element(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Element {
 
 /// Builds `resources` with all resources except inactive removed ones; `None` if there are none.
 /// The element is empty if the filter matches nothing.
-pub fn resources(facts: &Facts, wanted: &Wanted) -> Option<Element> {
+pub fn resources(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     let shown = facts.top.iter().copied().filter(|rsc| {
         let gone = facts.rscs[*rsc].flags.removed && !is_active(facts, *rsc, false);
-        let elsewhere = !wanted.by_node && wanted.elsewhere(facts, *rsc);
+        let elsewhere = !wanted.by_node && wanted.runs_only_on_hidden_nodes(facts, *rsc);
         !gone && !(wanted.by_node && is_active(facts, *rsc, true)) && !elsewhere
     });
     let shown: Vec<RscIdx> = shown.collect();
@@ -123,23 +123,23 @@ pub fn resources(facts: &Facts, wanted: &Wanted) -> Option<Element> {
 
 /// Builds the element for a resource and its children.
 #[doc(hidden)]
-pub fn element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
+pub fn element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
     match &facts.rscs[rsc].kind {
-        Kind::Primitive => resource_element(facts, rsc, wanted),
-        Kind::Group(_) => group_element(facts, rsc, wanted),
-        Kind::Clone(_) => clone_element(facts, rsc, wanted),
-        Kind::Bundle(_) => bundle_element(facts, rsc, wanted),
+        ResourceKind::Primitive => resource_element(facts, rsc, wanted),
+        ResourceKind::Group(_) => group_element(facts, rsc, wanted),
+        ResourceKind::Clone(_) => clone_element(facts, rsc, wanted),
+        ResourceKind::Bundle(_) => bundle_element(facts, rsc, wanted),
     }
 }
 
-fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
+fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     let agent = &it.agent;
     let agent = match &agent.provider {
         Some(provider) => format!("{}:{provider}:{}", agent.class, agent.kind),
         None => format!("{}:{}", agent.class, agent.kind),
     };
-    let role = match pending_word(facts, rsc).filter(|_| wanted.pending) {
+    let role = match pending_label(facts, rsc).filter(|_| wanted.pending) {
         Some(word) => word.to_owned(),
         None => shown_role(facts, rsc).to_string(),
     };
@@ -179,7 +179,7 @@ fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
     element
 }
 
-fn group_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
+fn group_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     let shown = |child: &RscIdx| wanted.shows_rsc(facts, *child);
     let before = it.children.iter().take_while(|child| !shown(child)).count();
@@ -197,7 +197,7 @@ fn group_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
         .with_children(members)
 }
 
-fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
+fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     // The target role as configured, if it is a valid role.
     let target = it
@@ -208,7 +208,9 @@ fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
         .children
         .iter()
         .filter(|child| !facts.rscs[**child].flags.removed || is_active(facts, **child, false))
-        .filter(|child| wanted.shows_rsc(facts, **child) && !wanted.elsewhere(facts, **child));
+        .filter(|child| {
+            wanted.shows_rsc(facts, **child) && !wanted.runs_only_on_hidden_nodes(facts, **child)
+        });
     Element::new("clone")
         .with("id", it.id.as_str())
         .with("multi_state", yes_no(it.flags.promotable))
@@ -223,17 +225,17 @@ fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
         .with_children(instances.map(|child| element(facts, *child, wanted)))
 }
 
-fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
+fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     let Some(bundle) = it.bundle() else {
         return Element::new("bundle");
     };
     let shown = bundle.replicas.iter().filter(|replica| {
-        parts_of(replica).any(|part| wanted.shows_rsc(facts, part))
-            && !wanted.elsewhere(facts, replica.container)
+        replica_parts(replica).any(|part| wanted.shows_rsc(facts, part))
+            && !wanted.runs_only_on_hidden_nodes(facts, replica.container)
     });
     let replicas = shown.map(|replica| {
-        let parts = parts_of(replica)
+        let parts = replica_parts(replica)
             .filter(|part| wanted.shows_rsc(facts, *part))
             .map(|part| resource_element(facts, part, wanted));
         Element::new("replica")
@@ -253,7 +255,7 @@ fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
 }
 
 /// `failures`, when there are any.
-pub fn failures(facts: &Facts, wanted: &Wanted) -> Option<Element> {
+pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     let elements: Vec<Element> = super::sections::shown_failures(facts, wanted)
         .map(|failed| {
             let (entry, at) = failed.entry;
@@ -289,7 +291,7 @@ pub fn failures(facts: &Facts, wanted: &Wanted) -> Option<Element> {
 }
 
 /// `node_attributes`, when there are any.
-pub fn node_attributes(facts: &Facts, wanted: &Wanted) -> Option<Element> {
+pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     let elements: Vec<Element> = super::sections::shown_attributes(facts, wanted)
         .into_iter()
         .map(|(node, attributes)| {

@@ -8,7 +8,7 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 
 /// Keys that quit besides `q`: Ctrl-C and Ctrl-D. They are read as ordinary keys so that the
 /// terminal mode is restored.
-const ENDS: [u8; 2] = [3, 4];
+const QUIT_KEYS: [u8; 2] = [3, 4];
 
 /// Raw keyboard input; restores the terminal mode on drop.
 pub struct Keyboard {
@@ -35,12 +35,12 @@ impl Keyboard {
     }
 
     /// Whether standard input is a terminal.
-    pub fn is_there(&self) -> bool {
+    pub fn is_terminal(&self) -> bool {
         self.before.is_some()
     }
 
     /// Waits up to `pause` for a key.
-    pub fn wait(&self, pause: Duration) -> Option<u8> {
+    pub fn wait_for_key(&self, pause: Duration) -> Option<u8> {
         if self.before.is_none() {
             std::thread::sleep(pause);
             return None;
@@ -58,7 +58,7 @@ impl Keyboard {
         match rustix::io::read(&input, &mut byte) {
             Ok(1) => Some(byte[0]),
             // The terminal was closed.
-            _ => Some(ENDS[1]),
+            _ => Some(QUIT_KEYS[1]),
         }
     }
 }
@@ -73,6 +73,6 @@ impl Drop for Keyboard {
 }
 
 /// Whether a key quits the view.
-pub fn ends(key: u8) -> bool {
-    key == b'q' || ENDS.contains(&key)
+pub fn is_quit_key(key: u8) -> bool {
+    key == b'q' || QUIT_KEYS.contains(&key)
 }

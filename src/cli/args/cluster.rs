@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::{Passed, Vouching};
+use super::{ConfirmFencingArgs, ForwardedArgs};
 
 /// Cluster: create, join, leave
 #[derive(Debug, Subcommand)]
-pub enum Cluster {
+pub enum ClusterCommand {
     /// Show members, leader, quorum and network paths
     #[command(after_help = "Examples:\n  crm cluster status\n  crm cluster status --json")]
     Status {
@@ -16,16 +16,16 @@ pub enum Cluster {
     },
     /// Create a cluster on this host; systole init --help lists the options
     #[command(after_help = "Example:\n  crm cluster init --name host1 --address 192.0.2.11")]
-    Init(Passed),
+    Init(ForwardedArgs),
     /// Join this host to a cluster; systole join --help lists the options
     #[command(
         alias = "add",
         after_help = "Example:\n  crm cluster join --name host2 --address 192.0.2.12 TOKEN"
     )]
-    Join(Passed),
+    Join(ForwardedArgs),
     /// Print a join token for one host
     #[command(after_help = "Example:\n  crm cluster token")]
-    Token(Passed),
+    Token(ForwardedArgs),
     /// Remove a node from the cluster
     #[command(alias = "delete", after_help = "Example:\n  crm cluster remove node3")]
     Remove {
@@ -33,7 +33,7 @@ pub enum Cluster {
         node: String,
         /// Preview and confirmation options
         #[command(flatten)]
-        how: Vouching,
+        how: ConfirmFencingArgs,
     },
     /// Change the role of a node
     #[command(after_help = "Example:\n  crm cluster role node3 witness")]
@@ -99,7 +99,7 @@ pub enum Cluster {
         node: String,
         /// Preview and confirmation options
         #[command(flatten)]
-        how: Vouching,
+        how: ConfirmFencingArgs,
     },
     /// Transfer leadership to another node
     #[command(
@@ -141,31 +141,31 @@ pub enum Cluster {
     Health,
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Start(Passed),
+    Start(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Restart(Passed),
+    Restart(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Enable(Passed),
+    Enable(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Disable(Passed),
+    Disable(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Copy(Passed),
+    Copy(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Diff(Passed),
+    Diff(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Run(Passed),
+    Run(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Rename(Passed),
+    Rename(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true, name = "crash_test")]
-    CrashTest(Passed),
+    CrashTest(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(
         hide = true,
@@ -173,5 +173,5 @@ pub enum Cluster {
         alias = "geo_join",
         alias = "geo_init_arbitrator"
     )]
-    Geo(Passed),
+    Geo(ForwardedArgs),
 }

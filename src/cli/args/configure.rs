@@ -2,11 +2,11 @@
 
 use clap::{Args, Subcommand};
 
-use super::{Cib, Committing, Passed, Undo};
+use super::{CibCommand, CommitArgs, ForwardedArgs, UndoArgs};
 
 /// An object definition in crm shell syntax.
 #[derive(Debug, Args)]
-pub struct Words {
+pub struct DefinitionArgs {
     /// The definition, as in the examples below
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
     pub words: Vec<String>,
@@ -14,7 +14,7 @@ pub struct Words {
 
 /// Show and change the configuration
 #[derive(Debug, Subcommand)]
-pub enum Configure {
+pub enum ConfigureCommand {
     /// Show the configuration or selected objects
     #[command(
         after_help = "Examples:\n  crm configure show\n  crm configure show vip web\n  crm configure show type:primitive\n  crm configure show xml vip"
@@ -27,56 +27,56 @@ pub enum Configure {
     #[command(
         after_help = "primitive ID {[CLASS:[PROVIDER:]]TYPE|@TEMPLATE} [params NAME=VALUE ...] [meta ...] [utilization ...]\n          [op NAME interval=TIME timeout=TIME ...] ...\n\nExamples:\n  crm configure primitive vip ocf:systole:IPaddr2 params ip=10.0.0.10 cidr_netmask=24 op monitor interval=10s timeout=20s\n  crm configure primitive web systemd:nginx op monitor interval=10s\n  crm configure primitive fence1 stonith:fence_ipmilan params ip=10.0.1.1 pcmk_host_list=node1"
     )]
-    Primitive(Words),
+    Primitive(DefinitionArgs),
     /// Add a template for primitives
     #[command(
         name = "rsc_template",
         after_help = "Example:\n  crm configure rsc_template web-base systemd:nginx op monitor interval=10s"
     )]
-    RscTemplate(Words),
+    RscTemplate(DefinitionArgs),
     /// Add a group: members start in order, on one node
     #[command(
         after_help = "group ID MEMBER ... [meta NAME=VALUE ...]\n\nExample:\n  crm configure group service fs db vip"
     )]
-    Group(Words),
+    Group(DefinitionArgs),
     /// Add a clone: a resource on several nodes
     #[command(
         after_help = "clone ID MEMBER [meta NAME=VALUE ...]\n\nExample:\n  crm configure clone pings ping meta interleave=true\n  crm configure clone db-clone db meta promotable=true"
     )]
-    Clone(Words),
+    Clone(DefinitionArgs),
     /// Add a promotable clone, in crmsh's older form
     #[command(
         alias = "master",
         after_help = "Example:\n  crm configure ms drbd-ms drbd meta master-max=1 notify=true"
     )]
-    Ms(Words),
+    Ms(DefinitionArgs),
     /// Add a bundle: a container on several nodes
     #[command(
         after_help = "Example:\n  crm configure bundle httpd docker image=pcmk:http replicas=2 network ip-range-start=10.0.0.20 port-mapping port=80 primitive web"
     )]
-    Bundle(Words),
+    Bundle(DefinitionArgs),
     /// Add a location constraint: where a resource may, must or must not run
     #[command(
         after_help = "location ID RESOURCE|/PATTERN/|{ RESOURCES } [role=ROLE] [resource-discovery=always|never|exclusive] {SCORE: NODE | rule [SCORE:] EXPRESSION ...}\n\nExamples:\n  crm configure location near vip 100: node1\n  crm configure location never web -inf: node3\n  crm configure location net vip rule -inf: not_defined pingd or pingd lte 0"
     )]
-    Location(Words),
+    Location(DefinitionArgs),
     /// Add a colocation constraint: which resources run together or apart
     #[command(
         alias = "collocation",
         after_help = "colocation ID SCORE: RESOURCE[:ROLE] WITH[:ROLE]\n\nExamples:\n  crm configure colocation together inf: vip web\n  crm configure colocation apart -inf: db1 db2\n  crm configure colocation on-primary inf: vip db-clone:Promoted"
     )]
-    Colocation(Words),
+    Colocation(DefinitionArgs),
     /// Add an ordering constraint: which resource starts first
     #[command(
         after_help = "order ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] [symmetrical=false]\n\nExamples:\n  crm configure order fs-first Mandatory: fs db\n  crm configure order sets Mandatory: ( a b ) c"
     )]
-    Order(Words),
+    Order(DefinitionArgs),
     /// Make resources depend on a ticket
     #[command(
         name = "rsc_ticket",
         after_help = "Example:\n  crm configure rsc_ticket site ticketA: service loss-policy=stop"
     )]
-    RscTicket(Words),
+    RscTicket(DefinitionArgs),
     /// Set or delete cluster options
     #[command(
         after_help = "property NAME=VALUE ...\n\nAn empty value deletes the option and restores its \
@@ -84,60 +84,60 @@ pub enum Configure {
              configure property maintenance-mode=true\n  crm configure property \
              maintenance-mode=          (deletes it)"
     )]
-    Property(Words),
+    Property(DefinitionArgs),
     /// Set or delete resource defaults
     #[command(
         name = "rsc_defaults",
         after_help = "Examples:\n  crm configure rsc_defaults resource-stickiness=100 migration-threshold=3\n  crm configure rsc_defaults migration-threshold=          (deletes it)"
     )]
-    RscDefaults(Words),
+    RscDefaults(DefinitionArgs),
     /// Set or delete operation defaults
     #[command(
         name = "op_defaults",
         after_help = "Examples:\n  crm configure op_defaults timeout=60s\n  crm configure op_defaults timeout=          (deletes it)"
     )]
-    OpDefaults(Words),
+    OpDefaults(DefinitionArgs),
     /// Add a node or set its attributes
     #[command(
         after_help = "Example:\n  crm configure node node1 attributes rack=a utilization cpu=8"
     )]
-    Node(Words),
+    Node(DefinitionArgs),
     /// Define which devices fence each node, and in which order
     #[command(
         name = "fencing_topology",
         after_help = "Example:\n  crm configure fencing_topology node1: ipmi1 pdu1,pdu2 node2: ipmi2"
     )]
-    FencingTopology(Words),
+    FencingTopology(DefinitionArgs),
     /// Add a tag: a named set of objects
     #[command(after_help = "Example:\n  crm configure tag databases db1 db2")]
-    Tag(Words),
+    Tag(DefinitionArgs),
     /// Define an ACL role: what its users may read and write
     #[command(
         after_help = "Example:\n  crm configure role operator write meta:vip:target-role read status"
     )]
-    Role(Words),
+    Role(DefinitionArgs),
     /// Assign roles to a user
     #[command(
         name = "acl_target",
         after_help = "Example:\n  crm configure acl_target alice operator"
     )]
-    AclTarget(Words),
+    AclTarget(DefinitionArgs),
     /// Assign roles to a group of users
     #[command(
         name = "acl_group",
         after_help = "Example:\n  crm configure acl_group operators operator"
     )]
-    AclGroup(Words),
+    AclGroup(DefinitionArgs),
     /// Add an alert: a program that the cluster runs on events
     #[command(
         after_help = "Example:\n  crm configure alert mail /var/lib/systole/agents/alert/alert_mail to admin@example.com"
     )]
-    Alert(Words),
+    Alert(DefinitionArgs),
     /// Add or replace an object given as XML
     #[command(
         after_help = "Example:\n  crm configure xml '<primitive id=\"p\" class=\"ocf\" provider=\"heartbeat\" type=\"Dummy\"/>'"
     )]
-    Xml(Words),
+    Xml(DefinitionArgs),
     /// Delete objects and the constraints that refer to them
     #[command(
         alias = "remove",
@@ -186,7 +186,7 @@ pub enum Configure {
         words: Vec<String>,
         /// Commit options
         #[command(flatten)]
-        how: Committing,
+        how: CommitArgs,
     },
     /// Save the configuration or selected objects to a file
     #[command(
@@ -215,7 +215,7 @@ pub enum Configure {
     Erase {
         /// Commit options
         #[command(flatten)]
-        how: Committing,
+        how: CommitArgs,
     },
     /// Show uncommitted changes
     #[command(
@@ -237,7 +237,7 @@ pub enum Configure {
         forced: Option<String>,
         /// Commit options
         #[command(flatten)]
-        how: Committing,
+        how: CommitArgs,
     },
     /// Keep a change that was committed with --confirm-within
     #[command(after_help = "Example:\n  crm configure confirm")]
@@ -246,7 +246,7 @@ pub enum Configure {
     #[command(after_help = "Example:\n  crm configure revert")]
     Revert,
     /// Roll back the last committed change; same as crm undo
-    Undo(Undo),
+    Undo(UndoArgs),
     /// Discard pending changes and reload the configuration
     #[command(
         after_help = "Example:\n  crm configure refresh       (interactive: picks up changes made by \
@@ -350,18 +350,18 @@ pub enum Configure {
     Cib {
         /// The subcommand
         #[command(subcommand)]
-        command: Cib,
+        command: CibCommand,
     },
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Rsctest(Passed),
+    Rsctest(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    User(Passed),
+    User(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Template(Passed),
+    Template(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
-    Cibstatus(Passed),
+    Cibstatus(ForwardedArgs),
 }

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 
 /// Agents: list them, and show their descriptions and parameters
 #[derive(Debug, Subcommand)]
-pub enum Ra {
+pub enum RaCommand {
     /// List agent classes and OCF providers
     #[command(after_help = "Example:\n  crm ra classes")]
     Classes,
@@ -47,7 +47,7 @@ pub enum Ra {
 
 /// Maintenance: temporarily stop managing one or all resources
 #[derive(Debug, Subcommand)]
-pub enum Maintenance {
+pub enum MaintenanceCommand {
     /// Stop managing one or all resources
     #[command(after_help = "Examples:\n  crm maintenance on\n  crm maintenance on vip")]
     On {
@@ -73,7 +73,7 @@ pub enum Maintenance {
 
 /// Tickets: control which site may run which resources
 #[derive(Debug, Subcommand)]
-pub enum Site {
+pub enum SiteCommand {
     /// Show or change a ticket
     #[command(
         after_help = "Examples:\n  crm site ticket show ticketA\n  crm -F site ticket grant ticketA\n  crm site ticket standby ticketA"
@@ -89,7 +89,7 @@ pub enum Site {
 
 /// `crm resource secret`.
 #[derive(Debug, Args)]
-pub struct Secret {
+pub struct SecretArgs {
     /// The resource
     pub id: String,
     /// The operation
@@ -103,7 +103,7 @@ pub struct Secret {
 
 /// `crm resource trace` and `untrace`.
 #[derive(Debug, Clone, Args)]
-pub struct Trace {
+pub struct TraceArgs {
     /// The resource
     pub id: String,
     /// Operation (probe means a one-time monitor); default: start, stop and all configured
@@ -129,10 +129,10 @@ pub struct Trace {
          --transition 7\n  crm explain --transition node2:7\n  systole simulate -R -x \
          /var/lib/systole/pengine/pe-input-7.bz2"
 )]
-pub struct History {
+pub struct HistoryArgs {
     /// The subcommand; omit it to list the latest transitions
     #[command(subcommand)]
-    pub command: Option<Past>,
+    pub command: Option<HistoryCommand>,
     /// Number of latest transitions to show
     #[arg(short, long, default_value_t = 10)]
     pub last: usize,
@@ -143,7 +143,7 @@ pub struct History {
 
 /// Subcommands of `crm history`.
 #[derive(Debug, Subcommand)]
-pub enum Past {
+pub enum HistoryCommand {
     /// Show the number and time range of the stored transitions
     #[command(after_help = "Example:\n  crm history info")]
     Info,

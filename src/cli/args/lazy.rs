@@ -5,9 +5,9 @@ use clap::{ArgMatches, Command, Error, FromArgMatches, Subcommand};
 
 /// A subcommand whose clap definition is built on demand.
 #[derive(Debug)]
-pub struct Later<C>(pub C);
+pub struct LazySubcommand<C>(pub C);
 
-impl<C: FromArgMatches> FromArgMatches for Later<C> {
+impl<C: FromArgMatches> FromArgMatches for LazySubcommand<C> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         C::from_arg_matches(matches).map(Self)
     }
@@ -17,7 +17,7 @@ impl<C: FromArgMatches> FromArgMatches for Later<C> {
     }
 }
 
-impl<C: Subcommand> Subcommand for Later<C> {
+impl<C: Subcommand> Subcommand for LazySubcommand<C> {
     fn augment_subcommands(command: Command) -> Command {
         command.defer(C::augment_subcommands)
     }

@@ -2,9 +2,9 @@
 
 use clap::Args;
 
-use crate::import::Kind;
+use crate::import::ImportFormat;
 
-use super::Committing;
+use super::CommitArgs;
 
 /// `crm import`.
 #[derive(Debug, Args)]
@@ -23,13 +23,13 @@ use super::Committing;
          --apply --dry-run\n  crm import cib.xml --apply --safe\n  crm import pe-input-12.bz2 \
          --json | jq '.notes[] | select(.verdict == \"no equivalent\")'"
 )]
-pub struct Import {
+pub struct ImportArgs {
     /// Files to read; - is standard input
     #[arg(required = true, value_name = "[NODE=]FILE")]
     pub files: Vec<String>,
     /// File type, if it cannot be detected from the content
     #[arg(long, value_enum)]
-    pub kind: Option<Kind>,
+    pub kind: Option<ImportFormat>,
     /// Use VRRP while some of these hosts still run keepalived
     #[arg(long)]
     pub mixed: bool,
@@ -41,7 +41,7 @@ pub struct Import {
     pub quiet: bool,
     /// Commit options
     #[command(flatten)]
-    pub how: Committing,
+    pub how: CommitArgs,
 }
 
 /// `crm watch`.
@@ -57,7 +57,7 @@ pub struct Import {
          --interval 10\n  systole watch --folder /var/lib/pacemaker/pengine --once --json\n  \
          systole watch --command '/usr/sbin/cibadmin --query --local'"
 )]
-pub struct Watch {
+pub struct WatchArgs {
     /// Poll this file for the CIB
     #[arg(long, group = "source", value_name = "CIB")]
     pub file: Option<std::path::PathBuf>,

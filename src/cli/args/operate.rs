@@ -10,7 +10,7 @@ use crate::duration::parse_seconds;
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-pub struct Committing {
+pub struct CommitArgs {
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
@@ -34,7 +34,7 @@ pub struct Committing {
 
 /// Preview and confirmation options for commands that declare a node to be off.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Vouching {
+pub struct ConfirmFencingArgs {
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
@@ -54,10 +54,10 @@ pub struct Vouching {
      on a terminal, it asks for confirmation.\n\nExamples:\n  crm undo\n  crm undo --dry-run\n  \
      crm cib log                 lists all changes; crm cib rollback returns to any of them"
 )]
-pub struct Undo {
+pub struct UndoArgs {
     /// Commit options
     #[command(flatten)]
-    pub how: Committing,
+    pub how: CommitArgs,
 }
 
 /// `crm apply`.
@@ -70,18 +70,18 @@ pub struct Undo {
          --dry-run --json\n  crm apply -f cluster.xml --yes --safe --comment \"change 4711\"\n  \
          crm apply -f cluster.crm --confirm-within 5m"
 )]
-pub struct Apply {
+pub struct ApplyArgs {
     /// The file; - is standard input
     #[arg(short, long)]
     pub file: String,
     /// Commit options
     #[command(flatten)]
-    pub how: Committing,
+    pub how: CommitArgs,
 }
 
 /// Configuration history and shadow CIBs
 #[derive(Debug, Subcommand)]
-pub enum Cib {
+pub enum CibCommand {
     /// List configuration changes, newest last
     #[command(
         after_help = "Every node stores the latest 500 changes, and the complete configuration for the \
@@ -189,10 +189,10 @@ pub enum Cib {
         number: u64,
         /// Commit options
         #[command(flatten)]
-        how: Committing,
+        how: CommitArgs,
     },
     /// Roll back the last configuration change; same as crm undo
-    Undo(Undo),
+    Undo(UndoArgs),
 }
 
 /// `crm drill`.
@@ -211,7 +211,7 @@ pub enum Cib {
      --by rack --site r7\n  crm drill --node n1 --really\n  crm -F drill --node n1 --really \
      --fence"
 )]
-pub struct Drill {
+pub struct DrillArgs {
     /// Simulate the failure of this node
     #[arg(long, group = "failure")]
     pub node: Option<String>,
@@ -256,7 +256,7 @@ pub struct Drill {
          is 0 without findings, 1 with warnings, and 2 if a finding can cause a service \
          outage.\n\nExamples:\n  crm doctor\n  crm doctor --json\n  crm -c cib.xml doctor"
 )]
-pub struct Doctor {
+pub struct DoctorArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    args::{Cib, Committing},
+    args::{CibCommand, CommitArgs},
     cib,
     failure::Failure,
-    language::Secrets,
-    ops::config_history::{configuration, entries, entry, recall},
+    language::SecretMasker,
+    ops::config_history::{configuration_after, fetch_entries, fetch_entry, restore_configuration},
     raft::HistoryEntry,
     reports::changes::ChangeReport,
     rpc::AdminRequest,
@@ -20,55 +20,55 @@ use crate::{
 use super::shadow;
 
 /// Runs a `crm cib` subcommand.
-pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
     match command {
-        Cib::Log { last, json } => log(shell, last, json),
-        Cib::Show {
+        CibCommand::Log { last, json } => log(shell, last, json),
+        CibCommand::Show {
             number,
             xml,
             full,
             json,
         } => {
-            let entry = entry(&mut *shell.access, number)?;
+            let entry = fetch_entry(&mut *shell.access, number)?;
             if json {
                 shell.print_json(&ChangeReport::from(&entry))
             } else {
                 show(shell, &entry, xml, full)
             }
         }
-        Cib::Diff {
+        CibCommand::Diff {
             from: None, xml, ..
         } => shadow::diff(shell, xml),
-        Cib::Diff {
+        CibCommand::Diff {
             from: Some(from),
             to,
             xml,
         } => diff(shell, from, to, xml),
-        Cib::New { name, words } => shadow::new(shell, &name, &words),
-        Cib::Use { name } => shadow::enter(shell, name.as_deref()),
-        Cib::Commit { name } => shadow::commit(shell, name.as_deref()),
-        Cib::Reset { name } => shadow::reset(shell, name.as_deref()),
-        Cib::Delete { names } => shadow::delete(shell, &names),
-        Cib::List => shadow::list(shell),
-        Cib::Import { input, name } => shadow::import(shell, &input, name.as_deref()),
-        Cib::Rollback { number, how } => {
-            let entry = entry(&mut *shell.access, number)?;
-            let then = configuration(&entry)?;
+        CibCommand::New { name, words } => shadow::create_shadow(shell, &name, &words),
+        CibCommand::Use { name } => shadow::switch_cib(shell, name.as_deref()),
+        CibCommand::Commit { name } => shadow::commit(shell, name.as_deref()),
+        CibCommand::Reset { name } => shadow::reset(shell, name.as_deref()),
+        CibCommand::Delete { names } => shadow::delete(shell, &names),
+        CibCommand::List => shadow::list(shell),
+        CibCommand::Import { input, name } => shadow::import(shell, &input, name.as_deref()),
+        CibCommand::Rollback { number, how } => {
+            let entry = fetch_entry(&mut *shell.access, number)?;
+            let then = configuration_after(&entry)?;
             let usual = || format!("rolled back to change {number}");
             let comment = shell.comment.clone().unwrap_or_else(usual);
-            back_to(shell, then, &BTreeSet::new(), &comment, &how)
+            revert_to(shell, then, &BTreeSet::new(), &comment, &how)
         }
-        Cib::Undo(undo) => super::undo::run(shell, &undo),
+        CibCommand::Undo(undo) => super::undo::run(shell, &undo),
     }
 }
 
 /// Restores an earlier configuration, keeping the current nodes.
-pub(super) fn back_to(
+pub(super) fn revert_to(
     shell: &mut Shell,
     then: Element,
     reverted: &BTreeSet<String>,
     comment: &str,
-    how: &Committing,
+    how: &CommitArgs,
 ) -> Result<(), Failure> {
     let session = shell.session()?;
     if session.is_changed() {
@@ -77,13 +77,13 @@ pub(super) fn back_to(
                 .cure("crm configure commit, or crm configure refresh to drop them"),
         );
     }
-    recall(session, then, reverted);
+    restore_configuration(session, then, reverted);
     shell.access.comment_on(comment);
     super::commit::commit(shell, how, false)
 }
 
 fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
-    let entries = entries(&mut *shell.access, AdminRequest::Log { last })?;
+    let entries = fetch_entries(&mut *shell.access, AdminRequest::Log { last })?;
     if json {
         let reports: Vec<ChangeReport> = entries.iter().map(ChangeReport::from).collect();
         return shell.print_json(&reports);
@@ -99,9 +99,9 @@ fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
 
 fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Result<(), Failure> {
     if full {
-        let configuration = configuration(entry)?;
+        let configuration = configuration_after(entry)?;
         return shell.say(&if xml {
-            write::pretty(&Secrets::default().masked(&configuration))
+            write::pretty(&SecretMasker::default().masked(&configuration))
         } else {
             text_of(&configuration)
         });
@@ -110,23 +110,26 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
     let before = match entry.number {
         0 | 1 => None,
         // The previous entry may have been pruned.
-        number => self::entry(&mut *shell.access, number - 1).ok(),
+        number => self::fetch_entry(&mut *shell.access, number - 1).ok(),
     };
-    let both = before
-        .as_ref()
-        .and_then(|before| Some((configuration(before).ok()?, configuration(entry).ok()?)));
+    let both = before.as_ref().and_then(|before| {
+        Some((
+            configuration_after(before).ok()?,
+            configuration_after(entry).ok()?,
+        ))
+    });
     match (both, &entry.patch) {
         (Some((old, new)), _) if !xml => shell.say(&lines_changed(&old, &new)),
-        (_, Some(patch)) => shell.say(&pretty(patch)),
+        (_, Some(patch)) => shell.say(&pretty_xml(patch)),
         (_, None) => {
             shell.say("the diff of this change is not stored: it was too large or is too old")
         }
     }
 }
 
-fn pretty(patch: &str) -> String {
+fn pretty_xml(patch: &str) -> String {
     match parse(patch.as_bytes(), &Limits::STORED) {
-        Ok(element) => write::pretty(&Secrets::default().masked(&element)),
+        Ok(element) => write::pretty(&SecretMasker::default().masked(&element)),
         Err(why) => format!(
             "the diff of this change can't be read ({why}); --full prints the resulting \
              configuration"
@@ -135,9 +138,9 @@ fn pretty(patch: &str) -> String {
 }
 
 fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), Failure> {
-    let old = configuration(&entry(&mut *shell.access, from)?)?;
+    let old = configuration_after(&fetch_entry(&mut *shell.access, from)?)?;
     let new = match to {
-        Some(number) => configuration(&entry(&mut *shell.access, number)?)?,
+        Some(number) => configuration_after(&fetch_entry(&mut *shell.access, number)?)?,
         None => {
             let cib = shell.cib()?;
             cib.configuration()
@@ -151,15 +154,15 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
     if !xml {
         return shell.say(&lines_changed(&old, &new));
     }
-    as_patch(shell, old, new)
+    print_patch(shell, old, new)
 }
 
 /// Prints the difference as an XML patch.
-pub(super) fn as_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
+pub(super) fn print_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
     let whole = |configuration: Element| Element::new("cib").with_child(configuration);
     let patch = cib::patch::diff(&whole(old), &whole(new)).without_versions();
     shell.say(&write::pretty(
-        &Secrets::default().masked(&patch.to_element()),
+        &SecretMasker::default().masked(&patch.to_element()),
     ))
 }
 

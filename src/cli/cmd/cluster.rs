@@ -1,13 +1,13 @@
 //! `crm cluster`: membership, leadership and the change log.
 
 use crate::{
-    access::unexpected,
-    args::{Cluster, Doctor, Vouching},
+    access::unexpected_response,
+    args::{ClusterCommand, ConfirmFencingArgs, DoctorArgs},
     failure::Failure,
-    language::secret::Secrets,
-    ops::{cluster::cluster_status, facts::facts_of, node::no_node, object, wait},
+    language::secret::SecretMasker,
+    ops::{cluster::cluster_status, facts::facts_of, node::unknown_node_error, object, wait},
     raft::MemberRole,
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     shell::Shell,
     show,
     terms::DateTime,
@@ -17,14 +17,14 @@ use crate::{
 use super::unsupported;
 
 /// Runs a `crm cluster` subcommand.
-pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
     match command {
-        Cluster::Status { json } => status(shell, json),
-        Cluster::Init(words) => passed(&["init"], words.words),
-        Cluster::Join(words) => passed(&["join"], words.words),
-        Cluster::Token(words) => passed(&["token"], words.words),
-        Cluster::Remove { node, how } => remove(shell, &node, &how),
-        Cluster::Role { node, role } => {
+        ClusterCommand::Status { json } => status(shell, json),
+        ClusterCommand::Init(words) => run_bootstrap_command(&["init"], words.words),
+        ClusterCommand::Join(words) => run_bootstrap_command(&["join"], words.words),
+        ClusterCommand::Token(words) => run_bootstrap_command(&["token"], words.words),
+        ClusterCommand::Remove { node, how } => remove(shell, &node, &how),
+        ClusterCommand::Role { node, role } => {
             let role = match role.as_str() {
                 "learner" => MemberRole::Learner,
                 "witness" => MemberRole::Witness,
@@ -32,7 +32,7 @@ pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
             };
             shell.pass(AdminRequest::SetRole { node, role })
         }
-        Cluster::SetAddress {
+        ClusterCommand::SetAddress {
             node,
             addresses,
             force,
@@ -41,7 +41,7 @@ pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
             addresses,
             force,
         }),
-        Cluster::RotateCertificate {
+        ClusterCommand::RotateCertificate {
             node,
             all,
             authority,
@@ -53,28 +53,50 @@ pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
             };
             shell.pass(request)
         }
-        Cluster::TwoNode { mode } => shell.pass(AdminRequest::TwoNode { on: mode == "on" }),
-        Cluster::ConfirmOff { node, how } => super::confirm_fencing::confirm(shell, node, &how),
-        Cluster::StepDown { node } => shell.pass(AdminRequest::StepDown { node }),
-        Cluster::Stop => shell.pass(AdminRequest::Shutdown),
-        Cluster::Log { last } => log(shell, AdminRequest::Log { last }, false),
-        Cluster::Show { number } => log(shell, AdminRequest::Show { number }, true),
-        Cluster::Wait { seconds } => wait::ready(&mut *shell.access, seconds),
-        Cluster::Health => super::doctor::run(shell, &Doctor { json: false }),
-        Cluster::Start(words) => unsupported::answer(shell, "cluster start", &words.words),
-        Cluster::Restart(words) => unsupported::answer(shell, "cluster restart", &words.words),
-        Cluster::Enable(words) => unsupported::answer(shell, "cluster enable", &words.words),
-        Cluster::Disable(words) => unsupported::answer(shell, "cluster disable", &words.words),
-        Cluster::Copy(words) => unsupported::answer(shell, "cluster copy", &words.words),
-        Cluster::Diff(words) => unsupported::answer(shell, "cluster diff", &words.words),
-        Cluster::Run(words) => unsupported::answer(shell, "cluster run", &words.words),
-        Cluster::Rename(words) => unsupported::answer(shell, "cluster rename", &words.words),
-        Cluster::CrashTest(words) => unsupported::answer(shell, "cluster crash_test", &words.words),
-        Cluster::Geo(words) => unsupported::answer(shell, "cluster geo", &words.words),
+        ClusterCommand::TwoNode { mode } => shell.pass(AdminRequest::TwoNode { on: mode == "on" }),
+        ClusterCommand::ConfirmOff { node, how } => {
+            super::confirm_fencing::confirm(shell, node, &how)
+        }
+        ClusterCommand::StepDown { node } => shell.pass(AdminRequest::StepDown { node }),
+        ClusterCommand::Stop => shell.pass(AdminRequest::Shutdown),
+        ClusterCommand::Log { last } => log(shell, AdminRequest::Log { last }, false),
+        ClusterCommand::Show { number } => log(shell, AdminRequest::Show { number }, true),
+        ClusterCommand::Wait { seconds } => wait::until_ready(&mut *shell.access, seconds),
+        ClusterCommand::Health => super::doctor::run(shell, &DoctorArgs { json: false }),
+        ClusterCommand::Start(words) => {
+            unsupported::reject_command(shell, "cluster start", &words.words)
+        }
+        ClusterCommand::Restart(words) => {
+            unsupported::reject_command(shell, "cluster restart", &words.words)
+        }
+        ClusterCommand::Enable(words) => {
+            unsupported::reject_command(shell, "cluster enable", &words.words)
+        }
+        ClusterCommand::Disable(words) => {
+            unsupported::reject_command(shell, "cluster disable", &words.words)
+        }
+        ClusterCommand::Copy(words) => {
+            unsupported::reject_command(shell, "cluster copy", &words.words)
+        }
+        ClusterCommand::Diff(words) => {
+            unsupported::reject_command(shell, "cluster diff", &words.words)
+        }
+        ClusterCommand::Run(words) => {
+            unsupported::reject_command(shell, "cluster run", &words.words)
+        }
+        ClusterCommand::Rename(words) => {
+            unsupported::reject_command(shell, "cluster rename", &words.words)
+        }
+        ClusterCommand::CrashTest(words) => {
+            unsupported::reject_command(shell, "cluster crash_test", &words.words)
+        }
+        ClusterCommand::Geo(words) => {
+            unsupported::reject_command(shell, "cluster geo", &words.words)
+        }
     }
 }
 
-fn passed(command: &[&str], words: Vec<String>) -> Result<(), Failure> {
+fn run_bootstrap_command(command: &[&str], words: Vec<String>) -> Result<(), Failure> {
     let mut all: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
     all.extend(words);
     crate::bootstrap::run(&all)
@@ -129,7 +151,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
             addresses.join(", ")
         ));
         for link in status.links.iter().filter(|link| link.node == member.id) {
-            out.push_str(&format!("      {}\n", show::path(link)));
+            out.push_str(&format!("      {}\n", show::format_path(link)));
         }
         if let Some(it) = status.certificates.iter().find(|it| it.node == member.id) {
             let until = DateTime::from_epoch(it.until_s);
@@ -157,7 +179,11 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
 }
 
 /// Removes a node from the cluster and from the CIB.
-pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<(), Failure> {
+pub(crate) fn remove(
+    shell: &mut Shell,
+    node: &str,
+    how: &ConfirmFencingArgs,
+) -> Result<(), Failure> {
     if shell.access.live() && !is_only_configured(shell, node)? {
         if !super::confirm_fencing::may_remove(shell, node, how)? {
             return Ok(());
@@ -167,7 +193,8 @@ pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<()
         });
     }
     shell.edit(|root| {
-        let entry = object::node(root, node).ok_or_else(|| no_node(root, node))?;
+        let entry =
+            object::find_node_element(root, node).ok_or_else(|| unknown_node_error(root, node))?;
         let id = entry.id().map(str::to_owned);
         for path in [&["configuration", "nodes"][..], &["status"][..]] {
             let mut section = Some(&mut *root);
@@ -187,7 +214,7 @@ pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<()
 fn is_only_configured(shell: &mut Shell, node: &str) -> Result<bool, Failure> {
     let members = cluster_status(&mut *shell.access)?.members;
     let root = shell.cib()?.into_root();
-    let entry = object::node(&root, node);
+    let entry = object::find_node_element(&root, node);
     let id = entry.and_then(Element::id);
     let is_member = members
         .iter()
@@ -197,8 +224,8 @@ fn is_only_configured(shell: &mut Shell, node: &str) -> Result<bool, Failure> {
 
 fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(), Failure> {
     let entries = match shell.access.ask(request)? {
-        AdminAnswer::History(entries) => entries,
-        other => return Err(unexpected(&other)),
+        AdminResponse::History(entries) => entries,
+        other => return Err(unexpected_response(&other)),
     };
     for entry in entries {
         let comment = if entry.comment.is_empty() {
@@ -230,7 +257,7 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
         if with_patch && let Some(patch) = &entry.patch {
             let element = crate::xml::parse(patch.as_bytes(), &crate::xml::Limits::STORED);
             let text = match element {
-                Ok(element) => crate::xml::write::pretty(&Secrets::default().masked(&element)),
+                Ok(element) => crate::xml::write::pretty(&SecretMasker::default().masked(&element)),
                 Err(why) => format!("the diff of this change can't be read ({why})"),
             };
             shell.say(&text)?;

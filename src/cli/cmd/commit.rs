@@ -5,34 +5,35 @@
 use crate::{
     analysis::{
         forecast,
-        validate::{self, Finding},
+        validate::{self, ValidationFinding},
     },
-    args::Committing,
+    args::CommitArgs,
     change::{
-        self, Tried, foresee, moved_on, quorum, version_of, waits_for_fencing, write_as_shown,
+        self, WriteAttempt, config_version, forecast_steps, missing_fence_device_warning,
+        outdated_error, query_quorum, write_if_preview_matches,
     },
     cib::{Cib, patch, upgrade},
     clock,
     failure::Failure,
-    ops::{configuration::Session, safeguards, wait},
+    ops::{configuration::ConfigSession, safeguards, wait},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
 };
 
 /// Commits the session's pending changes.
-pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result<(), Failure> {
+pub(crate) fn commit(shell: &mut Shell, how: &CommitArgs, force: bool) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
-    let result = tell(shell, validate::changes(&old, &new), force)
-        .and_then(|()| looked_at(shell, &old, &new, how));
+    let result = report_findings(shell, validate::validate_changes(&old, &new), force)
+        .and_then(|()| preview_and_write(shell, &old, &new, how));
     match result {
         Ok(written) => {
             if written
                 && shell.access.live()
-                && let Some(why) = waits_for_fencing(&old, &new)
+                && let Some(why) = missing_fence_device_warning(&old, &new)
             {
                 shell.warn(why);
             }
@@ -40,7 +41,7 @@ pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result
                 shell.session = None;
             }
             if written && shell.wait {
-                wait::idle(&mut *shell.access, 3600)
+                wait::until_idle(&mut *shell.access, 3600)
             } else {
                 Ok(())
             }
@@ -55,7 +56,11 @@ pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result
 }
 
 /// Prints warnings and fails on errors, unless forced.
-pub(super) fn tell(shell: &mut Shell, findings: Vec<Finding>, force: bool) -> Result<(), Failure> {
+pub(super) fn report_findings(
+    shell: &mut Shell,
+    findings: Vec<ValidationFinding>,
+    force: bool,
+) -> Result<(), Failure> {
     let mut first: Option<Failure> = None;
     for finding in findings {
         match finding.wrong {
@@ -78,11 +83,11 @@ pub(super) fn tell(shell: &mut Shell, findings: Vec<Finding>, force: bool) -> Re
 }
 
 /// Previews, prompts and writes. Returns whether the change was written.
-fn looked_at(
+fn preview_and_write(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
-    how: &Committing,
+    how: &CommitArgs,
 ) -> Result<bool, Failure> {
     let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
     let planned = asks || how.dry_run || how.safe || how.json;
@@ -95,7 +100,7 @@ fn looked_at(
         return Ok(false);
     }
     if !planned {
-        return write_unseen(shell, old, new, how);
+        return write_without_preview(shell, old, new, how);
     }
     match shell.access.deciding() {
         // A user whose ACLs hide part of the CIB gets no preview, but may still change the
@@ -105,15 +110,15 @@ fn looked_at(
                 "The effect can't be previewed: {}",
                 hidden.message
             ))?;
-            agreed(shell)?;
-            return write_unseen(shell, old, new, how);
+            require_confirmation(shell)?;
+            return write_without_preview(shell, old, new, how);
         }
         whole => drop(whole?),
     }
-    let quorum = quorum(&mut *shell.access)?;
-    let mut seen = foresee(old, std::slice::from_ref(new), quorum)?;
+    let quorum = query_quorum(&mut *shell.access)?;
+    let mut seen = forecast_steps(old, std::slice::from_ref(new), quorum)?;
     let removed = match (old.child("configuration"), new.child("configuration")) {
-        (Some(old), Some(new)) => safeguards::removed(old, new, clock::wall_s()),
+        (Some(old), Some(new)) => safeguards::removed_safeguards(old, new, clock::wall_s()),
         _ => Vec::new(),
     };
     if how.json {
@@ -124,7 +129,7 @@ fn looked_at(
         }
         // With version and digest, another client can commit the change on condition that its
         // effect is unchanged.
-        told["version"] = version_of(&Cib::new(old.clone())).into();
+        told["version"] = config_version(&Cib::new(old.clone())).into();
         told["digest"] = seen.digest().into();
         shell.say(&format!("{told:#}"))?;
     } else {
@@ -143,44 +148,44 @@ fn looked_at(
         return Ok(false);
     }
     if asks {
-        agreed(shell)?;
+        require_confirmation(shell)?;
     }
     loop {
         let digest = seen.digest();
         let within_s = how.confirm_within;
         let access = &mut *shell.access;
-        match write_as_shown(access, old, new, quorum, &digest, within_s)? {
-            Tried::Written => break,
-            Tried::Otherwise(again) if asks => {
+        match write_if_preview_matches(access, old, new, quorum, &digest, within_s)? {
+            WriteAttempt::Written => break,
+            WriteAttempt::Otherwise(again) if asks => {
                 shell.say("The cluster state has changed; the new plan is:")?;
                 shell.show(&forecast::as_text(&again))?;
-                agreed(shell)?;
+                require_confirmation(shell)?;
                 seen = *again;
             }
-            Tried::Otherwise(_) => {
-                return Err(moved_on("the effect no longer matches the preview"));
+            WriteAttempt::Otherwise(_) => {
+                return Err(outdated_error("the effect no longer matches the preview"));
             }
         }
     }
-    on_trial(shell, how)?;
+    print_confirmation_deadline(shell, how)?;
     Ok(true)
 }
 
 /// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
 /// meantime.
-fn write_unseen(
+fn write_without_preview(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
-    how: &Committing,
+    how: &CommitArgs,
 ) -> Result<bool, Failure> {
-    let written = change::write_unseen(&mut *shell.access, old, new, how.confirm_within)?;
-    on_trial(shell, how)?;
+    let written = change::write_without_preview(&mut *shell.access, old, new, how.confirm_within)?;
+    print_confirmation_deadline(shell, how)?;
     Ok(written)
 }
 
 /// Prints the confirmation deadline, if there is one.
-fn on_trial(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
+fn print_confirmation_deadline(shell: &mut Shell, how: &CommitArgs) -> Result<(), Failure> {
     let Some(within_s) = how.confirm_within.filter(|_| !how.json) else {
         return Ok(());
     };
@@ -193,7 +198,7 @@ fn on_trial(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
     ))
 }
 
-fn agreed(shell: &mut Shell) -> Result<(), Failure> {
+fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
     if shell.ask("Do it?")? {
         Ok(())
     } else {
@@ -202,8 +207,8 @@ fn agreed(shell: &mut Shell) -> Result<(), Failure> {
 }
 
 /// Confirms or rolls back the unconfirmed change.
-pub(crate) fn end_trial(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
-    change::end_trial(&mut *shell.access, keep, "")?;
+pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
+    change::resolve_unconfirmed_change(&mut *shell.access, keep, "")?;
     shell.session = None;
     shell.say(if keep {
         "change confirmed"
@@ -213,9 +218,9 @@ pub(crate) fn end_trial(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
 }
 
 /// Applies a change to the session. Outside an interactive session it is committed immediately.
-pub(crate) fn change(
+pub(crate) fn apply_change(
     shell: &mut Shell,
-    work: impl FnOnce(&mut Session) -> Result<(), Failure>,
+    work: impl FnOnce(&mut ConfigSession) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let session = shell.session()?;
     work(session)?;
@@ -232,15 +237,15 @@ pub(crate) fn change(
     if shell.deferred {
         Ok(())
     } else {
-        at_once(shell, false)
+        commit_without_prompt(shell, false)
     }
 }
 
 /// Validates and commits pending changes without prompting.
-pub(crate) fn at_once(shell: &mut Shell, force: bool) -> Result<(), Failure> {
-    let how = Committing {
+pub(crate) fn commit_without_prompt(shell: &mut Shell, force: bool) -> Result<(), Failure> {
+    let how = CommitArgs {
         yes: true,
-        ..Committing::default()
+        ..CommitArgs::default()
     };
     commit(shell, &how, force)
 }

@@ -7,18 +7,18 @@ pub(crate) mod load;
 use std::path::Path;
 
 use crate::{
-    access::store,
+    access::store_atomically,
     analysis::validate,
-    args::{Committing, Configure},
+    args::{CommitArgs, ConfigureCommand},
     cib::{self, Cib, Command, Op, Target},
-    cmd::{commit::change, maintenance},
+    cmd::{commit::apply_change, maintenance},
     failure::Failure,
-    language::{Document, KEYWORDS, Mode, Place, Secrets, value_text},
+    language::{Document, KEYWORDS, Mode, ObjectSection, SecretMasker, value_text},
     ops::{
-        configuration::{Session, put},
-        conflicts::{self, Asked},
+        configuration::{ConfigSession, add_statements},
+        conflicts::{self, RequestedAttribute},
         facts::{facts_of, running_on},
-        run_agent::Task,
+        run_agent::AgentTask,
     },
     shell::Shell,
     show::changes::mentions,
@@ -30,50 +30,52 @@ use super::{configure_item, unsupported};
 use load::load;
 
 /// Runs a `crm configure` subcommand.
-pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> {
     match command {
-        Configure::Show { words } => show(shell, &words),
-        Configure::Primitive(words) => object(shell, "primitive", words.words),
-        Configure::RscTemplate(words) => object(shell, "rsc_template", words.words),
-        Configure::Group(words) => object(shell, "group", words.words),
-        Configure::Clone(words) => object(shell, "clone", words.words),
-        Configure::Ms(words) => object(shell, "ms", words.words),
-        Configure::Bundle(words) => object(shell, "bundle", words.words),
-        Configure::Location(words) => object(shell, "location", words.words),
-        Configure::Colocation(words) => object(shell, "colocation", words.words),
-        Configure::Order(words) => object(shell, "order", words.words),
-        Configure::RscTicket(words) => object(shell, "rsc_ticket", words.words),
-        Configure::Property(words) => defaults::run(shell, "property", words.words),
-        Configure::RscDefaults(words) => defaults::run(shell, "rsc_defaults", words.words),
-        Configure::OpDefaults(words) => defaults::run(shell, "op_defaults", words.words),
-        Configure::Node(words) => object(shell, "node", words.words),
-        Configure::FencingTopology(words) => object(shell, "fencing_topology", words.words),
-        Configure::Tag(words) => object(shell, "tag", words.words),
-        Configure::Role(words) => object(shell, "role", words.words),
-        Configure::AclTarget(words) => object(shell, "acl_target", words.words),
-        Configure::AclGroup(words) => object(shell, "acl_group", words.words),
-        Configure::Alert(words) => object(shell, "alert", words.words),
-        Configure::Xml(words) => {
+        ConfigureCommand::Show { words } => show(shell, &words),
+        ConfigureCommand::Primitive(words) => define_object(shell, "primitive", words.words),
+        ConfigureCommand::RscTemplate(words) => define_object(shell, "rsc_template", words.words),
+        ConfigureCommand::Group(words) => define_object(shell, "group", words.words),
+        ConfigureCommand::Clone(words) => define_object(shell, "clone", words.words),
+        ConfigureCommand::Ms(words) => define_object(shell, "ms", words.words),
+        ConfigureCommand::Bundle(words) => define_object(shell, "bundle", words.words),
+        ConfigureCommand::Location(words) => define_object(shell, "location", words.words),
+        ConfigureCommand::Colocation(words) => define_object(shell, "colocation", words.words),
+        ConfigureCommand::Order(words) => define_object(shell, "order", words.words),
+        ConfigureCommand::RscTicket(words) => define_object(shell, "rsc_ticket", words.words),
+        ConfigureCommand::Property(words) => defaults::run(shell, "property", words.words),
+        ConfigureCommand::RscDefaults(words) => defaults::run(shell, "rsc_defaults", words.words),
+        ConfigureCommand::OpDefaults(words) => defaults::run(shell, "op_defaults", words.words),
+        ConfigureCommand::Node(words) => define_object(shell, "node", words.words),
+        ConfigureCommand::FencingTopology(words) => {
+            define_object(shell, "fencing_topology", words.words)
+        }
+        ConfigureCommand::Tag(words) => define_object(shell, "tag", words.words),
+        ConfigureCommand::Role(words) => define_object(shell, "role", words.words),
+        ConfigureCommand::AclTarget(words) => define_object(shell, "acl_target", words.words),
+        ConfigureCommand::AclGroup(words) => define_object(shell, "acl_group", words.words),
+        ConfigureCommand::Alert(words) => define_object(shell, "alert", words.words),
+        ConfigureCommand::Xml(words) => {
             let source = format!("xml {}", words.words.join(" "));
-            change(shell, |session| {
-                put(&mut session.document, &source, Mode::Update)
+            apply_change(shell, |session| {
+                add_statements(&mut session.document, &source, Mode::Update)
             })
         }
-        Configure::Delete { ids } => delete(shell, &ids),
-        Configure::Rename { old, new } => rename(shell, &old, &new),
-        Configure::Modgroup {
+        ConfigureCommand::Delete { ids } => delete(shell, &ids),
+        ConfigureCommand::Rename { old, new } => rename(shell, &old, &new),
+        ConfigureCommand::Modgroup {
             group,
             how,
             member,
             place,
         } => modgroup(shell, &group, how == "add", &member, &place),
-        Configure::Load { words, how } => load(shell, &words, &how),
-        Configure::Save { words } => save(shell, &words),
-        Configure::Edit { ids } => super::edit::edit(shell, &ids),
-        Configure::Verify => verify(shell),
-        Configure::Cib { command } => super::cib::run(shell, command),
-        Configure::Erase { how } => erase(shell, &how),
-        Configure::Diff => {
+        ConfigureCommand::Load { words, how } => load(shell, &words, &how),
+        ConfigureCommand::Save { words } => save(shell, &words),
+        ConfigureCommand::Edit { ids } => super::edit::edit(shell, &ids),
+        ConfigureCommand::Verify => verify(shell),
+        ConfigureCommand::Cib { command } => super::cib::run(shell, command),
+        ConfigureCommand::Erase { how } => erase(shell, &how),
+        ConfigureCommand::Diff => {
             let session = shell.session()?;
             let patch =
                 cib::patch::diff(session.base.root(), &session.changed()).without_versions();
@@ -84,15 +86,17 @@ pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
                 shell.say(&text)
             }
         }
-        Configure::Commit { forced, how } => super::commit::commit(shell, &how, forced.is_some()),
-        Configure::Confirm => super::commit::end_trial(shell, true),
-        Configure::Revert => super::commit::end_trial(shell, false),
-        Configure::Undo(undo) => super::undo::run(shell, &undo),
-        Configure::Refresh => {
+        ConfigureCommand::Commit { forced, how } => {
+            super::commit::commit(shell, &how, forced.is_some())
+        }
+        ConfigureCommand::Confirm => super::commit::resolve_unconfirmed_change(shell, true),
+        ConfigureCommand::Revert => super::commit::resolve_unconfirmed_change(shell, false),
+        ConfigureCommand::Undo(undo) => super::undo::run(shell, &undo),
+        ConfigureCommand::Refresh => {
             shell.session = None;
             Ok(())
         }
-        Configure::Upgrade { .. } => {
+        ConfigureCommand::Upgrade { .. } => {
             shell
                 .access
                 .write(Command::new(Op::Upgrade, Target::Whole, None))
@@ -100,28 +104,40 @@ pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
             shell.session = None;
             Ok(())
         }
-        Configure::Simulate => super::plan::show(shell),
-        Configure::GetProperty { names } => configure_item::get_properties(shell, &names),
-        Configure::Set { path, value } => configure_item::set(shell, &path, &value),
-        Configure::DefaultTimeouts { ids } => configure_item::default_timeouts(shell, &ids),
-        Configure::Monitor { rsc, times } => configure_item::monitor(shell, &rsc, &times),
-        Configure::Schema { name } => configure_item::schema(shell, name),
-        Configure::Filter { program, ids } => configure_item::filter(shell, &program, &ids),
-        Configure::Graph { words } => {
-            let (form, file) = super::history_inspect::Form::of(&words)?;
-            let root = shell.session()?.changed();
-            super::history_inspect::picture(shell, &root, crate::clock::wall_s(), form, file)
+        ConfigureCommand::Simulate => super::plan::simulate_pending(shell),
+        ConfigureCommand::GetProperty { names } => configure_item::get_properties(shell, &names),
+        ConfigureCommand::Set { path, value } => configure_item::set(shell, &path, &value),
+        ConfigureCommand::DefaultTimeouts { ids } => configure_item::default_timeouts(shell, &ids),
+        ConfigureCommand::Monitor { rsc, times } => {
+            configure_item::add_monitor(shell, &rsc, &times)
         }
-        Configure::ValidateAll { id } => maintenance::run_agent(shell, &id, Task::Validate),
-        Configure::Rsctest(words) => unsupported::answer(shell, "configure rsctest", &words.words),
-        Configure::User(words) => unsupported::answer(shell, "configure user", &words.words),
-        Configure::Template(words) => unsupported::answer(shell, "template", &words.words),
-        Configure::Cibstatus(words) => unsupported::answer(shell, "cibstatus", &words.words),
+        ConfigureCommand::Schema { name } => configure_item::schema(shell, name),
+        ConfigureCommand::Filter { program, ids } => configure_item::filter(shell, &program, &ids),
+        ConfigureCommand::Graph { words } => {
+            let (form, file) = super::history_inspect::GraphFormat::parse(&words)?;
+            let root = shell.session()?.changed();
+            super::history_inspect::output_graph(shell, &root, crate::clock::wall_s(), form, file)
+        }
+        ConfigureCommand::ValidateAll { id } => {
+            maintenance::run_agent(shell, &id, AgentTask::Validate)
+        }
+        ConfigureCommand::Rsctest(words) => {
+            unsupported::reject_command(shell, "configure rsctest", &words.words)
+        }
+        ConfigureCommand::User(words) => {
+            unsupported::reject_command(shell, "configure user", &words.words)
+        }
+        ConfigureCommand::Template(words) => {
+            unsupported::reject_command(shell, "template", &words.words)
+        }
+        ConfigureCommand::Cibstatus(words) => {
+            unsupported::reject_command(shell, "cibstatus", &words.words)
+        }
     }
 }
 
 /// Joins arguments into a statement, restoring the quotes that the caller's shell removed.
-pub(crate) fn line_of(keyword: &str, words: &[String]) -> String {
+pub(crate) fn join_statement(keyword: &str, words: &[String]) -> String {
     let mut line = keyword.to_owned();
     for word in words {
         line.push(' ');
@@ -130,16 +146,16 @@ pub(crate) fn line_of(keyword: &str, words: &[String]) -> String {
             // Already quoted as in a configuration file.
             _ if quoted
                 && crate::language::statements(word).is_ok_and(|found| found.len() == 1)
-                && !blank(word) =>
+                && !is_blank(word) =>
             {
                 line.push_str(word);
             }
-            Some((name, value)) if blank(value) || quoted || value.is_empty() => {
+            Some((name, value)) if is_blank(value) || quoted || value.is_empty() => {
                 line.push_str(name);
                 line.push('=');
                 line.push_str(&value_text(value));
             }
-            None if blank(word)
+            None if is_blank(word)
                 && !word.contains('(')
                 && !word.contains('{')
                 && word.contains('/') =>
@@ -152,16 +168,16 @@ pub(crate) fn line_of(keyword: &str, words: &[String]) -> String {
     line
 }
 
-fn blank(text: &str) -> bool {
+fn is_blank(text: &str) -> bool {
     text.contains(char::is_whitespace)
 }
 
-fn object(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Failure> {
-    state(shell, &line_of(keyword, &words))
+fn define_object(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Failure> {
+    apply_statement(shell, &join_statement(keyword, &words))
 }
 
 /// Returns whether a statement may overwrite existing objects.
-fn mode(shell: &Shell) -> Mode {
+fn overwrite_mode(shell: &Shell) -> Mode {
     if shell.force {
         Mode::Update
     } else {
@@ -170,27 +186,31 @@ fn mode(shell: &Shell) -> Mode {
 }
 
 /// Applies one configuration statement.
-pub(crate) fn state(shell: &mut Shell, source: &str) -> Result<(), Failure> {
-    let mode = mode(shell);
+pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Failure> {
+    let mode = overwrite_mode(shell);
     let mut gone = Vec::new();
     if source.starts_with("property") && source.contains("maintenance-mode=") {
         let root = shell.session()?.changed();
-        gone = super::conflicting_attributes::given_up(shell, &root, Asked::Cluster)?;
+        gone = super::conflicting_attributes::conflicts_to_remove(
+            shell,
+            &root,
+            RequestedAttribute::Cluster,
+        )?;
     }
-    change(shell, |session| {
-        put(&mut session.document, source, mode)?;
+    apply_change(shell, |session| {
+        add_statements(&mut session.document, source, mode)?;
         if gone.is_empty() {
             return Ok(());
         }
         session.edit(|root| {
-            conflicts::remove(root, &gone);
+            conflicts::remove_conflicts(root, &gone);
             Ok(())
         })
     })
 }
 
 /// Deletes everything except the nodes.
-fn erase(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
+fn erase(shell: &mut Shell, how: &CommitArgs) -> Result<(), Failure> {
     let session = shell.session()?;
     let nodes = session.document.configuration().child("nodes").cloned();
     let mut empty = Cib::empty()
@@ -209,7 +229,7 @@ fn erase(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
 
 /// Returns the union of the objects that the selectors match. `and` intersects the result so far
 /// with the next selector.
-fn selected(
+fn select_objects(
     document: &Document,
     base: Option<&Cib>,
     words: &[String],
@@ -221,7 +241,7 @@ fn selected(
             both = word == "and";
             continue;
         }
-        let named = named(document, base, word)?;
+        let named = match_selector(document, base, word)?;
         if std::mem::take(&mut both) {
             found.retain(|id| named.contains(id));
         } else {
@@ -232,8 +252,12 @@ fn selected(
 }
 
 /// Returns the objects that one selector matches.
-fn named(document: &Document, base: Option<&Cib>, word: &str) -> Result<Vec<String>, Failure> {
-    let those = |wanted: &dyn Fn(Place, &Element) -> bool| -> Vec<String> {
+fn match_selector(
+    document: &Document,
+    base: Option<&Cib>,
+    word: &str,
+) -> Result<Vec<String>, Failure> {
+    let those = |wanted: &dyn Fn(ObjectSection, &Element) -> bool| -> Vec<String> {
         let all = document.objects().into_iter();
         let found = all.filter(|(place, element)| wanted(*place, element));
         found
@@ -244,7 +268,7 @@ fn named(document: &Document, base: Option<&Cib>, word: &str) -> Result<Vec<Stri
         let tag = tag_of(kind);
         // No objects of a type is a valid result, not an error.
         return Ok(those(&|place, element| {
-            element.is(tag) || place == Place::Property && kind == "property"
+            element.is(tag) || place == ObjectSection::Property && kind == "property"
         }));
     } else if let Some(tag) = word.strip_prefix("tag:") {
         let tag = document.find(tag).map(|(_, element)| element);
@@ -290,10 +314,10 @@ fn tag_of(kind: &str) -> &str {
     }
 }
 
-fn object_name(place: Place, element: &Element) -> String {
+fn object_name(place: ObjectSection, element: &Element) -> String {
     match place {
-        Place::Node => element.get("uname"),
-        Place::Topology => Some("fencing_topology"),
+        ObjectSection::Node => element.get("uname"),
+        ObjectSection::Topology => Some("fencing_topology"),
         _ => element.id(),
     }
     .unwrap_or_default()
@@ -301,10 +325,10 @@ fn object_name(place: Place, element: &Element) -> String {
 }
 
 /// Formats the selected objects. Secrets are masked only if `secrets` is given.
-fn text_of(
-    session: &Session,
+fn format_objects(
+    session: &ConfigSession,
     words: &[String],
-    secrets: Option<&Secrets>,
+    secrets: Option<&SecretMasker>,
 ) -> Result<String, Failure> {
     let (as_xml, words) = match words.split_first() {
         Some((first, rest)) if first == "xml" => (true, rest),
@@ -312,7 +336,11 @@ fn text_of(
     };
     let ids = match words {
         [] => None,
-        words => Some(selected(&session.document, Some(&session.base), words)?),
+        words => Some(select_objects(
+            &session.document,
+            Some(&session.base),
+            words,
+        )?),
     };
     let masked =
         secrets.map(|secrets| Document::new(secrets.masked(session.document.configuration())));
@@ -342,14 +370,14 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         .iter()
         .cloned()
         .partition(|word| word.starts_with("obscure:"));
-    let mut secrets = Secrets::default();
+    let mut secrets = SecretMasker::default();
     for word in &obscure {
         secrets.and(&word["obscure:".len()..]).map_err(|why| {
             Failure::usage(format!("{word}: {why}"))
                 .cure("use a shell pattern that matches names, for example obscure:ip*")
         })?;
     }
-    let text = text_of(shell.session()?, &words, Some(&secrets))?;
+    let text = format_objects(shell.session()?, &words, Some(&secrets))?;
     if !shell.deferred {
         shell.session = None;
     }
@@ -375,7 +403,7 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         }
     }
     let mut beside = Vec::new();
-    change(shell, |session| {
+    apply_change(shell, |session| {
         let mut changed = session.document.clone();
         for id in ids {
             // A member may already have been deleted with its group.
@@ -412,7 +440,7 @@ fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
                 .cure(format!("stop it first: crm -w resource stop {old}")),
         );
     }
-    change(shell, |session| {
+    apply_change(shell, |session| {
         if session.document.find(old).is_none() {
             return Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {old:?}"))
@@ -437,7 +465,7 @@ fn modgroup(
     member: &str,
     place: &[String],
 ) -> Result<(), Failure> {
-    change(shell, |session| {
+    apply_change(shell, |session| {
         let Some((_, element)) = session
             .document
             .find(group)
@@ -497,7 +525,7 @@ fn modgroup(
             .map(|(_, rest)| format!(" \\\n{rest}"))
             .unwrap_or_default();
         let source = format!("group {group} {}{rest}", members.join(" "));
-        put(&mut session.document, &source, Mode::Define)
+        add_statements(&mut session.document, &source, Mode::Define)
     })
 }
 
@@ -514,11 +542,11 @@ fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         Vec::new()
     };
     wanted.extend(ids.iter().cloned());
-    let text = text_of(session, &wanted, None)?;
+    let text = format_objects(session, &wanted, None)?;
     if file == "-" {
         shell.say(&text)
     } else {
-        store(Path::new(file), &text)
+        store_atomically(Path::new(file), &text)
     }
 }
 
@@ -528,8 +556,8 @@ fn verify(shell: &mut Shell) -> Result<(), Failure> {
     let root = session.changed();
     let root = cib::upgrade::to_check(&root);
     // Line numbers are meaningless for a CIB that came from the daemon.
-    let findings = validate::all(&root, !shell.access.live());
-    super::commit::tell(shell, findings, false)
+    let findings = validate::validate_all(&root, !shell.access.live());
+    super::commit::report_findings(shell, findings, false)
 }
 
 /// Whether `word` is a keyword that starts a configuration statement.
@@ -541,7 +569,7 @@ pub fn is_statement(word: &str) -> bool {
 /// Validates and commits the pending changes without asking for confirmation.
 #[doc(hidden)]
 pub fn commit(shell: &mut Shell, force: bool) -> Result<(), Failure> {
-    let at_once = crate::args::Committing {
+    let at_once = crate::args::CommitArgs {
         yes: true,
         ..Default::default()
     };

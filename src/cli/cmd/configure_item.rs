@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use crate::{
     cib::{Cib, Command, Op, Target, config::options},
-    cmd::commit::change,
+    cmd::commit::apply_change,
     failure::Failure,
-    ops::{agents, object, resource::no_resource},
-    process::{self, How, Spec},
+    ops::{agents, object, resource::unknown_resource_error},
+    process::{self, ProcessExit, ProcessSpec},
     shell::Shell,
     terms::{CrmExit, span},
     xml::{self, Element, Limits},
 };
 
 /// Timeout for a filter program.
-const FILTER_TIME: Duration = Duration::from_secs(60);
+const FILTER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Prints the effective values of cluster options, configured or default.
 pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
@@ -40,16 +40,20 @@ fn edit(
     shell: &mut Shell,
     work: impl FnOnce(&mut Element) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    change(shell, |session| session.edit(work))
+    apply_change(shell, |session| session.edit(work))
 }
 
-fn with<T>(element: &mut Element, id: &str, work: &mut dyn FnMut(&mut Element) -> T) -> Option<T> {
+fn with_element<T>(
+    element: &mut Element,
+    id: &str,
+    work: &mut dyn FnMut(&mut Element) -> T,
+) -> Option<T> {
     if element.id() == Some(id) {
         return Some(work(element));
     }
     element
         .children_mut()
-        .find_map(|child| with(child, id, work))
+        .find_map(|child| with_element(child, id, work))
 }
 
 /// Sets the attribute given as `ID.NAME` or `ID.OPERATION.NAME`.
@@ -76,8 +80,8 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
     }
     edit(shell, |root| {
         let configuration = root.child_or_new("configuration");
-        let done = with(configuration, id, &mut |element| match op {
-            None => set_in(element, name, value),
+        let done = with_element(configuration, id, &mut |element| match op {
+            None => update_attribute(element, name, value),
             Some(op) => {
                 let ops = element
                     .children_mut()
@@ -107,7 +111,7 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
 }
 
 /// Updates an existing attribute in one of the object's sets or on the object itself.
-fn set_in(element: &mut Element, name: &str, value: &str) -> bool {
+fn update_attribute(element: &mut Element, name: &str, value: &str) -> bool {
     let sets = ["instance_attributes", "meta_attributes", "utilization"];
     let own = element
         .children_mut()
@@ -127,7 +131,7 @@ fn set_in(element: &mut Element, name: &str, value: &str) -> bool {
 }
 
 /// Adds a monitor, given as `RESOURCE[:ROLE] INTERVAL[:TIMEOUT]`.
-pub(super) fn monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), Failure> {
+pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), Failure> {
     let (id, role) = rsc
         .split_once(':')
         .map_or((rsc, None), |(id, role)| (id, Some(role)));
@@ -143,7 +147,8 @@ pub(super) fn monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), F
         })?;
     }
     edit(shell, |root| {
-        let (element, _) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+        let (element, _) = object::find_resource_element(root, id)
+            .ok_or_else(|| unknown_resource_error(root, id))?;
         if !element.is("primitive") {
             return Err(Failure::usage(format!("{id} is a {}", element.tag()))
                 .cure("only primitives are monitored"));
@@ -184,7 +189,8 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
     let root = shell.session()?.changed();
     let mut wanted = Vec::new();
     for id in ids {
-        let (element, _) = object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
+        let (element, _) = object::find_resource_element(&root, id)
+            .ok_or_else(|| unknown_resource_error(&root, id))?;
         let part = |name: &str| element.get(name).map(str::to_owned);
         let name: Vec<String> = ["class", "provider", "type"]
             .into_iter()
@@ -260,19 +266,19 @@ pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result
             .map(|text| text + "\n")
             .collect(),
     };
-    let new = filtered(program, text)?;
-    super::edit::taken(shell, ids, &new)
+    let new = pipe_through(program, text)?;
+    super::edit::apply_edited_text(shell, ids, &new)
 }
 
 /// Pipes text through a shell command and returns its output.
-fn filtered(program: &str, text: String) -> Result<String, Failure> {
+fn pipe_through(program: &str, text: String) -> Result<String, Failure> {
     let failed = |why: String| {
         Failure::new(CrmExit::ERROR, format!("{program:?}: {why}")).cure("nothing was changed")
     };
-    let mut spec = Spec::new("/bin/sh")
+    let mut spec = ProcessSpec::new("/bin/sh")
         .arg("-c")
         .arg(program)
-        .timeout(FILTER_TIME);
+        .timeout(FILTER_TIMEOUT);
     for name in ["PATH", "HOME", "LANG"] {
         if let Some(value) = std::env::var_os(name) {
             spec = spec.env(name, value);
@@ -285,9 +291,11 @@ fn filtered(program: &str, text: String) -> Result<String, Failure> {
         .build()?;
     let ended = runtime.block_on(process::run(spec, std::future::pending()));
     match ended.how {
-        How::Exited(0) if ended.stdout.truncated() => Err(failed("output is too large".into())),
-        How::Exited(0) => Ok(ended.stdout.text()),
-        How::Exited(code) => {
+        ProcessExit::Exited(0) if ended.stdout.truncated() => {
+            Err(failed("output is too large".into()))
+        }
+        ProcessExit::Exited(0) => Ok(ended.stdout.text()),
+        ProcessExit::Exited(code) => {
             let said = ended.stderr.text();
             Err(failed(format!("exit code {code}: {}", said.trim())))
         }
@@ -301,9 +309,9 @@ mod tests {
 
     #[test]
     fn filter_program_rewrites_text() {
-        let new = filtered("sed s/a/b/", "primitive a\n".to_owned()).expect("it runs");
+        let new = pipe_through("sed s/a/b/", "primitive a\n".to_owned()).expect("it runs");
         assert_eq!(new, "primitive b\n");
-        assert!(filtered("exit 3", String::new()).is_err());
+        assert!(pipe_through("exit 3", String::new()).is_err());
     }
 
     #[test]
@@ -311,12 +319,15 @@ mod tests {
         let text = "<primitive id='a' class='ocf'><instance_attributes id='s'>\
             <nvpair id='p' name='ip' value='1'/></instance_attributes></primitive>";
         let mut element = xml::parse(text.as_bytes(), &Limits::CIB).expect("well-formed");
-        assert!(set_in(&mut element, "ip", "2"));
+        assert!(update_attribute(&mut element, "ip", "2"));
         assert_eq!(
             element.find_id("p").and_then(|pair| pair.get("value")),
             Some("2")
         );
-        assert!(set_in(&mut element, "class", "lsb"));
-        assert!(!set_in(&mut element, "id", "b") && !set_in(&mut element, "nothing", "x"));
+        assert!(update_attribute(&mut element, "class", "lsb"));
+        assert!(
+            !update_attribute(&mut element, "id", "b")
+                && !update_attribute(&mut element, "nothing", "x")
+        );
     }
 }

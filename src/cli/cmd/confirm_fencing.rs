@@ -2,9 +2,9 @@
 //! so an interactive user is shown the consequences first. Scripts are not prompted.
 
 use crate::{
-    analysis::{fencing_attempts::Shots, forecast},
-    args::Vouching,
-    change::{is_on, is_two_nodes, vouched},
+    analysis::{fencing_attempts::FencingAttempts, forecast},
+    args::ConfirmFencingArgs,
+    change::{is_two_node_mode, manual_confirmation_warning, why_confirmation_unneeded},
     cib::Cib,
     clock,
     failure::Failure,
@@ -12,14 +12,14 @@ use crate::{
     policy::{Input, NodeIdx, facts::Facts},
     rpc::{AdminRequest, ClusterStatus},
     shell::Shell,
-    show::Fencing,
-    simulate::Draft,
+    show::FencingHistoryView,
+    simulate::WorkingCib,
     terms::CrmExit,
 };
 
 /// Purpose of the confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum For {
+enum ConfirmationPurpose {
     /// Recover the node's resources.
     Recovery,
     /// Remove the node from the cluster, which also recovers its resources.
@@ -38,16 +38,26 @@ enum Decision {
 }
 
 /// Sends the confirmation to the cluster.
-pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result<(), Failure> {
-    if shell.access.live() && decide(shell, &node, For::Recovery, how)? == Decision::Stop {
+pub(crate) fn confirm(
+    shell: &mut Shell,
+    node: String,
+    how: &ConfirmFencingArgs,
+) -> Result<(), Failure> {
+    if shell.access.live()
+        && decide(shell, &node, ConfirmationPurpose::Recovery, how)? == Decision::Stop
+    {
         return Ok(());
     }
     shell.pass(AdminRequest::Confirm { node })
 }
 
 /// Whether a member may be removed now. Removing a lost member releases its resources for recovery.
-pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<bool, Failure> {
-    let decision = decide(shell, node, For::Removal, how)?;
+pub(crate) fn may_remove(
+    shell: &mut Shell,
+    node: &str,
+    how: &ConfirmFencingArgs,
+) -> Result<bool, Failure> {
+    let decision = decide(shell, node, ConfirmationPurpose::Removal, how)?;
     if decision == Decision::Confirmed {
         // The cluster removes a lost node only after its fencing has been confirmed.
         let node = node.to_owned();
@@ -57,9 +67,14 @@ pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Resul
 }
 
 /// Shows the meaning and consequences of the confirmation, and prompts an interactive user.
-fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<Decision, Failure> {
+fn decide(
+    shell: &mut Shell,
+    node: &str,
+    what: ConfirmationPurpose,
+    how: &ConfirmFencingArgs,
+) -> Result<Decision, Failure> {
     let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
-    let confirms = how.yes && what == For::Removal;
+    let confirms = how.yes && what == ConfirmationPurpose::Removal;
     let unasked = match how.dry_run {
         true => Decision::Stop,
         false => Decision::Proceed,
@@ -73,11 +88,11 @@ fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<De
     let Some(at) = facts.node_by_name(node) else {
         return Ok(unasked);
     };
-    let text = match told(&cib, &facts, at, status.as_ref(), what) {
+    let text = match describe_confirmation(&cib, &facts, at, status.as_ref(), what) {
         Ok(text) => text,
         Err(known) => {
             // Removing a node that is not lost needs no message.
-            if how.dry_run || what == For::Recovery {
+            if how.dry_run || what == ConfirmationPurpose::Recovery {
                 shell.say(&known)?;
             }
             return Ok(unasked);
@@ -94,36 +109,36 @@ fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<De
 }
 
 /// Describes the confirmation and its consequences, or returns why none is needed.
-fn told(
+fn describe_confirmation(
     cib: &Cib,
     facts: &Facts,
     at: NodeIdx,
     status: Option<&ClusterStatus>,
-    what: For,
+    what: ConfirmationPurpose,
 ) -> Result<String, String> {
     let name = facts.nodes[at].name.as_str();
-    let recovers = status.filter(|_| what == For::Recovery);
-    if let Some(why) = is_on(cib, facts, at, recovers) {
+    let recovers = status.filter(|_| what == ConfirmationPurpose::Recovery);
+    if let Some(why) = why_confirmation_unneeded(cib, facts, at, recovers) {
         return Err(why);
     }
-    let mut text = vouched(name) + "\n";
-    if is_two_nodes(recovers) {
+    let mut text = manual_confirmation_warning(name) + "\n";
+    if is_two_node_mode(recovers) {
         text.push_str(&format!(
             "You also confirm that {name} has not continued alone since: any changes it made are \
              discarded.\n"
         ));
     }
-    if what == For::Removal {
+    if what == ConfirmationPurpose::Removal {
         text.push_str(&format!(
             "Removing {name} from the cluster implies this confirmation, because it is lost and \
              was not fenced.\n"
         ));
     }
-    let shots = Shots::of(facts, at, &Fencing::of(status));
-    if let Some(failures) = shots.as_ref().and_then(Shots::failures) {
+    let shots = FencingAttempts::for_node(facts, at, &FencingHistoryView::of(status));
+    if let Some(failures) = shots.as_ref().and_then(FencingAttempts::describe_failures) {
         text.push_str(&format!("So far, {failures}\n"));
     }
-    text.push_str(&match follows(cib, name, status) {
+    text.push_str(&match resulting_actions(cib, name, status) {
         None => "The effect can't be previewed.\n".to_owned(),
         Some(deeds) if deeds.is_empty() => "No resources will be started or moved.\n".to_owned(),
         Some(deeds) => format!("Planned actions:\n  {}\n", deeds.join("\n  ")),
@@ -133,18 +148,18 @@ fn told(
 
 /// Returns the actions that follow once the node is considered off; `None` if ACLs hide part of the
 /// CIB.
-fn follows(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> Option<Vec<String>> {
-    if !crate::access::hidden(cib).is_empty() {
+fn resulting_actions(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> Option<Vec<String>> {
+    if !crate::access::missing_sections(cib).is_empty() {
         return None;
     }
     let input = Input {
         quorum: status.map(|status| status.quorate),
         ..clock::input_at(clock::wall_s())
     };
-    let mut draft = Draft::new(cib.root(), input.now_s);
+    let mut draft = WorkingCib::new(cib.root(), input.now_s);
     draft.take_down(name, None).ok()?;
-    let played = forecast::play(draft.cib(), &input).ok()?;
-    let deeds = played.rounds.iter().flat_map(|round| round.deeds());
+    let played = forecast::simulate_until_stable(draft.cib(), &input).ok()?;
+    let deeds = played.rounds.iter().flat_map(|round| round.summary_lines());
     Some(deeds.collect())
 }
 
@@ -173,9 +188,9 @@ mod tests {
         let facts = facts_of(&cib);
         let told = |name: &str, what| {
             let at = facts.node_by_name(name).expect("configured");
-            told(&cib, &facts, at, None, what)
+            describe_confirmation(&cib, &facts, at, None, what)
         };
-        let vouched = told("b", For::Recovery).expect("it is lost");
+        let vouched = told("b", ConfirmationPurpose::Recovery).expect("it is lost");
         assert!(vouched.contains("You confirm that b is off"), "{vouched}");
         assert!(vouched.contains("vip"), "{vouched}");
         assert!(
@@ -183,10 +198,10 @@ mod tests {
             "{vouched}"
         );
         assert!(!vouched.contains("from the cluster"), "{vouched}");
-        let removed = told("b", For::Removal).expect("it is lost");
+        let removed = told("b", ConfirmationPurpose::Removal).expect("it is lost");
         assert!(removed.contains("Removing b from the cluster"), "{removed}");
         for (name, why) in [("a", "is up"), ("c", "is known to be off")] {
-            let known = told(name, For::Removal).expect_err("nothing hangs on it");
+            let known = told(name, ConfirmationPurpose::Removal).expect_err("nothing hangs on it");
             assert!(known.contains(why), "{known}");
         }
     }

@@ -3,7 +3,7 @@
 
 use crate::{
     failure::Failure,
-    ops::conflicts::{self, Asked, Rival},
+    ops::conflicts::{self, ConflictingAttribute, RequestedAttribute},
     shell::Shell,
     xml::Element,
 };
@@ -18,7 +18,11 @@ pub(super) fn set_meta(
     let root = shell.cib()?.into_root();
     let mut gone = Vec::new();
     for id in ids {
-        gone.extend(given_up(shell, &root, Asked::Resource { id, name, value })?);
+        gone.extend(conflicts_to_remove(
+            shell,
+            &root,
+            RequestedAttribute::Resource { id, name, value },
+        )?);
     }
     let put = conflicts::set_meta(&mut *shell.access, ids, name, value, &gone)?;
     for why in put.held {
@@ -28,12 +32,12 @@ pub(super) fn set_meta(
 }
 
 /// Returns the conflicting attributes to remove.
-pub(super) fn given_up(
+pub(super) fn conflicts_to_remove(
     shell: &mut Shell,
     root: &Element,
-    asked: Asked<'_>,
-) -> Result<Vec<Rival>, Failure> {
-    let found = conflicts::of(root, asked);
+    asked: RequestedAttribute<'_>,
+) -> Result<Vec<ConflictingAttribute>, Failure> {
+    let found = conflicts::find_conflicts(root, asked);
     if found.is_empty() {
         return Ok(found);
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     analysis::doctor::{Finding, Severity},
-    args::Doctor,
+    args::DoctorArgs,
     failure::Failure,
     reports::doctor::run_checks,
     shell::Shell,
@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Runs all checks and prints the findings.
-pub fn run(shell: &mut Shell, doctor: &Doctor) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, doctor: &DoctorArgs) -> Result<(), Failure> {
     let found = run_checks(&mut *shell.access)?;
     if doctor.json {
         shell.print_json(&found)?;

@@ -5,10 +5,10 @@ mod live;
 
 use crate::{
     analysis::{
-        forecast::{Fate, Verdict, away, fate_text, list},
-        takeover::Wait,
+        forecast::{DrillOutcome, DrillResult, downtime_suffix, join_names, outcome_text},
+        takeover::TakeoverDelay,
     },
-    args::Drill,
+    args::DrillArgs,
     failure::Failure,
     ops::facts::facts_of,
     policy::facts::Facts,
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Runs the requested drill.
-pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
     let scenario = match (&drill.node, &drill.site) {
         (Some(name), _) => Scenario::Node(name.clone()),
         (None, Some(site)) => Scenario::Site {
@@ -37,7 +37,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     if drill.really {
         return live::run(shell, drill, &cib, &verdicts);
     }
-    let away = out_of_use(&facts);
+    let away = unavailable_nodes(&facts);
     if drill.json {
         let reports: Vec<DrillReport> = verdicts.iter().map(DrillReport::from).collect();
         shell.print_json(&reports)?;
@@ -50,7 +50,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     }
     let fatal: Vec<&str> = verdicts
         .iter()
-        .filter(|verdict| verdict.lost().next().is_some())
+        .filter(|verdict| verdict.lost_resources().next().is_some())
         .map(|verdict| verdict.failure.name.as_str())
         .collect();
     if fatal.is_empty() {
@@ -64,7 +64,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
 }
 
 /// Returns the nodes that cannot take over resources: offline, in standby or in maintenance.
-fn out_of_use(facts: &Facts) -> Vec<String> {
+fn unavailable_nodes(facts: &Facts) -> Vec<String> {
     let word = |node: &crate::policy::facts::Node| {
         let word = match (node.online, node.standby, node.maintenance) {
             (false, ..) => "offline",
@@ -77,14 +77,14 @@ fn out_of_use(facts: &Facts) -> Vec<String> {
     facts.nodes.iter().filter_map(word).collect()
 }
 
-fn as_text(verdict: &Verdict) -> String {
+fn as_text(verdict: &DrillResult) -> String {
     let failure = &verdict.failure;
     let mut notes = Vec::new();
-    if failure.name != list(&failure.nodes) {
-        notes.push(list(&failure.nodes));
+    if failure.name != join_names(&failure.nodes) {
+        notes.push(join_names(&failure.nodes));
     }
     if !verdict.fenced.is_empty() {
-        notes.push(format!("fenced: {}", list(&verdict.fenced)));
+        notes.push(format!("fenced: {}", join_names(&verdict.fenced)));
     }
     if failure.quorate == Some(false) {
         notes.push("the remaining nodes have NO quorum".to_owned());
@@ -100,11 +100,11 @@ fn as_text(verdict: &Verdict) -> String {
     for (rsc, fate) in &verdict.fates {
         out.push_str(&format!(
             "  {rsc:width$}  {}{}\n",
-            fate_text(fate),
-            away(verdict, rsc)
+            outcome_text(fate),
+            downtime_suffix(verdict, rsc)
         ));
     }
-    out.push_str(&waits_text(verdict));
+    out.push_str(&takeover_delays_text(verdict));
     if verdict.fates.is_empty() {
         out.push_str("  no resources are running\n");
     }
@@ -115,15 +115,18 @@ fn as_text(verdict: &Verdict) -> String {
 }
 
 /// When recovery begins, for the resources that need it.
-fn waits_text(verdict: &Verdict) -> String {
-    let mut by_wait: std::collections::BTreeMap<Wait, Vec<&str>> = Default::default();
+fn takeover_delays_text(verdict: &DrillResult) -> String {
+    let mut by_wait: std::collections::BTreeMap<TakeoverDelay, Vec<&str>> = Default::default();
     for (rsc, fate) in &verdict.fates {
-        let is_recovered = matches!(fate, Fate::Moves { .. } | Fate::Promotes { .. });
+        let is_recovered = matches!(
+            fate,
+            DrillOutcome::Moves { .. } | DrillOutcome::Promotes { .. }
+        );
         if let Some(wait) = verdict.waits.get(rsc).filter(|_| is_recovered) {
             by_wait.entry(*wait).or_default().push(rsc);
         }
     }
-    let line = |(wait, names): (Wait, Vec<&str>)| {
+    let line = |(wait, names): (TakeoverDelay, Vec<&str>)| {
         format!(
             "  recovery of {} begins {}\n",
             names.join(", "),

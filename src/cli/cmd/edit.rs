@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use crate::{
-    access::store, cmd::commit::change, failure::Failure, ops::configuration::rewrite,
-    shell::Shell, terms::CrmExit, waiting::Elsewhere,
+    access::store_atomically, cmd::commit::apply_change, failure::Failure,
+    ops::configuration::replace_objects, shell::Shell, terms::CrmExit,
+    waiting::ForegroundChildGuard,
 };
 
 /// Edits these objects, or all if `ids` is empty.
@@ -27,7 +28,8 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let folder = std::env::temp_dir().join(format!("crm-{}", uuid::Uuid::new_v4()));
     std::fs::create_dir(&folder)?;
     let file = folder.join("configuration.crm");
-    let result = store(&file, &text).and_then(|()| again_and_again(shell, ids, &text, &file));
+    let result =
+        store_atomically(&file, &text).and_then(|()| edit_until_valid(shell, ids, &text, &file));
     // Keep the user's edits if they contain an error.
     if result.is_ok() || std::fs::read_to_string(&file).is_ok_and(|left| left == text) {
         // A leftover copy in a private directory is harmless.
@@ -45,19 +47,19 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
 }
 
 /// Reopens the editor until the text parses or the user gives up.
-fn again_and_again(
+fn edit_until_valid(
     shell: &mut Shell,
     ids: &[String],
     text: &str,
     file: &Path,
 ) -> Result<(), Failure> {
     loop {
-        edited(file)?;
+        run_editor(file)?;
         let new = std::fs::read_to_string(file)?;
         if new == text {
             return shell.say("nothing changed");
         }
-        match taken(shell, ids, &new) {
+        match apply_edited_text(shell, ids, &new) {
             Err(failure) if shell.person && failure.source.is_some() => {
                 shell.fail(&failure);
                 if !shell.ask("Edit it again?")? {
@@ -70,10 +72,14 @@ fn again_and_again(
 }
 
 /// Replaces these objects, or all, with the new text.
-pub(super) fn taken(shell: &mut Shell, ids: &[String], new: &str) -> Result<(), Failure> {
+pub(super) fn apply_edited_text(
+    shell: &mut Shell,
+    ids: &[String],
+    new: &str,
+) -> Result<(), Failure> {
     let mut beside = Vec::new();
-    change(shell, |session| {
-        beside = rewrite(&mut session.document, ids, new)?;
+    apply_change(shell, |session| {
+        beside = replace_objects(&mut session.document, ids, new)?;
         Ok(())
     })?;
     let mut beside = beside.iter().filter(|id| !ids.contains(id));
@@ -81,12 +87,12 @@ pub(super) fn taken(shell: &mut Shell, ids: &[String], new: &str) -> Result<(), 
 }
 
 /// Runs the editor on the file.
-fn edited(file: &Path) -> Result<(), Failure> {
+fn run_editor(file: &Path) -> Result<(), Failure> {
     let editor = std::env::var("EDITOR")
         .or_else(|_| std::env::var("VISUAL"))
         .unwrap_or_else(|_| "vi".to_owned());
     let mut words = editor.split_whitespace();
-    let _elsewhere = Elsewhere::begin();
+    let _elsewhere = ForegroundChildGuard::begin();
     #[expect(
         clippy::disallowed_methods,
         reason = "an editor needs the terminal, which crate::process does not pass on"

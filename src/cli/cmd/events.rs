@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    analysis::events::{Event, Kind},
+    analysis::events::{ClusterEventKind, ClusterEventRecord},
     failure::Failure,
     reports::events::{EventReport, collect, resolve_filter},
     rpc::Paths,
@@ -13,7 +13,7 @@ use crate::{
 
 /// Filter and output options.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct EventQuery {
     /// Nodes and resources to filter by, or the transition to start from.
     pub(super) words: Vec<String>,
     /// Maximum number of events, keeping the newest.
@@ -25,22 +25,22 @@ pub(super) struct Asked {
 }
 
 /// Returns the events that match the filter, sorted.
-fn asked_for(
+fn matching_events(
     shell: &mut Shell,
-    asked: &Asked,
+    asked: &EventQuery,
     words: &[String],
     from_s: Option<i64>,
-) -> Result<Vec<Event>, Failure> {
+) -> Result<Vec<ClusterEventRecord>, Failure> {
     let view = &shell.past;
     let data = &Paths::from_env().data;
     let mut events = collect(&mut *shell.access, data, asked.last, &|line| {
-        view.shows(line)
+        view.shows_action(line)
     })?;
     events.retain(|event| {
         view.shows_time(event.time_s)
             && from_s.is_none_or(|from_s| event.time_s >= from_s)
             && asked.to_s.is_none_or(|to_s| event.time_s <= to_s)
-            && view.shows(&event.text)
+            && view.shows_action(&event.text)
             && (words.is_empty() || words.iter().any(|word| event.about.contains(word)))
     });
     events.sort();
@@ -49,20 +49,24 @@ fn asked_for(
 
 /// Prints search tags for a period: whether there was a failure, fencing or a configuration change,
 /// and the resources that had operations.
-pub(super) fn tags(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn print_tags(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> {
     let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
-    let events = asked_for(shell, asked, &words, from_s)?;
+    let events = matching_events(shell, asked, &words, from_s)?;
     shell.say(&tags_of(&events).join(" "))
 }
 
-fn tags_of(events: &[Event]) -> Vec<&str> {
+fn tags_of(events: &[ClusterEventRecord]) -> Vec<&str> {
     let mut tags = BTreeSet::new();
     for event in events {
         match event.kind {
-            Kind::Change | Kind::Fencing => drop(tags.insert(event.kind.word())),
-            Kind::Transition => {}
+            ClusterEventKind::Change | ClusterEventKind::Fencing => {
+                drop(tags.insert(event.kind.as_str()))
+            }
+            ClusterEventKind::Transition => {}
             // The first entry of `about` is the node.
-            Kind::Operation => tags.extend(event.about.iter().skip(1).map(String::as_str)),
+            ClusterEventKind::Operation => {
+                tags.extend(event.about.iter().skip(1).map(String::as_str))
+            }
         }
         if event.failed {
             tags.insert("error");
@@ -72,9 +76,9 @@ fn tags_of(events: &[Event]) -> Vec<&str> {
 }
 
 /// Prints the timeline.
-pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn run(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> {
     let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
-    let events = asked_for(shell, asked, &words, from_s)?;
+    let events = matching_events(shell, asked, &words, from_s)?;
     let newest = events.len().saturating_sub(asked.last);
     let (older, shown) = events.split_at(newest);
     if asked.json {
@@ -88,7 +92,7 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
         };
         let text = format!("nothing is recorded{about}");
         return Err(Failure::new(CrmExit::NO_SUCH, text)
-            .cure(journal(from_s, asked.to_s.or(shell.past.to_s))));
+            .cure(journalctl_command(from_s, asked.to_s.or(shell.past.to_s))));
     }
     if !older.is_empty() {
         let text = format!(
@@ -99,18 +103,18 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     }
     let lines: Vec<String> = shown.iter().map(as_text).collect();
     let from_s = from_s.or(shown.first().map(|event| event.time_s));
-    let more = journal(from_s, asked.to_s.or(shell.past.to_s));
+    let more = journalctl_command(from_s, asked.to_s.or(shell.past.to_s));
     shell.show(&lines.join("\n"))?;
     shell.say(&format!("Daemon and agent logs: {more}"))
 }
 
-fn as_text(event: &Event) -> String {
+fn as_text(event: &ClusterEventRecord) -> String {
     let time = DateTime::from_epoch(event.time_s);
-    format!("{time}  {:<10}  {}", event.kind.word(), event.text)
+    format!("{time}  {:<10}  {}", event.kind.as_str(), event.text)
 }
 
 /// Returns the `journalctl` command for a time range.
-fn journal(from_s: Option<i64>, to_s: Option<i64>) -> String {
+fn journalctl_command(from_s: Option<i64>, to_s: Option<i64>) -> String {
     let mut line = "journalctl --unit=systole".to_owned();
     for (option, time_s) in [("since", from_s), ("until", to_s)] {
         if let Some(time_s) = time_s {
@@ -123,7 +127,7 @@ fn journal(from_s: Option<i64>, to_s: Option<i64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::events::done;
+    use crate::analysis::events::operation_event;
     use crate::xml::{Limits, parse};
 
     #[test]
@@ -134,7 +138,7 @@ mod tests {
                  last-rc-change=\"9\" transition-key=\"1:1:0:u\"/>"
             );
             let op = parse(&text, &Limits::CIB).expect("XML");
-            done("n1", "db:0", &op).expect("an event")
+            operation_event("n1", "db:0", &op).expect("an event")
         };
         assert_eq!(tags_of(&[op(0)]), ["db", "db:0"]);
         assert_eq!(tags_of(&[op(0), op(1)]), ["db", "db:0", "error"]);

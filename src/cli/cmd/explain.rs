@@ -3,10 +3,10 @@
 use serde::Serialize;
 
 use crate::{
-    analysis::explain::{Asked, agent_output, node, resource, transition},
-    args::Explain,
+    analysis::explain::{ExplainContext, agent_output, node, resource, transition},
+    args::ExplainArgs,
     failure::Failure,
-    ops::resource::no_resource,
+    ops::resource::unknown_resource_error,
     reports::explain::load_transition,
     rpc::Paths,
     shell::Shell,
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Runs `crm explain`.
-pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
     let words: Vec<&str> = explain.what.iter().map(String::as_str).collect();
     match (&explain.transition, words.as_slice()) {
         (Some(_), [_, ..]) => Err(Failure::usage(
@@ -22,8 +22,8 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
         )
         .cure("give --transition [NUMBER] alone, or a resource alone")),
         (Some(which), []) if which.is_empty() => {
-            let asked = Asked::present(&mut *shell.access)?;
-            say(
+            let asked = ExplainContext::load_current(&mut *shell.access)?;
+            print_explanation(
                 shell,
                 explain,
                 transition::explain(&asked, None, TimeFormat::Cli),
@@ -32,33 +32,37 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
         (Some(which), []) => {
             let (asked, name) = load_transition(&Paths::from_env().data, which)?;
             let explained = transition::explain(&asked, Some(&name), TimeFormat::Cli);
-            say(shell, explain, explained)
+            print_explanation(shell, explain, explained)
         }
         (None, ["node", name]) => {
-            let asked = Asked::present(&mut *shell.access)?;
-            let node = asked.node(name)?;
-            say(shell, explain, node::explain(&asked, node, explain.scores))
+            let asked = ExplainContext::load_current(&mut *shell.access)?;
+            let node = asked.find_node(name)?;
+            print_explanation(shell, explain, node::explain(&asked, node, explain.scores))
         }
         (None, [name]) => {
-            let asked = Asked::present(&mut *shell.access)?;
+            let asked = ExplainContext::load_current(&mut *shell.access)?;
             let only = explain.node.as_deref();
-            let only = only.map(|name| asked.node(name)).transpose()?;
-            let Some(rsc) = asked.resource(name) else {
+            let only = only.map(|name| asked.find_node(name)).transpose()?;
+            let Some(rsc) = asked.find_resource(name) else {
                 // Accept a node name without the `node` keyword.
                 if let Some(node) = asked.outcome.facts.node_by_name(name)
                     && only.is_none()
                 {
-                    return say(shell, explain, node::explain(&asked, node, explain.scores));
+                    return print_explanation(
+                        shell,
+                        explain,
+                        node::explain(&asked, node, explain.scores),
+                    );
                 }
-                return Err(no_resource(asked.cib.root(), name));
+                return Err(unknown_resource_error(asked.cib.root(), name));
             };
-            let words = agent_output::said(&mut *shell.access, &asked, rsc);
+            let words = agent_output::fetch_failure_output(&mut *shell.access, &asked, rsc);
             if explain.json {
                 let reports =
                     resource::explain_primitives(&asked, rsc, only, &words, TimeFormat::Cli);
                 return shell.print_json(&reports);
             }
-            let text = resource::text(&asked, rsc, only, explain.scores);
+            let text = resource::format_text(&asked, rsc, only, explain.scores);
             shell.show(&(text + &agent_output::as_text(&words)))
         }
         (None, []) => Err(Failure::usage("no resource, node or transition specified")
@@ -68,9 +72,9 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
     }
 }
 
-fn say(
+fn print_explanation(
     shell: &mut Shell,
-    explain: &Explain,
+    explain: &ExplainArgs,
     (text, report): (String, impl Serialize),
 ) -> Result<(), Failure> {
     if explain.json {

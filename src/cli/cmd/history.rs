@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use crate::{
-    args::History,
+    args::HistoryArgs,
     failure::Failure,
     ops::transition_archive,
     reports::transitions::{TransitionReport, split_words},
@@ -15,10 +15,10 @@ use crate::{
 };
 
 /// Default number of actions shown per transition.
-const DEEDS: usize = 3;
+const DEFAULT_ACTIONS_SHOWN: usize = 3;
 
 /// Lists the transitions or runs a subcommand.
-pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, history: HistoryArgs) -> Result<(), Failure> {
     match history.command {
         Some(past) => super::history_inspect::run(shell, past),
         None => list(shell, history.last, history.json),
@@ -26,11 +26,11 @@ pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
 }
 
 /// Returns the names of the inputs saved on this node, oldest first.
-pub(super) fn names() -> Result<Vec<scheduler_inputs::Name>, Failure> {
-    names_in(&Paths::from_env().data)
+pub(super) fn saved_input_names() -> Result<Vec<scheduler_inputs::InputName>, Failure> {
+    saved_input_names_in(&Paths::from_env().data)
 }
 
-fn names_in(data: &Path) -> Result<Vec<scheduler_inputs::Name>, Failure> {
+fn saved_input_names_in(data: &Path) -> Result<Vec<scheduler_inputs::InputName>, Failure> {
     let folder = scheduler_inputs::folder(data);
     let names = scheduler_inputs::list(data).map_err(|error| {
         let failure = Failure::from(error);
@@ -41,16 +41,16 @@ fn names_in(data: &Path) -> Result<Vec<scheduler_inputs::Name>, Failure> {
         )
     })?;
     if names.is_empty() {
-        return Err(none_kept_in(data));
+        return Err(no_inputs_error_in(data));
     }
     Ok(names)
 }
 
-pub(super) fn none_kept() -> Failure {
-    none_kept_in(&Paths::from_env().data)
+pub(super) fn no_inputs_error() -> Failure {
+    no_inputs_error_in(&Paths::from_env().data)
 }
 
-fn none_kept_in(data: &Path) -> Failure {
+fn no_inputs_error_in(data: &Path) -> Failure {
     let folder = scheduler_inputs::folder(data);
     let text = format!("no transition is saved in {}", folder.display());
     Failure::new(CrmExit::NO_SUCH, text)
@@ -59,19 +59,19 @@ fn none_kept_in(data: &Path) -> Failure {
 
 /// Prints the latest transitions that match the session's filters.
 pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
-    let lines = lines(shell, last)?;
+    let lines = load_summaries(shell, last)?;
     if json {
         return shell.print_json(&lines);
     }
-    let deeds = shell.past.deeds.unwrap_or(DEEDS);
+    let deeds = shell.past.deeds.unwrap_or(DEFAULT_ACTIONS_SHOWN);
     let texts: Vec<String> = lines.iter().map(|line| as_text(line, deeds)).collect();
     shell.say(&texts.join("\n"))
 }
 
 /// Prints the actions that involve these resources or nodes.
-pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+pub(super) fn print_matching_actions(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let mut found = Vec::new();
-    for mut line in lines(shell, usize::MAX)? {
+    for mut line in load_summaries(shell, usize::MAX)? {
         line.summary
             .retain(|deed| split_words(deed).any(|part| words.iter().any(|word| word == part)));
         if !line.summary.is_empty() {
@@ -86,21 +86,21 @@ pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> 
     shell.say(&found.join("\n"))
 }
 
-fn lines(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport>, Failure> {
+fn load_summaries(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport>, Failure> {
     let data = &Paths::from_env().data;
     let all = transition_archive::list(&mut *shell.access, data, last)?;
     for missing in &all.missing {
         shell.warn(&missing.to_string());
     }
     if all.found.is_empty() {
-        return Err(none_kept_in(data));
+        return Err(no_inputs_error_in(data));
     }
     let mut lines = Vec::new();
     for kept in &all.found {
         match transition_archive::read(&mut *shell.access, data, kept) {
             Ok(saved) => {
                 let mut line = TransitionReport::new(kept, &saved);
-                line.summary.retain(|deed| shell.past.shows(deed));
+                line.summary.retain(|deed| shell.past.shows_action(deed));
                 if shell.past.shows_time(line.time_s) {
                     lines.push(line);
                 }

@@ -6,12 +6,12 @@ use regex::Regex;
 use super::{events, explain, history, shadow};
 use crate::{
     access,
-    args::{Explain, Past},
+    args::{ExplainArgs, HistoryCommand},
     cib::Cib,
     clock,
     failure::Failure,
     graph,
-    language::{Document, Secrets},
+    language::{Document, SecretMasker},
     ops::facts::facts_of,
     reports::{explain::load_transition, transitions},
     rpc::Paths,
@@ -23,25 +23,31 @@ use crate::{
 };
 
 /// Runs a `crm history` subcommand.
-pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
+pub(crate) fn run(shell: &mut Shell, past: HistoryCommand) -> Result<(), Failure> {
     match past {
-        Past::Transitions => history::list(shell, usize::MAX, false),
-        Past::Latest => history::list(shell, 1, false),
-        Past::Info => info(shell),
-        Past::Transition { words } => transition(shell, &words),
-        Past::Graph { input, file } => {
-            let kept = read(&one(input)?)?;
-            picture(shell, &kept.root, kept.time_s, Form::Svg, file.as_deref())
+        HistoryCommand::Transitions => history::list(shell, usize::MAX, false),
+        HistoryCommand::Latest => history::list(shell, 1, false),
+        HistoryCommand::Info => info(shell),
+        HistoryCommand::Transition { words } => transition(shell, &words),
+        HistoryCommand::Graph { input, file } => {
+            let kept = load_input(&named_or_newest_input(input)?)?;
+            output_graph(
+                shell,
+                &kept.root,
+                kept.time_s,
+                GraphFormat::Svg,
+                file.as_deref(),
+            )
         }
-        Past::Show { input, what } => {
+        HistoryCommand::Show { input, what } => {
             let cib = cib_of(shell, &input)?;
             if what == "status" {
                 let facts = facts_of(&cib);
-                let wanted = show::Wanted {
+                let wanted = show::DisplayOptions {
                     inactive: true,
-                    ..show::Wanted::default()
+                    ..show::DisplayOptions::default()
                 };
-                let mut page = show::Page::new();
+                let mut page = show::TextPage::new();
                 for entry in show::status(&facts, &wanted) {
                     page.space();
                     page.entry(0, &entry);
@@ -50,34 +56,34 @@ pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
             }
             let configuration = cib.configuration().cloned();
             let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
-            let masked = Secrets::default().masked(&configuration);
+            let masked = SecretMasker::default().masked(&configuration);
             shell.say(&Document::new(masked).show(|_, _| true))
         }
-        Past::Diff { from, to } => {
+        HistoryCommand::Diff { from, to } => {
             let (from, to) = (cib_of(shell, &from)?, cib_of(shell, &to)?);
             let empty = Element::new("configuration");
             let old = from.configuration().unwrap_or(&empty);
             let new = to.configuration().unwrap_or(&empty);
             shell.say(&lines_changed(old, new))
         }
-        Past::Peinputs { inputs } => files(shell, &inputs),
-        Past::Resource { ids } => history::about(shell, &ids),
-        Past::Node { names } => history::about(shell, &names),
-        Past::Limit { from, to } => {
-            let time = |text: Option<String>| text.map(|text| time_s(&text)).transpose();
+        HistoryCommand::Peinputs { inputs } => files(shell, &inputs),
+        HistoryCommand::Resource { ids } => history::print_matching_actions(shell, &ids),
+        HistoryCommand::Node { names } => history::print_matching_actions(shell, &names),
+        HistoryCommand::Limit { from, to } => {
+            let time = |text: Option<String>| text.map(|text| parse_time_s(&text)).transpose();
             let (from_s, to_s) = (time(from)?, time(to)?);
-            prompted(shell)?;
+            require_session(shell)?;
             (shell.past.from_s, shell.past.to_s) = (from_s, to_s);
             Ok(())
         }
-        Past::Exclude { pattern } => exclude(shell, pattern.as_deref()),
-        Past::Detail { count } => {
-            prompted(shell)?;
+        HistoryCommand::Exclude { pattern } => exclude(shell, pattern.as_deref()),
+        HistoryCommand::Detail { count } => {
+            require_session(shell)?;
             shell.past.deeds = Some(count);
             Ok(())
         }
-        Past::Log { words, last, json } => {
-            let asked = events::Asked {
+        HistoryCommand::Log { words, last, json } => {
+            let asked = events::EventQuery {
                 words,
                 last,
                 json,
@@ -85,7 +91,9 @@ pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
             };
             events::run(shell, &asked)
         }
-        Past::Refresh { words } => super::unsupported::answer(shell, "history refresh", &words),
+        HistoryCommand::Refresh { words } => {
+            super::unsupported::reject_command(shell, "history refresh", &words)
+        }
     }
 }
 
@@ -97,28 +105,28 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         // The explanation includes the details that crmsh shows besides the actions.
         rest => ("", rest),
     };
-    let input = one(rest.first().map(|word| (*word).to_owned()))?;
+    let input = named_or_newest_input(rest.first().map(|word| (*word).to_owned()))?;
     match (what, rest) {
         ("save", [] | [_] | [_, _]) => shadow::import(shell, &input, rest.get(1).copied()),
         ("log" | "tags", [] | [_]) => {
-            let asked = events::Asked {
-                to_s: next(&input),
+            let asked = events::EventQuery {
+                to_s: next_transition_time(&input),
                 words: vec![input],
                 last: usize::MAX,
                 json: false,
             };
             match what {
                 "log" => events::run(shell, &asked),
-                _ => events::tags(shell, &asked),
+                _ => events::print_tags(shell, &asked),
             }
         }
         ("showdot", [] | [_]) => {
-            let kept = read(&input)?;
-            picture(shell, &kept.root, kept.time_s, Form::Dot, None)
+            let kept = load_input(&input)?;
+            output_graph(shell, &kept.root, kept.time_s, GraphFormat::Dot, None)
         }
         ("", [] | [_]) => explain::run(
             shell,
-            &Explain {
+            &ExplainArgs {
                 what: Vec::new(),
                 node: None,
                 transition: Some(input),
@@ -133,34 +141,34 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 }
 
 /// Returns the start time of the following transition.
-fn next(input: &str) -> Option<i64> {
+fn next_transition_time(input: &str) -> Option<i64> {
     let data = &Paths::from_env().data;
     let name = scheduler_inputs::meant(data, input)?;
-    let names = history::names().ok()?;
+    let names = history::saved_input_names().ok()?;
     let at = names.iter().position(|kept| *kept == name)?;
     let next = scheduler_inputs::read(data, *names.get(at + 1)?).ok()?;
     next.cib.get("execution-date")?.parse().ok()
 }
 
 /// Returns the named input, or else the newest.
-fn one(input: Option<String>) -> Result<String, Failure> {
+fn named_or_newest_input(input: Option<String>) -> Result<String, Failure> {
     if let Some(input) = input {
         return Ok(input);
     }
-    let names = history::names()?;
+    let names = history::saved_input_names()?;
     let newest = names.last().map(ToString::to_string);
-    newest.ok_or_else(history::none_kept)
+    newest.ok_or_else(history::no_inputs_error)
 }
 
 /// A saved scheduler input, or any CIB file.
-struct Kept {
+struct LoadedInput {
     root: Element,
     time_s: i64,
 }
 
-fn read(input: &str) -> Result<Kept, Failure> {
+fn load_input(input: &str) -> Result<LoadedInput, Failure> {
     let (asked, _) = load_transition(&Paths::from_env().data, input)?;
-    Ok(Kept {
+    Ok(LoadedInput {
         time_s: asked.input.now_s,
         root: asked.cib.into_root(),
     })
@@ -169,31 +177,31 @@ fn read(input: &str) -> Result<Kept, Failure> {
 fn cib_of(shell: &mut Shell, input: &str) -> Result<Cib, Failure> {
     match input {
         "live" | "now" => shell.cib(),
-        input => read(input).map(|kept| Cib::new(kept.root)),
+        input => load_input(input).map(|kept| Cib::new(kept.root)),
     }
 }
 
 /// Output format of a transition graph.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum GraphFormat {
     /// SVG image.
     Svg,
     /// Graphviz source.
     Dot,
 }
 
-impl Form {
+impl GraphFormat {
     /// Parses crmsh's arguments: renderer, output file and format.
-    pub(super) fn of(words: &[String]) -> Result<(Self, Option<&str>), Failure> {
+    pub(super) fn parse(words: &[String]) -> Result<(Self, Option<&str>), Failure> {
         let (dot, rest) = match words.split_first() {
             Some((first, rest)) if first == "dot" => (true, rest),
             _ => (false, words),
         };
         let file = rest.first().map(String::as_str);
         match rest.get(1).map(String::as_str) {
-            None if dot => Ok((Form::Dot, file)),
-            None | Some("svg") => Ok((Form::Svg, file)),
-            Some("dot" | "gv") => Ok((Form::Dot, file)),
+            None if dot => Ok((GraphFormat::Dot, file)),
+            None | Some("svg") => Ok((GraphFormat::Svg, file)),
+            Some("dot" | "gv") => Ok((GraphFormat::Dot, file)),
             Some(other) => Err(
                 Failure::usage(format!("unsupported graph format {other:?}")).cure(format!(
                     "use svg or dot; Graphviz converts dot to other formats: dot -T{other}"
@@ -204,28 +212,28 @@ impl Form {
 }
 
 /// Renders the transition computed from this CIB.
-pub(super) fn picture(
+pub(super) fn output_graph(
     shell: &mut Shell,
     root: &Element,
     now_s: i64,
-    form: Form,
+    form: GraphFormat,
     file: Option<&str>,
 ) -> Result<(), Failure> {
     let graph = transitions::compute_graph(root, now_s);
     let text = match form {
-        Form::Svg => graph::svg(&graph),
-        Form::Dot => graph::Drawing::of(&graph).to_string(),
+        GraphFormat::Svg => graph::svg(&graph),
+        GraphFormat::Dot => graph::DotGraph::of(&graph).to_string(),
     };
     match file {
-        Some(file) => access::store(file.as_ref(), &text),
+        Some(file) => access::store_atomically(file.as_ref(), &text),
         None => shell.say(&text),
     }
 }
 
 fn info(shell: &mut Shell) -> Result<(), Failure> {
-    let names = history::names()?;
+    let names = history::saved_input_names()?;
     let data = &Paths::from_env().data;
-    let time = |name: Option<&scheduler_inputs::Name>| {
+    let time = |name: Option<&scheduler_inputs::InputName>| {
         let kept = scheduler_inputs::read(data, *name?).ok()?;
         let time_s: i64 = kept.cib.get("execution-date")?.parse().ok()?;
         Some(DateTime::from_epoch(time_s).to_string())
@@ -243,8 +251,8 @@ fn info(shell: &mut Shell) -> Result<(), Failure> {
 
 fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
     let data = &Paths::from_env().data;
-    let names = history::names()?;
-    let wanted: Vec<scheduler_inputs::Name> = inputs
+    let names = history::saved_input_names()?;
+    let wanted: Vec<scheduler_inputs::InputName> = inputs
         .iter()
         .map(|input| {
             let name = scheduler_inputs::meant(data, input).filter(|name| names.contains(name));
@@ -267,7 +275,7 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
 
 /// Rejects session settings outside an interactive or batch session, where they would have no
 /// effect.
-fn prompted(shell: &Shell) -> Result<(), Failure> {
+fn require_session(shell: &Shell) -> Result<(), Failure> {
     if shell.deferred {
         return Ok(());
     }
@@ -277,7 +285,7 @@ fn prompted(shell: &Shell) -> Result<(), Failure> {
     )
 }
 
-fn time_s(text: &str) -> Result<i64, Failure> {
+fn parse_time_s(text: &str) -> Result<i64, Failure> {
     let now = DateTime::from_epoch(clock::wall_s());
     let date = DateTime::parse(text, now);
     date.map(DateTime::epoch_s).map_err(|_| {
@@ -294,7 +302,7 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
             lines => shell.say(&lines.join("\n")),
         };
     };
-    prompted(shell)?;
+    require_session(shell)?;
     if pattern == "clear" {
         shell.past.without.clear();
         return Ok(());
@@ -310,7 +318,9 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
 
 // Released library paths.
 #[doc(hidden)]
-pub use crate::shell::View;
+pub use self::HistoryFilter as View;
+#[doc(hidden)]
+pub use crate::shell::HistoryFilter;
 
 #[cfg(test)]
 mod tests {
@@ -320,14 +330,14 @@ mod tests {
     fn parses_graph_arguments_like_crmsh() {
         let of = |text: &str| {
             let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
-            Form::of(&words).map(|(form, file)| (form, file.map(str::to_owned)))
+            GraphFormat::parse(&words).map(|(form, file)| (form, file.map(str::to_owned)))
         };
         let file = |name: &str| Some(name.to_owned());
-        assert_eq!(of(""), Ok((Form::Svg, None)));
-        assert_eq!(of("plan.svg"), Ok((Form::Svg, file("plan.svg"))));
-        assert_eq!(of("dot"), Ok((Form::Dot, None)));
-        assert_eq!(of("dot p.dot dot"), Ok((Form::Dot, file("p.dot"))));
-        assert_eq!(of("dot p.svg svg"), Ok((Form::Svg, file("p.svg"))));
+        assert_eq!(of(""), Ok((GraphFormat::Svg, None)));
+        assert_eq!(of("plan.svg"), Ok((GraphFormat::Svg, file("plan.svg"))));
+        assert_eq!(of("dot"), Ok((GraphFormat::Dot, None)));
+        assert_eq!(of("dot p.dot dot"), Ok((GraphFormat::Dot, file("p.dot"))));
+        assert_eq!(of("dot p.svg svg"), Ok((GraphFormat::Svg, file("p.svg"))));
         let cure = of("dot p.png png").expect_err("no picture").to_string();
         assert!(cure.contains("png"), "{cure}");
     }

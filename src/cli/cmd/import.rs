@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     args, blocks, decode,
     failure::Failure,
-    import::{self, Broken, Import, Source, Surroundings},
+    import::{self, BlockSyntaxError, ImportContext, ImportResult, Source},
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
@@ -17,10 +17,10 @@ use crate::{
 };
 
 /// Maximum size of an included file. Hand-written configurations are smaller; a CIB may be larger.
-const INCLUDED: u64 = 16 << 20;
+const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 
 /// Runs `crm import`.
-pub fn run(shell: &mut Shell, import: &args::Import) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
     let how = &import.how;
     let applies = import.apply || how.dry_run;
     if !applies && (how.yes || how.ask || how.safe || how.confirm_within.is_some()) {
@@ -29,21 +29,21 @@ pub fn run(shell: &mut Shell, import: &args::Import) -> Result<(), Failure> {
     }
     let mut sources = Vec::new();
     for word in &import.files {
-        sources.push(source(word, import.kind)?);
+        sources.push(read_source(word, import.kind)?);
     }
     let here = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let alerts = Paths::from_env().data.join("agents/alert");
-    let around = Surroundings {
+    let around = ImportContext {
         here: here.trim(),
         alerts: &alerts.to_string_lossy(),
         is_mixed: import.mixed,
-        include: &included,
+        include: &read_includes,
     };
-    let read = import::import(&sources, &around).map_err(wrong)?;
+    let read = import::import(&sources, &around).map_err(import_failure)?;
     if applies {
         return apply(shell, import, read);
     }
-    let text = read.text().map_err(wrong)?;
+    let text = read.text().map_err(import_failure)?;
     if how.json {
         shell.say(&format!("{:#}", as_json(&read, &text)))
     } else if import.quiet {
@@ -54,7 +54,11 @@ pub fn run(shell: &mut Shell, import: &args::Import) -> Result<(), Failure> {
 }
 
 /// Applies the result in the same way as `crm configure load`.
-fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<(), Failure> {
+fn apply(
+    shell: &mut Shell,
+    words: &args::ImportArgs,
+    mut read: ImportResult,
+) -> Result<(), Failure> {
     let nodes = shell.session()?.document.nodes();
     for node in read.keep_nodes(&nodes) {
         shell.warn(&format!(
@@ -66,7 +70,9 @@ fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<()
         shell.say(&as_comments(&read))?;
     }
     let session = shell.session()?;
-    let stopped = read.put_into(&mut session.document).map_err(wrong)?;
+    let stopped = read
+        .apply_to(&mut session.document)
+        .map_err(import_failure)?;
     if !stopped.is_empty() {
         let names = stopped.join(" ");
         shell.warn(&format!(
@@ -80,7 +86,7 @@ fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<()
     super::commit::commit(shell, &words.how, false)
 }
 
-fn wrong(broken: Broken) -> Failure {
+fn import_failure(broken: BlockSyntaxError) -> Failure {
     let failure = Failure::new(CrmExit::DATA, broken.to_string());
     match broken.cure {
         Some(cure) => failure.cure(cure),
@@ -89,7 +95,7 @@ fn wrong(broken: Broken) -> Failure {
 }
 
 /// Reads a `[NODE=]FILE` argument. The name of an existing file is never split at `=`.
-fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
+fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source, Failure> {
     let (node, file) = match word.split_once('=') {
         Some((node, file)) if !Path::new(word).exists() => (Some(node.to_owned()), file),
         _ => (None, word),
@@ -123,11 +129,11 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {name}: {failure}"))
         })?;
-    let blocks::Text {
+    let blocks::IncludedFile {
         file,
         text,
         guessed_from_line,
-    } = text(name, &bytes)?;
+    } = decode_text(name, &bytes)?;
     Ok(Source {
         file,
         text,
@@ -138,9 +144,9 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
 }
 
 /// Decodes a file to text, whatever its encoding.
-fn text(file: &str, bytes: &[u8]) -> Result<blocks::Text, Failure> {
-    let written = decode::read(file, bytes)?;
-    Ok(blocks::Text {
+fn decode_text(file: &str, bytes: &[u8]) -> Result<blocks::IncludedFile, Failure> {
+    let written = decode::decode_file(file, bytes)?;
+    Ok(blocks::IncludedFile {
         file: file.to_owned(),
         text: written.text.into_owned(),
         guessed_from_line: written
@@ -150,7 +156,7 @@ fn text(file: &str, bytes: &[u8]) -> Result<blocks::Text, Failure> {
 }
 
 /// Reads the files matched by an include line. Paths are relative to the including file.
-fn included(from: &str, pattern: &str) -> Result<Vec<blocks::Text>, String> {
+fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>, String> {
     let folder = Path::new(from).parent().unwrap_or(Path::new(""));
     let mut paths: Vec<PathBuf> = Vec::new();
     for one in blocks::braces(pattern) {
@@ -165,15 +171,15 @@ fn included(from: &str, pattern: &str) -> Result<Vec<blocks::Text>, String> {
         let name = path.display().to_string();
         let mut bytes = Vec::new();
         std::fs::File::open(&path)
-            .and_then(|file| file.take(INCLUDED).read_to_end(&mut bytes))
+            .and_then(|file| file.take(MAX_INCLUDE_SIZE).read_to_end(&mut bytes))
             .map_err(|error| format!("{name}: {error}"))?;
-        text(&name, &bytes).map_err(|failure| failure.message)
+        decode_text(&name, &bytes).map_err(|failure| failure.message)
     };
     paths.into_iter().map(read).collect()
 }
 
 /// Formats the manual steps and notes as configuration comments.
-fn as_comments(read: &Import) -> String {
+fn as_comments(read: &ImportResult) -> String {
     let mut out = String::new();
     // The steps come first, because there is a note for every input line.
     if !read.steps.is_empty() {
@@ -194,13 +200,13 @@ fn as_comments(read: &Import) -> String {
     out
 }
 
-fn as_json(read: &Import, text: &str) -> Value {
+fn as_json(read: &ImportResult, text: &str) -> Value {
     let note = |note: &import::Note| {
         json!({
             "file": note.at.file,
             "line": note.at.line,
             "what": note.what,
-            "verdict": note.verdict.word(),
+            "verdict": note.verdict.label(),
             "text": note.verdict.text(),
         })
     };

@@ -1,14 +1,14 @@
 //! `crm maintenance`: switches maintenance mode and runs agent actions manually.
 
 use crate::{
-    args::Maintenance,
+    args::MaintenanceCommand,
     failure::Failure,
     ops::{
-        attribute::{self, Place},
+        attribute::{self, AttributeLocation},
         facts::facts_of,
-        object::Set,
-        resource::no_resource,
-        run_agent::{self, Subject, Task},
+        object::AttributeSetKind,
+        resource::unknown_resource_error,
+        run_agent::{self, AgentTarget, AgentTask},
     },
     shell::Shell,
     show,
@@ -16,38 +16,38 @@ use crate::{
 };
 
 /// Runs a `crm maintenance` subcommand.
-pub(crate) fn run(shell: &mut Shell, command: Maintenance) -> Result<(), Failure> {
+pub(crate) fn run(shell: &mut Shell, command: MaintenanceCommand) -> Result<(), Failure> {
     let (id, on) = match command {
-        Maintenance::On { id } => (id, true),
-        Maintenance::Off { id } => (id, false),
-        Maintenance::Action { id, action } => return by_hand(shell, &id, &action),
+        MaintenanceCommand::On { id } => (id, true),
+        MaintenanceCommand::Off { id } => (id, false),
+        MaintenanceCommand::Action { id, action } => return run_manual_action(shell, &id, &action),
     };
     let value = if on { "true" } else { "false" };
     if let Some(id) = id {
         return super::conflicting_attributes::set_meta(shell, &[id], "maintenance", value);
     }
-    whole(shell, value)?;
+    set_cluster_maintenance(shell, value)?;
     shell.settle(true)
 }
 
 /// Sets cluster-wide maintenance mode.
-fn whole(shell: &mut Shell, value: &str) -> Result<(), Failure> {
+fn set_cluster_maintenance(shell: &mut Shell, value: &str) -> Result<(), Failure> {
     let name = "maintenance-mode";
-    let place = Place::new("crm_config", None, Set::Params, None)?;
+    let place = AttributeLocation::new("crm_config", None, AttributeSetKind::Params, None)?;
     let mut found = place.find(shell.cib()?.root());
     found.retain(|pair| pair.name == name);
-    for line in attribute::doubles(name, &found) {
+    for line in attribute::ambiguous_match_lines(name, &found) {
         shell.say(&line)?;
     }
     attribute::set(&mut *shell.access, &place, &found, name, None, value)
 }
 
-fn by_hand(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
+fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
     let cib = shell.cib()?;
     let facts = facts_of(&cib);
     let rsc = facts
         .rsc_named(id)
-        .ok_or_else(|| no_resource(cib.root(), id))?;
+        .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let changes = !matches!(action, "monitor" | "validate-all");
     if changes && facts.rscs[rsc].flags.managed && !shell.force {
         return Err(Failure::new(
@@ -57,20 +57,20 @@ fn by_hand(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
         .cure(format!("crm maintenance on {id} first, or crm -F")));
     }
     let task = match action {
-        "monitor" => Task::Check,
-        "start" => Task::Start,
-        "stop" => Task::Stop,
-        "promote" => Task::Promote,
-        "demote" => Task::Demote,
-        _ => Task::Validate,
+        "monitor" => AgentTask::Check,
+        "start" => AgentTask::Start,
+        "stop" => AgentTask::Stop,
+        "promote" => AgentTask::Promote,
+        "demote" => AgentTask::Demote,
+        _ => AgentTask::Validate,
     };
     run_agent(shell, id, task)
 }
 
 /// Runs a resource's agent locally and prints the result.
-pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: Task) -> Result<(), Failure> {
-    let subject = Subject::resource(&mut *shell.access, id, task, false)?;
+pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: AgentTask) -> Result<(), Failure> {
+    let subject = AgentTarget::from_resource(&mut *shell.access, id, task, false)?;
     let ran = run_agent::run(subject, task, None)?;
-    shell.say(&show::by_hand(&ran))?;
+    shell.say(&show::format_agent_result(&ran))?;
     ran.result()
 }

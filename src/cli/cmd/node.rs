@@ -1,14 +1,14 @@
 //! `crm node`: standby, maintenance, attributes, fencing and removal of nodes.
 
 use crate::{
-    args::Node,
+    args::NodeCommand,
     failure::Failure,
-    language::{Document, Place},
+    language::{Document, ObjectSection},
     ops::{
-        conflicts::{self, Asked},
+        conflicts::{self, RequestedAttribute},
         facts::facts_of,
-        node::{self, known, local_name, no_node},
-        object::{self, Set},
+        node::{self, ensure_node_exists, local_name, unknown_node_error},
+        object::{self, AttributeSetKind},
     },
     shell::Shell,
     terms::CrmExit,
@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// Runs a `crm node` subcommand.
-pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
     match command {
-        Node::Show { node } => show(shell, node.as_deref()),
-        Node::Status { node } => {
+        NodeCommand::Show { node } => show(shell, node.as_deref()),
+        NodeCommand::Status { node } => {
             let root = shell.cib()?.into_root();
             let nodes = root
                 .descend(&["configuration", "nodes"])
@@ -28,12 +28,13 @@ pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
             match node {
                 None => shell.say(&write::pretty(&nodes)),
                 Some(name) => {
-                    let entry = object::node(&root, &name).ok_or_else(|| no_node(&root, &name))?;
+                    let entry = object::find_node_element(&root, &name)
+                        .ok_or_else(|| unknown_node_error(&root, &name))?;
                     shell.say(&write::pretty(entry))
                 }
             }
         }
-        Node::Standby { words } => {
+        NodeCommand::Standby { words } => {
             let (node, lifetime) = match words.as_slice() {
                 [] => (None, "forever"),
                 [lifetime] if matches!(lifetime.as_str(), "forever" | "reboot") => {
@@ -47,27 +48,37 @@ pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
             };
             standby(shell, node, lifetime == "reboot")
         }
-        Node::Online { node } => online(shell, node),
-        Node::Maintenance { node } => maintenance(shell, node, true),
-        Node::Ready { node } => maintenance(shell, node, false),
-        Node::Fence { node } => fence(shell, &node),
-        Node::Clearstate { node, how } => {
-            known(&mut *shell.access, &node)?;
+        NodeCommand::Online { node } => online(shell, node),
+        NodeCommand::Maintenance { node } => maintenance(shell, node, true),
+        NodeCommand::Ready { node } => maintenance(shell, node, false),
+        NodeCommand::Fence { node } => fence(shell, &node),
+        NodeCommand::Clearstate { node, how } => {
+            ensure_node_exists(&mut *shell.access, &node)?;
             super::confirm_fencing::confirm(shell, node, &how)
         }
-        Node::Attribute { words } => words_of(shell, Kind::Set(Set::Params), &words),
-        Node::Utilization { words } => words_of(shell, Kind::Set(Set::Utilization), &words),
-        Node::StatusAttr { words } => words_of(shell, Kind::Transient, &words),
-        Node::Server { names } => servers(shell, &names),
-        Node::Delete { node, how } => super::cluster::remove(shell, &node, &how),
+        NodeCommand::Attribute { words } => run_attribute_command(
+            shell,
+            NodeAttributeKind::Set(AttributeSetKind::Params),
+            &words,
+        ),
+        NodeCommand::Utilization { words } => run_attribute_command(
+            shell,
+            NodeAttributeKind::Set(AttributeSetKind::Utilization),
+            &words,
+        ),
+        NodeCommand::StatusAttr { words } => {
+            run_attribute_command(shell, NodeAttributeKind::Transient, &words)
+        }
+        NodeCommand::Server { names } => print_host_names(shell, &names),
+        NodeCommand::Delete { node, how } => super::cluster::remove(shell, &node, &how),
     }
 }
 
 /// Returns the named node, or else the local node.
-fn named(shell: &mut Shell, node: Option<String>) -> Result<String, Failure> {
+fn named_or_local_node(shell: &mut Shell, node: Option<String>) -> Result<String, Failure> {
     match node {
         Some(node) => {
-            known(&mut *shell.access, &node)?;
+            ensure_node_exists(&mut *shell.access, &node)?;
             Ok(node)
         }
         None => local_name(&mut *shell.access),
@@ -77,9 +88,9 @@ fn named(shell: &mut Shell, node: Option<String>) -> Result<String, Failure> {
 fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
     let cib = shell.cib()?;
     if let Some(name) = node
-        && object::node(cib.root(), name).is_none()
+        && object::find_node_element(cib.root(), name).is_none()
     {
-        return Err(no_node(cib.root(), name));
+        return Err(unknown_node_error(cib.root(), name));
     }
     let facts = facts_of(&cib);
     let states: Vec<(String, String)> = facts
@@ -115,9 +126,9 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
             .map_or("unknown", |(_, state)| state);
         out.push_str(&format!("{name}: {state}\n"));
         let entries = document.objects();
-        let entry = entries
-            .iter()
-            .find(|(place, element)| *place == Place::Node && element.get("uname") == Some(&name));
+        let entry = entries.iter().find(|(place, element)| {
+            *place == ObjectSection::Node && element.get("uname") == Some(&name)
+        });
         for pair in entry
             .into_iter()
             .flat_map(|(_, element)| element.descendants())
@@ -134,34 +145,38 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
 }
 
 fn maintenance(shell: &mut Shell, node: Option<String>, on: bool) -> Result<(), Failure> {
-    let node = named(shell, node)?;
+    let node = named_or_local_node(shell, node)?;
     let mut gone = Vec::new();
     if on {
         let root = shell.cib()?.into_root();
-        gone = super::conflicting_attributes::given_up(shell, &root, Asked::Node(&node))?;
+        gone = super::conflicting_attributes::conflicts_to_remove(
+            shell,
+            &root,
+            RequestedAttribute::Node(&node),
+        )?;
     }
     let changed = conflicts::set_maintenance(&mut *shell.access, &node, on, &gone)?;
     shell.settle(changed)
 }
 
 fn standby(shell: &mut Shell, node: Option<String>, until_reboot: bool) -> Result<(), Failure> {
-    let node = named(shell, node)?;
+    let node = named_or_local_node(shell, node)?;
     let changed = node::standby(&mut *shell.access, &node, until_reboot)?;
     shell.settle(changed)
 }
 
 fn online(shell: &mut Shell, node: Option<String>) -> Result<(), Failure> {
-    let node = named(shell, node)?;
+    let node = named_or_local_node(shell, node)?;
     let changed = node::online(&mut *shell.access, &node)?;
     shell.settle(changed)
 }
 
 /// Prints the host names, which equal the node names.
-fn servers(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
+fn print_host_names(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
-    let known = node::members(&root);
+    let known = node::member_names(&root);
     for name in names {
-        object::node(&root, name).ok_or_else(|| no_node(&root, name))?;
+        object::find_node_element(&root, name).ok_or_else(|| unknown_node_error(&root, name))?;
     }
     let shown = known
         .iter()
@@ -171,16 +186,20 @@ fn servers(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
 }
 
 fn fence(shell: &mut Shell, node: &str) -> Result<(), Failure> {
-    known(&mut *shell.access, node)?;
-    shell.pass(node::fencing(node))
+    ensure_node_exists(&mut *shell.access, node)?;
+    shell.pass(node::fence_request(node))
 }
 
-enum Kind {
-    Set(Set),
+enum NodeAttributeKind {
+    Set(AttributeSetKind),
     Transient,
 }
 
-fn words_of(shell: &mut Shell, kind: Kind, words: &[String]) -> Result<(), Failure> {
+fn run_attribute_command(
+    shell: &mut Shell,
+    kind: NodeAttributeKind,
+    words: &[String],
+) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (node, how, name, value) = match words.as_slice() {
         [node, how @ ("show" | "delete"), name] => (*node, *how, *name, None),
@@ -191,19 +210,19 @@ fn words_of(shell: &mut Shell, kind: Kind, words: &[String]) -> Result<(), Failu
             ));
         }
     };
-    known(&mut *shell.access, node)?;
+    ensure_node_exists(&mut *shell.access, node)?;
     if how == "show" {
         let root = shell.cib()?.into_root();
         // A remote node has an entry only once it has a permanent attribute.
-        let entry = object::node(&root, node);
+        let entry = object::find_node_element(&root, node);
         let (scope, value) = match kind {
-            Kind::Set(set) => (
+            NodeAttributeKind::Set(set) => (
                 "nodes",
-                entry.and_then(|entry| object::get(entry, set, name)),
+                entry.and_then(|entry| object::get_nvpair(entry, set, name)),
             ),
-            Kind::Transient => (
+            NodeAttributeKind::Transient => (
                 "status",
-                object::transient(&root, entry.and_then(Element::id).unwrap_or(node), name),
+                object::get_transient(&root, entry.and_then(Element::id).unwrap_or(node), name),
             ),
         };
         return match value {
@@ -216,8 +235,8 @@ fn words_of(shell: &mut Shell, kind: Kind, words: &[String]) -> Result<(), Failu
     }
     let access = &mut *shell.access;
     let changed = match kind {
-        Kind::Transient => node::set_transient(access, node, name, value)?,
-        Kind::Set(set) => node::set(access, set, node, name, value)?,
+        NodeAttributeKind::Transient => node::set_transient(access, node, name, value)?,
+        NodeAttributeKind::Set(set) => node::set(access, set, node, name, value)?,
     };
     shell.settle(changed)
 }

@@ -1,7 +1,7 @@
 //! Shows the transition for a CIB in `crm_simulate` format.
 
 use crate::{
-    cmd::simulate::{self, Shown, Source},
+    cmd::simulate::{self, SimulationOutput, Source},
     failure::Failure,
     shell::Shell,
     terms::CrmExit,
@@ -9,13 +9,17 @@ use crate::{
 };
 
 /// Simulates the pending changes.
-pub(super) fn show(shell: &mut Shell) -> Result<(), Failure> {
+pub(super) fn simulate_pending(shell: &mut Shell) -> Result<(), Failure> {
     let root = shell.session()?.changed();
-    shown(shell, root, Shown::Transition)
+    simulate_cib(shell, root, SimulationOutput::Transition)
 }
 
 /// Simulates this CIB.
-pub(super) fn shown(shell: &mut Shell, root: Element, what: Shown) -> Result<(), Failure> {
+pub(super) fn simulate_cib(
+    shell: &mut Shell,
+    root: Element,
+    what: SimulationOutput,
+) -> Result<(), Failure> {
     match simulate::show(Source::Here(root), what, &mut shell.out, &mut shell.errors) {
         CrmExit::OK => Ok(()),
         // The error has already been printed.

@@ -1,11 +1,11 @@
 //! `crm ra`: lists the locally installed agents and shows their metadata.
 
 use crate::{
-    args::Ra,
+    args::RaCommand,
     failure::Failure,
     ops::{
         agents,
-        run_agent::{self, Subject, Task},
+        run_agent::{self, AgentTarget, AgentTask},
     },
     shell::Shell,
     show,
@@ -14,9 +14,9 @@ use crate::{
 };
 
 /// Runs a `crm ra` subcommand.
-pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
+pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure> {
     match command {
-        Ra::Classes => {
+        RaCommand::Classes => {
             let providers: Vec<String> = agents::ocf_providers().into_iter().collect();
             for class in agents::STANDARDS {
                 match class {
@@ -26,7 +26,7 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
             }
             Ok(())
         }
-        Ra::List { class, provider } => {
+        RaCommand::List { class, provider } => {
             let of = provider
                 .as_deref()
                 .map_or_else(|| class.clone(), |provider| format!("{class}:{provider}"));
@@ -34,30 +34,30 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
                 Some((class, provider)) => (class, Some(provider)),
                 None => (of.as_str(), None),
             };
-            let names = agents::of(class, provider)?;
+            let names = agents::list_agents(class, provider)?;
             names.iter().try_for_each(|name| shell.say(name))
         }
-        Ra::Providers { agent, class } if class == "ocf" => {
+        RaCommand::Providers { agent, class } if class == "ocf" => {
             let names = agents::alternatives(agent)?;
             names.iter().try_for_each(|name| shell.say(name))
         }
-        Ra::Providers { class, .. } => Err(Failure::usage(format!(
+        RaCommand::Providers { class, .. } => Err(Failure::usage(format!(
             "agents of class {class} have no provider"
         ))
         .cure("only ocf agents have a provider")),
-        Ra::Info { agent } => {
+        RaCommand::Info { agent } => {
             // Cluster options of Pacemaker's daemons are described like an agent's parameters.
             if let Some((what, options)) = show::daemon::options(agent) {
                 let root = show::daemon::metadata(agent, what, options);
-                return shell.say(&described(agent, &root));
+                return shell.say(&format_metadata(agent, &root));
             }
             let name = full_name(agent)?;
             let (_, text) = agents::metadata(&name)?;
             let root = xml::parse(text.as_bytes(), &Limits::METADATA)
                 .map_err(|error| Failure::new(CrmExit::DATA, format!("{name}: {error}")))?;
-            shell.say(&described(&name, &root))
+            shell.say(&format_metadata(&name, &root))
         }
-        Ra::Validate { agent, params } => {
+        RaCommand::Validate { agent, params } => {
             let name = full_name(agent)?;
             let parts: Vec<&str> = name.split(':').collect();
             let (provider, kind) = match parts.as_slice() {
@@ -65,14 +65,14 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
                 [.., kind] => (None, *kind),
                 [] => (None, ""),
             };
-            let params = params.iter().map(|text| run_agent::parameter(text));
+            let params = params.iter().map(|text| run_agent::parse_parameter(text));
             let params: Vec<(String, String)> = params.collect::<Result<_, _>>()?;
-            let mut subject = Subject::agent(parts[0], provider, kind)?;
+            let mut subject = AgentTarget::from_agent(parts[0], provider, kind)?;
             for (name, value) in &params {
-                subject.set(name, value);
+                subject.set_parameter(name, value);
             }
-            let ran = run_agent::run(subject, Task::Validate, None)?;
-            shell.say(&show::by_hand(&ran))?;
+            let ran = run_agent::run(subject, AgentTask::Validate, None)?;
+            shell.say(&show::format_agent_result(&ran))?;
             ran.result()
         }
     }
@@ -99,7 +99,7 @@ fn full_name(agent: &str) -> Result<String, Failure> {
 }
 
 /// Formats an agent's metadata as text.
-fn described(name: &str, root: &Element) -> String {
+fn format_metadata(name: &str, root: &Element) -> String {
     let text = |owner: &Element, tag: &str| {
         let found = owner.child(tag).map(Element::text);
         found.unwrap_or_default().trim().to_owned()
@@ -164,7 +164,7 @@ mod tests {
             </parameter><parameter name='n'><content type='integer' default='3'/></parameter></parameters>\
             <actions><action name='monitor' timeout='20s' interval='10s'/></actions></resource-agent>";
         let root = xml::parse(text.as_bytes(), &Limits::METADATA).expect("well-formed");
-        let out = described("ocf:a:x", &root);
+        let out = format_metadata("ocf:a:x", &root);
         for part in [
             "An x (ocf:a:x)",
             "ip* (string): address",

@@ -1,20 +1,20 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
-    args::Resource,
+    args::ResourceCommand,
     cib::{Cib, config::constraint},
     clock,
-    cmd::simulate::Shown,
+    cmd::simulate::SimulationOutput,
     failure::Failure,
     language::Document,
     ops::{
         attribute,
-        facts::{facts_of, known_node},
-        fail_count::Failures,
-        moves::{self, Aim, end_after, usual_end},
-        node::no_node,
-        object::{self, Set},
-        resource::{self, no_resource, put_pair},
+        facts::{facts_of, require_node},
+        fail_count::FailCountSelector,
+        moves::{self, MoveRequest, default_expiry, expiry_after},
+        node::unknown_node_error,
+        object::{self, AttributeSetKind},
+        resource::{self, put_pair, unknown_resource_error},
         restart::restart,
     },
     shell::Shell,
@@ -24,53 +24,70 @@ use crate::{
 };
 
 /// Runs a `crm resource` subcommand.
-pub fn run(shell: &mut Shell, command: Resource) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
     match command {
-        Resource::Status { ids } => status(shell, &ids),
-        Resource::Start { ids } => meta(shell, &ids, "target-role", "Started"),
-        Resource::Stop { ids } => meta(shell, &ids, "target-role", "Stopped"),
-        Resource::Restart { ids } => restart(&mut *shell.access, &ids),
-        Resource::Promote { id } => role(shell, &id, "Promoted"),
-        Resource::Demote { id } => role(shell, &id, "Unpromoted"),
-        Resource::Move { id, words } => relocate(shell, &id, &words, true),
-        Resource::Ban { id, words } => relocate(shell, &id, &words, false),
-        Resource::Clear { id, node } => clear(shell, &id, node.as_deref()),
-        Resource::Cleanup { id, node } => clean_up(shell, id.as_deref(), node.as_deref(), false),
-        Resource::Refresh { id, node } => clean_up(shell, id.as_deref(), node.as_deref(), true),
-        Resource::Manage { id } => meta(shell, &[id], "is-managed", "true"),
-        Resource::Unmanage { id } => meta(shell, &[id], "is-managed", "false"),
-        Resource::Maintenance { id, value } => {
+        ResourceCommand::Status { ids } => status(shell, &ids),
+        ResourceCommand::Start { ids } => set_meta_attribute(shell, &ids, "target-role", "Started"),
+        ResourceCommand::Stop { ids } => set_meta_attribute(shell, &ids, "target-role", "Stopped"),
+        ResourceCommand::Restart { ids } => restart(&mut *shell.access, &ids),
+        ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
+        ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
+        ResourceCommand::Move { id, words } => relocate(shell, &id, &words, true),
+        ResourceCommand::Ban { id, words } => relocate(shell, &id, &words, false),
+        ResourceCommand::Clear { id, node } => clear(shell, &id, node.as_deref()),
+        ResourceCommand::Cleanup { id, node } => {
+            clean_up(shell, id.as_deref(), node.as_deref(), false)
+        }
+        ResourceCommand::Refresh { id, node } => {
+            clean_up(shell, id.as_deref(), node.as_deref(), true)
+        }
+        ResourceCommand::Manage { id } => set_meta_attribute(shell, &[id], "is-managed", "true"),
+        ResourceCommand::Unmanage { id } => set_meta_attribute(shell, &[id], "is-managed", "false"),
+        ResourceCommand::Maintenance { id, value } => {
             let on = matches!(value.as_str(), "on" | "true");
-            meta(
+            set_meta_attribute(
                 shell,
                 &[id],
                 "maintenance",
                 if on { "true" } else { "false" },
             )
         }
-        Resource::Constraints { id } => constraints(shell, &id),
-        Resource::Failcount { words } => failcount(shell, &words),
-        Resource::Param { words } => pair(shell, Set::Params, &words),
-        Resource::Meta { words } => pair(shell, Set::Meta, &words),
-        Resource::Utilization { words } => pair(shell, Set::Utilization, &words),
-        Resource::Operations { id, node } => operations(shell, id.as_deref(), node.as_deref()),
-        Resource::Scores => {
+        ResourceCommand::Constraints { id } => constraints(shell, &id),
+        ResourceCommand::Failcount { words } => failcount(shell, &words),
+        ResourceCommand::Param { words } => {
+            run_attribute_command(shell, AttributeSetKind::Params, &words)
+        }
+        ResourceCommand::Meta { words } => {
+            run_attribute_command(shell, AttributeSetKind::Meta, &words)
+        }
+        ResourceCommand::Utilization { words } => {
+            run_attribute_command(shell, AttributeSetKind::Utilization, &words)
+        }
+        ResourceCommand::Operations { id, node } => {
+            operations(shell, id.as_deref(), node.as_deref())
+        }
+        ResourceCommand::Scores => {
             // Show the current placement scores.
             let root = shell.access.deciding()?.into_root();
-            super::plan::shown(shell, root, Shown::Scores)
+            super::plan::simulate_cib(shell, root, SimulationOutput::Scores)
         }
-        Resource::Secret(secret) => super::secret::run(shell, &secret),
-        Resource::Trace(trace) => super::trace::run(shell, &trace, true),
-        Resource::Untrace(trace) => super::trace::run(shell, &trace, false),
+        ResourceCommand::Secret(secret) => super::secret::run(shell, &secret),
+        ResourceCommand::Trace(trace) => super::trace::run(shell, &trace, true),
+        ResourceCommand::Untrace(trace) => super::trace::run(shell, &trace, false),
     }
 }
 
 /// Sets a meta attribute on several resources at once.
-fn meta(shell: &mut Shell, ids: &[String], name: &str, value: &str) -> Result<(), Failure> {
+fn set_meta_attribute(
+    shell: &mut Shell,
+    ids: &[String],
+    name: &str,
+    value: &str,
+) -> Result<(), Failure> {
     super::conflicting_attributes::set_meta(shell, ids, name, value)
 }
 
-fn role(shell: &mut Shell, id: &str, role: &str) -> Result<(), Failure> {
+fn set_target_role(shell: &mut Shell, id: &str, role: &str) -> Result<(), Failure> {
     let changed = resource::set_role(&mut *shell.access, id, role)?;
     shell.settle(changed)
 }
@@ -92,17 +109,17 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let cib = shell.cib()?;
     let facts = facts_of(&cib);
     if ids.is_empty() {
-        let wanted = crate::show::Wanted {
+        let wanted = crate::show::DisplayOptions {
             inactive: true,
             ..Default::default()
         };
-        let mut page = crate::show::Page::new();
+        let mut page = crate::show::TextPage::new();
         page.entry(0, &crate::show::resource_list(&facts, &wanted));
         return shell.say(page.text());
     }
     for id in ids {
         let Some(rsc) = facts.rsc_named(id) else {
-            return Err(no_resource(cib.root(), id));
+            return Err(unknown_resource_error(cib.root(), id));
         };
         let mut lines = Vec::new();
         let mut open = vec![rsc];
@@ -133,8 +150,13 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
 }
 
 /// Parses the node and lifetime of a move or ban.
-fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<Aim, Failure> {
-    let mut aim = Aim {
+fn parse_move_request(
+    shell: &mut Shell,
+    cib: &Cib,
+    words: &[String],
+    prefer: bool,
+) -> Result<MoveRequest, Failure> {
+    let mut aim = MoveRequest {
         prefer,
         node: None,
         until: None,
@@ -150,7 +172,7 @@ fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<A
             let time = rest.next().ok_or_else(|| {
                 Failure::usage("the time after `for` is missing").cure("for example: for 30m")
             })?;
-            aim.until = Some(end_after(
+            aim.until = Some(expiry_after(
                 crate::duration::parse_seconds(time).map_err(Failure::usage)?,
             ));
         } else if let Some(duration) = Duration::parse(word).filter(|_| word.starts_with('P')) {
@@ -159,19 +181,20 @@ fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<A
         } else if let Some(node) = moves::node_named(cib, word) {
             aim.node = Some(node);
         } else {
-            return Err(no_node(cib.root(), word));
+            return Err(unknown_node_error(cib.root(), word));
         }
     }
     if aim.until.is_none() && !forever {
-        aim.until = usual_end(cib.root());
+        aim.until = default_expiry(cib.root());
     }
     Ok(aim)
 }
 
 fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Result<(), Failure> {
     let cib = shell.cib()?;
-    object::resource(cib.root(), id).ok_or_else(|| no_resource(cib.root(), id))?;
-    let aim = aim(shell, &cib, words, prefer)?;
+    object::find_resource_element(cib.root(), id)
+        .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
+    let aim = parse_move_request(shell, &cib, words, prefer)?;
     let aimed = moves::relocate(&mut *shell.access, id, &aim, shell.force)?;
     // In a CIB file, every node appears offline.
     if let Some(why) = aimed.waits.filter(|_| shell.access.live()) {
@@ -190,7 +213,7 @@ fn clear(shell: &mut Shell, id: &str, node: Option<&str>) -> Result<(), Failure>
     let changed = moves::clear(&mut *shell.access, id, known.as_deref().or(node))?;
     // Constraints for a node that has left the cluster can be cleared too.
     if let Some(node) = node.filter(|_| !changed && known.is_none()) {
-        return Err(no_node(cib.root(), node));
+        return Err(unknown_node_error(cib.root(), node));
     }
     shell.settle(changed)
 }
@@ -203,19 +226,20 @@ fn operations(shell: &mut Shell, id: Option<&str>, node: Option<&str>) -> Result
     if let Some(id) = id.filter(|id| facts.rsc_named(id).is_none()) {
         let mut known = facts.history.iter().map(|entry| entry.recorded.id());
         if !known.any(|known| known == id) {
-            return Err(no_resource(cib.root(), id));
+            return Err(unknown_resource_error(cib.root(), id));
         }
     }
     if let Some(node) = node {
-        known_node(&facts, node)?;
+        require_node(&facts, node)?;
     }
-    let recorded = show::recorded(&cib, &facts, id, node, true);
+    let recorded = show::recorded_operations(&cib, &facts, id, node, true);
     recorded.iter().try_for_each(|(line, _)| shell.say(line))
 }
 
 fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
     let cib = shell.cib()?;
-    object::resource(cib.root(), id).ok_or_else(|| no_resource(cib.root(), id))?;
+    object::find_resource_element(cib.root(), id)
+        .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let configuration = cib
         .configuration()
         .cloned()
@@ -236,19 +260,20 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         _ => return Err(usage()),
     };
     let root = shell.cib()?.into_root();
-    object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
-    let (_, node_id) = attribute::known(&root, node).map_err(|_| no_node(&root, node))?;
-    let failures = Failures {
+    object::find_resource_element(&root, id).ok_or_else(|| unknown_resource_error(&root, id))?;
+    let (_, node_id) =
+        attribute::resolve_node(&root, node).map_err(|_| unknown_node_error(&root, node))?;
+    let failures = FailCountSelector {
         rsc: id.to_owned(),
         operation: None,
         node: node.to_owned(),
     };
     match how {
         "show" => {
-            let told = failures.told(&mut *shell.access, false)?;
+            let told = failures.format_total(&mut *shell.access, false)?;
             shell.say(&told)
         }
-        "delete" if shell.access.live() => failures.forget(&mut *shell.access),
+        "delete" if shell.access.live() => failures.clear(&mut *shell.access),
         "delete" => clean_up(shell, Some(id), Some(node), false),
         _ => shell.edit(|root| {
             object::put_transient(root, &node_id, node, &format!("fail-count-{id}"), value);
@@ -257,13 +282,18 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn pair(shell: &mut Shell, set: Set, words: &[String]) -> Result<(), Failure> {
+fn run_attribute_command(
+    shell: &mut Shell,
+    set: AttributeSetKind,
+    words: &[String],
+) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words.as_slice() {
         [id, "show", name] => {
             let root = shell.cib()?.into_root();
-            let (element, _) = object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
-            match object::get(element, set, name) {
+            let (element, _) = object::find_resource_element(&root, id)
+                .ok_or_else(|| unknown_resource_error(&root, id))?;
+            match object::get_nvpair(element, set, name) {
                 Some(value) => shell.say(value),
                 None => Err(Failure::new(
                     CrmExit::NO_SUCH,
@@ -272,7 +302,7 @@ fn pair(shell: &mut Shell, set: Set, words: &[String]) -> Result<(), Failure> {
             }
         }
         // An empty meta attribute has no effect, so delete it.
-        [id, "set", name, ""] if set == Set::Meta => {
+        [id, "set", name, ""] if set == AttributeSetKind::Meta => {
             shell.edit(|root| put_pair(root, set, id, name, None))
         }
         [id, "set", name, value] => shell.edit(|root| put_pair(root, set, id, name, Some(value))),

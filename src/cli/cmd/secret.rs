@@ -4,27 +4,27 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    access::question,
+    access::send_request,
     args,
     failure::Failure,
     ops::{
         agents,
         facts::{facts_of, running_on},
-        node::members,
-        object::{self, Set},
-        resource::{no_resource, put_pair},
+        node::member_names,
+        object::{self, AttributeSetKind},
+        resource::{put_pair, unknown_resource_error},
     },
     policy::facts::NodeKind,
     process::secrets::{self, REFERENCE, Secret},
-    rpc::{SecretAsk, SecretTold},
+    rpc::{SecretRequest, SecretResponse},
     shell::Shell,
     terms::CrmExit,
     xml::digest,
 };
 
 /// Runs a `crm resource secret` subcommand.
-pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failure> {
-    let folder = agents::place().secrets;
+pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Failure> {
+    let folder = agents::agent_search_paths().secrets;
     let (id, param) = (secret.id.as_str(), secret.param.as_str());
     if [id, param]
         .iter()
@@ -35,13 +35,14 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
         )));
     }
     let root = shell.cib()?.into_root();
-    let (element, _) = object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
-    let now = object::get(element, Set::Params, param).map(str::to_owned);
-    let file = File::of(&folder, id, param);
+    let (element, _) = object::find_resource_element(&root, id)
+        .ok_or_else(|| unknown_resource_error(&root, id))?;
+    let now = object::get_nvpair(element, AttributeSetKind::Params, param).map(str::to_owned);
+    let file = SecretFile::new(&folder, id, param);
     match (secret.what.as_str(), &secret.value) {
         ("set", Some(value)) => {
-            keep(shell, &file, value)?;
-            refer(shell, id, param)?;
+            distribute_secret(shell, &file, value)?;
+            set_secret_reference(shell, id, param)?;
             let again = now.as_deref() == Some(REFERENCE) && shell.access.live();
             if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| again) {
                 shell.warn(&format!(
@@ -57,7 +58,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
             Err(Failure::usage(format!("{word:?} is not expected")).cure("only set has a value"))
         }
         ("stash", None) => {
-            let value = now.ok_or_else(|| not_set(id, param))?;
+            let value = now.ok_or_else(|| not_set_error(id, param))?;
             if value == REFERENCE {
                 return Err(Failure::new(
                     CrmExit::EXISTS,
@@ -65,17 +66,17 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
                 )
                 .cure("crm resource secret RESOURCE check PARAMETER"));
             }
-            keep(shell, &file, &value)?;
-            refer(shell, id, param)
+            distribute_secret(shell, &file, &value)?;
+            set_secret_reference(shell, id, param)
         }
         ("unstash", None) => {
             let value = file.read()?;
-            shell.edit(|root| put_pair(root, Set::Params, id, param, Some(&value)))?;
-            forget(shell, &file)
+            shell.edit(|root| put_pair(root, AttributeSetKind::Params, id, param, Some(&value)))?;
+            delete_secret(shell, &file)
         }
         ("delete", None) => {
-            shell.edit(|root| put_pair(root, Set::Params, id, param, None))?;
-            forget(shell, &file)
+            shell.edit(|root| put_pair(root, AttributeSetKind::Params, id, param, None))?;
+            delete_secret(shell, &file)
         }
         ("show", None) => {
             let value = file.read()?;
@@ -92,23 +93,23 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
                 .cure(
                     "crm resource secret RESOURCE stash PARAMETER stores that value as the secret",
                 )),
-                None => Err(not_set(id, param)),
+                None => Err(not_set_error(id, param)),
             }
         }
     }
 }
 
-fn not_set(id: &str, param: &str) -> Failure {
+fn not_set_error(id: &str, param: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("{id} has no parameter {param:?}"))
         .cure("crm resource secret RESOURCE set PARAMETER VALUE")
 }
 
-fn refer(shell: &mut Shell, id: &str, param: &str) -> Result<(), Failure> {
-    shell.edit(|root| put_pair(root, Set::Params, id, param, Some(REFERENCE)))
+fn set_secret_reference(shell: &mut Shell, id: &str, param: &str) -> Result<(), Failure> {
+    shell.edit(|root| put_pair(root, AttributeSetKind::Params, id, param, Some(REFERENCE)))
 }
 
 /// Distributes the value to all online nodes before any resource is started with it.
-fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
+fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Result<(), Failure> {
     let secret = Secret {
         rsc: file.rsc.clone(),
         param: file.param.clone(),
@@ -122,10 +123,10 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
             Failure::new(failure.exit, text)
         })?;
         let root = shell.cib()?.into_root();
-        by_hand(shell, file, &members(&root));
+        print_manual_copy_hint(shell, file, &member_names(&root));
         return Ok(());
     }
-    let told = everywhere(shell, SecretAsk::Keep(secret))?;
+    let told = broadcast_request(shell, SecretRequest::Keep(secret))?;
     let refused: Vec<String> = told
         .iter()
         .filter(|it| !it.away)
@@ -163,12 +164,12 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
     let remote: Vec<String> = remote
         .map(|node| facts.nodes[node].name.to_string())
         .collect();
-    by_hand(shell, file, &remote);
+    print_manual_copy_hint(shell, file, &remote);
     Ok(())
 }
 
 /// Asks the operator to copy the secret to nodes that the cluster does not distribute it to.
-fn by_hand(shell: &mut Shell, file: &File, nodes: &[String]) {
+fn print_manual_copy_hint(shell: &mut Shell, file: &SecretFile, nodes: &[String]) {
     if !nodes.is_empty() {
         shell.warn(&format!(
             "copy {0} and {0}.sign to {1} too: secrets are distributed only to running cluster \
@@ -180,7 +181,7 @@ fn by_hand(shell: &mut Shell, file: &File, nodes: &[String]) {
 }
 
 /// Deletes the secret on all reachable nodes. Offline nodes keep an unused file.
-fn forget(shell: &mut Shell, file: &File) -> Result<(), Failure> {
+fn delete_secret(shell: &mut Shell, file: &SecretFile) -> Result<(), Failure> {
     if !shell.access.live() {
         return secrets::remove(&file.folder, &file.rsc, &file.param).map_err(|error| {
             let failure = Failure::from(error);
@@ -188,11 +189,11 @@ fn forget(shell: &mut Shell, file: &File) -> Result<(), Failure> {
             Failure::new(failure.exit, text)
         });
     }
-    let ask = SecretAsk::Forget {
+    let ask = SecretRequest::Forget {
         rsc: file.rsc.clone(),
         param: file.param.clone(),
     };
-    for told in everywhere(shell, ask)? {
+    for told in broadcast_request(shell, ask)? {
         if let Some(why) = told.why {
             shell.warn(&format!("{} still has the file: {why}", told.node));
         }
@@ -201,19 +202,22 @@ fn forget(shell: &mut Shell, file: &File) -> Result<(), Failure> {
 }
 
 /// Sends a request to the daemons of all members.
-fn everywhere(shell: &mut Shell, ask: SecretAsk) -> Result<Vec<SecretTold>, Failure> {
-    question(&mut *shell.access, ask)
+fn broadcast_request(
+    shell: &mut Shell,
+    ask: SecretRequest,
+) -> Result<Vec<SecretResponse>, Failure> {
+    send_request(&mut *shell.access, ask)
 }
 
 /// A secret stored on this host.
-struct File {
+struct SecretFile {
     folder: PathBuf,
     rsc: String,
     param: String,
 }
 
-impl File {
-    fn of(folder: &Path, rsc: &str, param: &str) -> Self {
+impl SecretFile {
+    fn new(folder: &Path, rsc: &str, param: &str) -> Self {
         Self {
             folder: folder.to_owned(),
             rsc: rsc.to_owned(),
@@ -252,7 +256,7 @@ mod tests {
     #[test]
     fn executor_reads_stored_secret() {
         let folder = tempfile::tempdir().expect("a folder");
-        let file = File::of(folder.path(), "db", "pw");
+        let file = SecretFile::new(folder.path(), "db", "pw");
         let secret = Secret {
             rsc: "db".into(),
             param: "pw".into(),

@@ -4,11 +4,11 @@
 use std::{ffi::OsStr, fs, path::Path};
 
 use crate::{
-    access::{self, behind_shadow, reach},
+    access::{self, open_cluster, open_without_shadow},
     cib::{Cib, SCHEMA},
     failure::Failure,
     ops::{
-        shadow::{self, checked},
+        shadow::{self, validate_name},
         transition_archive,
     },
     rpc::Paths,
@@ -20,10 +20,14 @@ use crate::{
 };
 
 /// crmsh's name for the live CIB.
-const LIVE: &str = "live";
+const LIVE_CIB_NAME: &str = "live";
 
 /// Creates a shadow CIB, empty or copied from the live CIB, and switches to it.
-pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(), Failure> {
+pub(crate) fn create_shadow(
+    shell: &mut Shell,
+    name: &str,
+    words: &[String],
+) -> Result<(), Failure> {
     let mut empty = false;
     for word in words {
         match word.as_str() {
@@ -36,21 +40,21 @@ pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(),
         }
     }
     let force = shell.force || words.iter().any(|word| word == "force");
-    checked(name)?;
+    validate_name(name)?;
     if empty {
         shadow::create_empty(name, None, force)?;
     } else {
-        shadow::create(&mut *behind_shadow(), name, force)?;
+        shadow::create(&mut *open_without_shadow(), name, force)?;
     }
-    begin(shell, name)?;
+    activate_shadow(shell, name)?;
     shell.say(&format!("{name}: shadow CIB created"))
 }
 
 /// Switches to a shadow CIB or back to the live CIB.
-pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
-    let name = name.unwrap_or(LIVE);
-    if name != LIVE && !access::shadow_file(OsStr::new(name)).exists() {
-        return Err(no_copy(name));
+pub(crate) fn switch_cib(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+    let name = name.unwrap_or(LIVE_CIB_NAME);
+    if name != LIVE_CIB_NAME && !access::shadow_file(OsStr::new(name)).exists() {
+        return Err(unknown_shadow_error(name));
     }
     if !shell.deferred {
         return Err(
@@ -59,27 +63,27 @@ pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
             )),
         );
     }
-    if name != LIVE {
-        return begin(shell, name);
+    if name != LIVE_CIB_NAME {
+        return activate_shadow(shell, name);
     }
-    leaving(shell)?;
-    shell.access = access::behind_shadow();
+    reject_uncommitted_changes(shell)?;
+    shell.access = access::open_without_shadow();
     shell.copy = None;
     Ok(())
 }
 
 /// Switches an interactive or batch session to the shadow CIB.
-fn begin(shell: &mut Shell, name: &str) -> Result<(), Failure> {
+fn activate_shadow(shell: &mut Shell, name: &str) -> Result<(), Failure> {
     if shell.deferred {
-        leaving(shell)?;
-        shell.access = reach(access::shadow_file(OsStr::new(name)).to_str());
+        reject_uncommitted_changes(shell)?;
+        shell.access = open_cluster(access::shadow_file(OsStr::new(name)).to_str());
         shell.copy = Some(name.to_owned());
     }
     Ok(())
 }
 
 /// Rejects switching while there are uncommitted changes, which belong to the current CIB.
-fn leaving(shell: &mut Shell) -> Result<(), Failure> {
+fn reject_uncommitted_changes(shell: &mut Shell) -> Result<(), Failure> {
     if shell
         .session
         .as_ref()
@@ -94,13 +98,13 @@ fn leaving(shell: &mut Shell) -> Result<(), Failure> {
     Ok(())
 }
 
-fn no_copy(name: &str) -> Failure {
+fn unknown_shadow_error(name: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("there is no shadow CIB {name:?}"))
         .cure("crm cib list lists them; crm cib new NAME creates one")
 }
 
 /// Returns the named shadow CIB, or else the active one.
-fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
+fn named_or_active_shadow(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
     let active = || access::active_shadow().map(|name| name.to_string_lossy().into_owned());
     name.map(str::to_owned)
         .or_else(|| shell.copy.clone())
@@ -110,20 +114,20 @@ fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
 
 /// Replaces the cluster's configuration with that of a shadow CIB.
 pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
-    let name = meant(shell, name)?;
+    let name = named_or_active_shadow(shell, name)?;
     if !access::shadow_file(OsStr::new(&name)).exists() {
-        return Err(no_copy(&name));
+        return Err(unknown_shadow_error(&name));
     }
-    checked(&name)?;
-    shadow::commit(&mut *behind_shadow(), &name, false)?;
+    validate_name(&name)?;
+    shadow::commit(&mut *open_without_shadow(), &name, false)?;
     shell.say(&format!("{name}: committed to the cluster"))
 }
 
 /// Resets a shadow CIB to the live CIB.
 pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
-    let name = meant(shell, name)?;
-    checked(&name)?;
-    shadow::renew(&mut *behind_shadow(), &name)?;
+    let name = named_or_active_shadow(shell, name)?;
+    validate_name(&name)?;
+    shadow::reset_to_active(&mut *open_without_shadow(), &name)?;
     shell.say(&format!("{name}: reset to the live CIB"))
 }
 
@@ -136,7 +140,7 @@ pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure>
         }
         let file = access::shadow_file(OsStr::new(name));
         if !file.exists() {
-            return Err(no_copy(name));
+            return Err(unknown_shadow_error(name));
         }
         fs::remove_file(&file).map_err(|error| {
             let failure = Failure::from(error);
@@ -181,17 +185,17 @@ pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
 
 /// Shows the difference between the live CIB and the active shadow CIB.
 pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
-    let name = meant(shell, None)?;
+    let name = named_or_active_shadow(shell, None)?;
     let file = access::shadow_file(OsStr::new(&name));
     let copy = read(&file)?;
-    let live = behind_shadow().cib()?;
+    let live = open_without_shadow().cib()?;
     let empty = Element::new("configuration");
     let (old, new) = (
         live.configuration().unwrap_or(&empty),
         copy.configuration().unwrap_or(&empty),
     );
     if xml && old != new {
-        return super::cib::as_patch(shell, old.clone(), new.clone());
+        return super::cib::print_patch(shell, old.clone(), new.clone());
     }
     shell.say(&lines_changed(old, new))
 }
@@ -212,7 +216,7 @@ fn read(file: &Path) -> Result<Cib, Failure> {
 
 /// Creates a shadow CIB from a saved scheduler input or any CIB file.
 pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Result<(), Failure> {
-    let of_number = scheduler_inputs::Name::parse(input).filter(|_| !input.contains('/'));
+    let of_number = scheduler_inputs::InputName::parse(input).filter(|_| !input.contains('/'));
     let file = match of_number {
         Some(number) => scheduler_inputs::file(&Paths::from_env().data, number),
         None => input.into(),
@@ -222,7 +226,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
         .split_once(':')
         .filter(|_| !input.contains('/') && !file.exists());
     let other =
-        other.and_then(|(node, number)| Some((node, scheduler_inputs::Name::parse(number)?)));
+        other.and_then(|(node, number)| Some((node, scheduler_inputs::InputName::parse(number)?)));
     let cib = match other {
         Some((node, name)) => {
             Cib::new(transition_archive::fetch(&mut *access::daemon(), node, name)?.cib)
@@ -237,7 +241,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
         |number| number.to_string(),
     );
     let name = name.unwrap_or(&own);
-    if name.is_empty() || name.contains('/') || name == LIVE {
+    if name.is_empty() || name.contains('/') || name == LIVE_CIB_NAME {
         return Err(Failure::usage(format!(
             "{name:?} is not a valid name for a shadow CIB"
         )));
@@ -256,7 +260,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
     if !root.has("validate-with") {
         root.set("validate-with", SCHEMA);
     }
-    access::store(&copy, &write::pretty(&root))?;
-    begin(shell, name)?;
+    access::store_atomically(&copy, &write::pretty(&root))?;
+    activate_shadow(shell, name)?;
     shell.say(&format!("{name}: copy of {}", file.display()))
 }

@@ -10,48 +10,48 @@ use serde_json::json;
 use crate::{
     access,
     analysis::{problems, takeover},
-    args::{Status, StatusWord},
+    args::{StatusArgs, StatusKeyword},
     cib::Cib,
     clock,
     failure::Failure,
     ops::{
         cluster::{coordinator, quorate},
-        config_history::wishes,
+        config_history::move_constraints,
         facts::facts_of,
     },
     policy::facts::Facts,
     raft::{Member, MemberRole},
     reports,
-    rpc::{ClusterStatus, DISK_FULL_MIB, DISK_HANGS_MS, TrialNote},
+    rpc::{ClusterStatus, DISK_FULL_MIB, DISK_HANGS_MS, UnconfirmedChangeInfo},
     shell::Shell,
     show::{
-        self, Entry, Fencing, Page, Wanted,
+        self, DisplayOptions, FencingHistoryView, PageEntry, TextPage,
         json_fields::{self, to_json},
-        monitor::{self, Change, Form, Look, Sections},
+        monitor::{self, MonitorFormat, MonitorOptions, SectionChange, Sections},
     },
     terminal::{
         self,
         keyboard::{self, Keyboard},
     },
     terms::DateTime,
-    waiting::Waiting,
+    waiting::InterruptibleWait,
 };
 
 /// Runs `crm status`.
-pub fn run(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     if status.live && std::io::stdout().is_terminal() && !status.json {
-        return live(shell, status);
+        return watch_status(shell, status);
     }
-    if let Some(look) = by_sections(status).filter(|_| !status.json) {
+    if let Some(look) = monitor_options(status).filter(|_| !status.json) {
         let (cib, cluster) = shell.access.whole()?;
         let text = match look.page(&cib, cluster.as_ref(), &look.head)? {
-            monitor::Page::Text(text) => text,
-            monitor::Page::Elements(elements) => monitor::document(elements),
+            monitor::RenderedStatus::Text(text) => text,
+            monitor::RenderedStatus::Elements(elements) => monitor::document(elements),
         };
         write!(shell.out, "{text}")?;
         return Ok(());
     }
-    let text = text(shell, status)?;
+    let text = status_text(shell, status)?;
     if status.json || status.xml {
         return shell.say(&text);
     }
@@ -60,8 +60,8 @@ pub fn run(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
 
 /// Returns `crm_mon` display options if the arguments ask for output that only `crm_mon`
 /// implements.
-fn by_sections(status: &Status) -> Option<Look> {
-    use StatusWord as Word;
+fn monitor_options(status: &StatusArgs) -> Option<MonitorOptions> {
+    use StatusKeyword as Word;
     let only_there = [
         Word::Ops,
         Word::Timing,
@@ -73,8 +73,8 @@ fn by_sections(status: &Status) -> Option<Look> {
     if !status.what.iter().any(|word| only_there.contains(word)) {
         return None;
     }
-    let mut look = Look::default();
-    let add = Change::Add;
+    let mut look = MonitorOptions::default();
+    let add = SectionChange::Add;
     for word in &status.what {
         match word {
             Word::Full => {
@@ -85,18 +85,18 @@ fn by_sections(status: &Status) -> Option<Look> {
             }
             Word::Bynode => look.wanted.by_node = true,
             Word::Inactive => look.wanted.inactive = true,
-            Word::Xml => look.form = Form::Xml,
+            Word::Xml => look.form = MonitorFormat::Xml,
             Word::Ops => look.operations(),
             Word::Timing => look.timing(),
             Word::Failcounts => look.changes.push(add(Sections::FAILCOUNTS)),
             Word::Tickets => look.changes.push(add(Sections::TICKETS)),
             Word::Detail => look.detail(),
             Word::Brief => look.wanted.brief = true,
-            Word::Noheaders => look.changes.push(Change::Exclude("summary".into())),
-            Word::Html => look.form = Form::Html,
+            Word::Noheaders => look.changes.push(SectionChange::Exclude("summary".into())),
+            Word::Html => look.form = MonitorFormat::Html,
             Word::Simple => look.simple = true,
             Word::Verbose => {}
-            Word::Quiet => look.changes.push(Change::Exclude("times".into())),
+            Word::Quiet => look.changes.push(SectionChange::Exclude("times".into())),
         }
     }
     look.wanted.inactive |= status.inactive;
@@ -108,12 +108,12 @@ fn by_sections(status: &Status) -> Option<Look> {
         look.changes.push(add(Sections::ATTRIBUTES));
     }
     if status.xml {
-        look.form = Form::Xml;
+        look.form = MonitorFormat::Xml;
     }
     Some(look)
 }
 
-fn text(shell: &mut Shell, status: &Status) -> Result<String, Failure> {
+fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure> {
     if status.json {
         let mut value = to_json(&reports::status::build(&mut *shell.access)?);
         json_fields::beside(&mut value);
@@ -121,13 +121,13 @@ fn text(shell: &mut Shell, status: &Status) -> Result<String, Failure> {
     }
     let (cib, cluster) = shell.access.whole()?;
     let facts = facts_of(&cib);
-    let wishes = wishes(&mut *shell.access, &cib);
-    if status.xml || status.what.contains(&StatusWord::Xml) {
+    let wishes = move_constraints(&mut *shell.access, &cib);
+    if status.xml || status.what.contains(&StatusKeyword::Xml) {
         return Ok(monitor::xml(&cib, &facts, cluster.as_ref()));
     }
-    let mut text = page(&cib, &facts, cluster.as_ref(), status);
+    let mut text = format_status(&cib, &facts, cluster.as_ref(), status);
     if let Some(moves) = show::move_list(&wishes, clock::wall_s()) {
-        let mut page = Page::new();
+        let mut page = TextPage::new();
         page.entry(0, &moves);
         text.push('\n');
         text.push_str(page.text());
@@ -136,26 +136,26 @@ fn text(shell: &mut Shell, status: &Status) -> Result<String, Failure> {
 }
 
 /// Formats the status as text.
-pub(crate) fn page(
+pub(crate) fn format_status(
     cib: &Cib,
     facts: &Facts,
     cluster: Option<&ClusterStatus>,
-    status: &Status,
+    status: &StatusArgs,
 ) -> String {
-    let full = status.what.contains(&StatusWord::Full);
-    let wanted = Wanted {
-        inactive: status.inactive || full || status.what.contains(&StatusWord::Inactive),
+    let full = status.what.contains(&StatusKeyword::Full);
+    let wanted = DisplayOptions {
+        inactive: status.inactive || full || status.what.contains(&StatusKeyword::Inactive),
         pending: true,
-        detail: status.detail || status.what.contains(&StatusWord::Detail),
-        fail_counts: status.what.contains(&StatusWord::Failcounts),
-        by_node: status.by_node || status.what.contains(&StatusWord::Bynode),
+        detail: status.detail || status.what.contains(&StatusKeyword::Detail),
+        fail_counts: status.what.contains(&StatusKeyword::Failcounts),
+        by_node: status.by_node || status.what.contains(&StatusKeyword::Bynode),
         attributes: status.attributes || full,
         failures: true,
-        tickets: full || status.what.contains(&StatusWord::Tickets),
+        tickets: full || status.what.contains(&StatusKeyword::Tickets),
         states: true,
-        ..Wanted::default()
+        ..DisplayOptions::default()
     };
-    let mut page = Page::new();
+    let mut page = TextPage::new();
     for line in summary(cib, facts, cluster) {
         page.line(&line);
     }
@@ -165,18 +165,18 @@ pub(crate) fn page(
     }
     if full {
         page.space();
-        page.entry(0, &protection(cib, facts));
+        page.entry(0, &protection_section(cib, facts));
         if let Some(cluster) = cluster.filter(|cluster| !cluster.links.is_empty()) {
             page.space();
-            page.entry(0, &paths(cluster));
+            page.entry(0, &paths_section(cluster));
         }
     }
-    let troubles = problems::troubles(cib, facts, cluster);
-    if let Some(list) = problems::list(&troubles) {
+    let troubles = problems::find_problems(cib, facts, cluster);
+    if let Some(list) = problems::problems_section(&troubles) {
         page.space();
         page.entry(0, &list);
     }
-    let fencing = Fencing::of(cluster).reduced();
+    let fencing = FencingHistoryView::of(cluster).reduced();
     let mut lists = vec![fencing.unmended().failed(&wanted)];
     lists.push(if full {
         fencing.history(&wanted)
@@ -191,30 +191,30 @@ pub(crate) fn page(
 }
 
 /// Lists how each node is stopped before its resources are recovered.
-fn protection(cib: &Cib, facts: &Facts) -> Entry {
+fn protection_section(cib: &Cib, facts: &Facts) -> PageEntry {
     let lines = show::protections(cib, facts).into_iter().map(|one| {
         let proof = one.proof.map(|proof| format!(" (lost; proof: {proof})"));
         let (node, text) = (one.node, one.text);
-        Entry::Item(format!("{node}: {text}{}", proof.unwrap_or_default()))
+        PageEntry::Item(format!("{node}: {text}{}", proof.unwrap_or_default()))
     });
-    Entry::List("Protection of Nodes".into(), lines.collect())
+    PageEntry::List("Protection of Nodes".into(), lines.collect())
 }
 
 /// Lists the network paths from this node to the others.
-fn paths(cluster: &ClusterStatus) -> Entry {
+fn paths_section(cluster: &ClusterStatus) -> PageEntry {
     let lines = cluster.links.iter().map(|link| {
         let member = cluster.members.iter().find(|it| it.id == link.node);
         let name = member.map_or_else(|| link.node.to_string(), |it| it.name.to_string());
-        Entry::Item(format!("{name}: {}", show::path(link)))
+        PageEntry::Item(format!("{name}: {}", show::format_path(link)))
     });
-    Entry::List("Paths from this Node".into(), lines.collect())
+    PageEntry::List("Paths from this Node".into(), lines.collect())
 }
 
 fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<String> {
     let mut lines = vec!["Cluster Summary:".to_owned()];
     if let Some(cluster) = cluster {
         lines.push(format!("  * Cluster: {}", cluster.name));
-        let hidden = access::hidden(cib);
+        let hidden = access::missing_sections(cib);
         if !hidden.is_empty() {
             let hidden = hidden.join(", ");
             lines.push(format!(
@@ -251,22 +251,26 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         ));
     }
     if let Some(trial) = cluster.and_then(|cluster| cluster.trial.as_ref()) {
-        lines.push(format!("  * {}", on_trial(trial)));
+        lines.push(format!("  * {}", unconfirmed_change_notice(trial)));
     }
     if let Some(cluster) = cluster {
         let lost = show::lost_paths(cluster).into_iter();
         lines.extend(lost.map(|text| format!("  * PATH DOWN to {text}")));
-        lines.extend(hanging_disk(cluster).map(|text| format!("  * {text}")));
-        lines.extend(full_disk(cluster).map(|text| format!("  * {text}")));
+        lines.extend(hung_disk_warning(cluster).map(|text| format!("  * {text}")));
+        lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::of(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
-        lines.extend(in_vain(cluster).map(|text| format!("  * {text}")));
+        lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
         let failure = cluster.more["coordinator"]["plan_failure"].as_str();
         lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));
-        lines.push(format!("  * {}", votes(cluster)));
+        lines.push(format!("  * {}", format_voters(cluster)));
     }
-    lines.extend(takeover::blocked(cib).iter().map(|it| format!("  * {it}")));
-    if let Some(line) = protected(cib, facts) {
+    lines.extend(
+        takeover::describe_blocking_nodes(cib)
+            .iter()
+            .map(|it| format!("  * {it}")),
+    );
+    if let Some(line) = protection_summary(cib, facts) {
         lines.push(format!("  * {line}"));
     }
     let nodes = facts.nodes.len();
@@ -292,7 +296,7 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
 
 /// Reports a hung disk on the queried node. Other nodes cannot detect it; `crm doctor` queries all
 /// of them.
-fn hanging_disk(cluster: &ClusterStatus) -> Option<String> {
+fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
     (busy_ms > DISK_HANGS_MS).then(|| {
         let busy = crate::terms::span::readable(busy_ms);
@@ -301,7 +305,7 @@ fn hanging_disk(cluster: &ClusterStatus) -> Option<String> {
 }
 
 /// Reports a nearly full disk on the queried node.
-fn full_disk(cluster: &ClusterStatus) -> Option<String> {
+fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     let free = cluster.more["disk_free_mib"].as_u64()?;
     (free < DISK_FULL_MIB).then(|| {
         format!(
@@ -313,7 +317,7 @@ fn full_disk(cluster: &ClusterStatus) -> Option<String> {
 
 /// Reports actions that repeat without effect, if the queried node is the coordinator; `crm doctor`
 /// queries all nodes.
-fn in_vain(cluster: &ClusterStatus) -> Option<String> {
+fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
     const SHOWN: usize = 3;
     let all = cluster.more["coordinator"]["in_vain"].as_array()?;
     let mut deeds: Vec<&str> = all.iter().filter_map(|deed| deed.as_str()).collect();
@@ -333,7 +337,7 @@ fn in_vain(cluster: &ClusterStatus) -> Option<String> {
 
 /// Formats the current voters, which may differ from the configured roles:
 /// `Votes: n1, n2, w1 (witness); learners: n3`.
-fn votes(cluster: &ClusterStatus) -> String {
+fn format_voters(cluster: &ClusterStatus) -> String {
     let now = cluster.more["voters"].as_array();
     let does = |member: &Member| match now {
         Some(voters) => voters.iter().any(|id| *id == json!(member.id)),
@@ -363,7 +367,7 @@ fn votes(cluster: &ClusterStatus) -> String {
 
 /// Summarizes what guarantees that a lost node has stopped its resources:
 /// `Protection: fencing (n1, n2), nothing (n3)`.
-fn protected(cib: &Cib, facts: &Facts) -> Option<String> {
+fn protection_summary(cib: &Cib, facts: &Facts) -> Option<String> {
     let all = show::protections(cib, facts);
     let kinds = ["fencing", "watchdog", "lease", "nothing", "unknown"];
     let parts = kinds.into_iter().filter_map(|kind| {
@@ -375,7 +379,7 @@ fn protected(cib: &Cib, facts: &Facts) -> Option<String> {
     (!parts.is_empty()).then(|| format!("Protection: {}", parts.join(", ")))
 }
 
-fn on_trial(trial: &TrialNote) -> String {
+fn unconfirmed_change_notice(trial: &UnconfirmedChangeInfo) -> String {
     let by = if trial.user.is_empty() {
         String::new()
     } else {
@@ -396,14 +400,14 @@ fn on_trial(trial: &TrialNote) -> String {
 }
 
 /// Redraws the status whenever it changes, until `q` or Ctrl-C.
-fn live(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
+fn watch_status(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     let mut shown = String::new();
     let keyboard = Keyboard::open();
     // Ctrl-C must work even without keyboard input.
-    let waiting = (!keyboard.is_there()).then(Waiting::begin);
+    let waiting = (!keyboard.is_terminal()).then(InterruptibleWait::begin);
     let pause = Duration::from_secs_f64(status.interval.clamp(0.1, 3600.0));
     loop {
-        let (text, broken) = match text(shell, status) {
+        let (text, broken) = match status_text(shell, status) {
             Ok(text) => (text, false),
             Err(failure) if shown.is_empty() => return Err(failure),
             Err(failure) => (format!("{shown}\n*** {failure} ***\n"), true),
@@ -415,7 +419,7 @@ fn live(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
                 .collect()
         };
         if stable(&text) != stable(&shown) || broken {
-            shell.out.paint(&terminal::painted(&text))?;
+            shell.out.write_styled(&terminal::redraw_sequence(&text))?;
             shell.out.flush()?;
             if !broken {
                 shown = text;
@@ -423,7 +427,9 @@ fn live(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
         }
         let ended = match &waiting {
             Some(waiting) => waiting.pause(pause).is_err(),
-            None => keyboard.wait(pause).is_some_and(keyboard::ends),
+            None => keyboard
+                .wait_for_key(pause)
+                .is_some_and(keyboard::is_quit_key),
         };
         if ended {
             return Ok(());
@@ -438,7 +444,7 @@ mod tests {
     #[test]
     fn reports_hung_and_full_disk() {
         let of = |busy_ms: u64| {
-            hanging_disk(&ClusterStatus {
+            hung_disk_warning(&ClusterStatus {
                 more: json!({ "disk_busy_ms": busy_ms }),
                 ..ClusterStatus::default()
             })
@@ -449,9 +455,9 @@ mod tests {
             told.contains("DISK HANGS") && told.contains("12s"),
             "{told}"
         );
-        assert_eq!(hanging_disk(&ClusterStatus::default()), None);
+        assert_eq!(hung_disk_warning(&ClusterStatus::default()), None);
         let of = |free: u64| {
-            full_disk(&ClusterStatus {
+            full_disk_warning(&ClusterStatus {
                 more: json!({ "disk_free_mib": free }),
                 ..ClusterStatus::default()
             })
@@ -463,7 +469,7 @@ mod tests {
     #[test]
     fn reports_actions_repeating_without_effect() {
         let of = |deeds: &[&str]| {
-            in_vain(&ClusterStatus {
+            repeating_actions_warning(&ClusterStatus {
                 more: json!({ "coordinator": { "in_vain": deeds } }),
                 ..ClusterStatus::default()
             })
@@ -471,6 +477,6 @@ mod tests {
         assert_eq!(of(&[]), None);
         let told = of(&["a_start_0 on n1", "b", "c", "d", "e"]).expect("something");
         assert!(told.contains("a_start_0 on n1, b, c and 2 more"), "{told}");
-        assert_eq!(in_vain(&ClusterStatus::default()), None);
+        assert_eq!(repeating_actions_warning(&ClusterStatus::default()), None);
     }
 }

@@ -1,19 +1,19 @@
 //! `crm resource trace` and `untrace`: enables or disables agent tracing for selected operations.
 
 use crate::{
-    args::Trace,
+    args::TraceArgs,
     failure::Failure,
-    ops::{object, resource::no_resource},
+    ops::{object, resource::unknown_resource_error},
     shell::Shell,
     terms::{CrmExit, span},
     xml::Element,
 };
 
 /// Operations traced by default.
-const USUAL: [&str; 3] = ["start", "stop", "monitor"];
+const DEFAULT_OPERATIONS: [&str; 3] = ["start", "stop", "monitor"];
 
 /// All operations that the cluster invokes on an agent.
-const CALLED: [&str; 9] = [
+const ALL_OPERATIONS: [&str; 9] = [
     "start",
     "stop",
     "monitor",
@@ -26,20 +26,21 @@ const CALLED: [&str; 9] = [
 ];
 
 /// Enables or disables tracing.
-pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Failure> {
-    let trace = &in_full(trace);
+pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), Failure> {
+    let trace = &expand_probe(trace);
     let id = trace.id.as_str();
     let mut found = 0;
     shell.edit(|root| {
-        let (element, _) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
-        knows(element, id, trace)?;
+        let (element, _) = object::find_resource_element(root, id)
+            .ok_or_else(|| unknown_resource_error(root, id))?;
+        ensure_known_operation(element, id, trace)?;
         if !element.is("primitive") {
             return Err(Failure::usage(format!("{id} is a {}", element.tag()))
                 .cure("specify a primitive: only primitives have agents"));
         }
-        let lent = lent(root, element);
+        let lent = inherited_operations(root, element);
         object::with_resource(root, id, &mut |element| {
-            found = mark(element, id, trace, on, &lent);
+            found = set_trace_parameters(element, id, trace, on, &lent);
         });
         Ok(())
     })?;
@@ -62,7 +63,7 @@ pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Fail
 }
 
 /// Expands `probe` to a monitor with interval 0.
-fn in_full(trace: &Trace) -> Trace {
+fn expand_probe(trace: &TraceArgs) -> TraceArgs {
     let mut trace = trace.clone();
     if trace.op.as_deref() == Some("probe") {
         trace.op = Some("monitor".to_owned());
@@ -72,26 +73,26 @@ fn in_full(trace: &Trace) -> Trace {
 }
 
 /// Rejects an operation that is neither standard nor configured, since it would never run.
-fn knows(element: &Element, id: &str, trace: &Trace) -> Result<(), Failure> {
+fn ensure_known_operation(element: &Element, id: &str, trace: &TraceArgs) -> Result<(), Failure> {
     let Some(name) = trace.op.as_deref() else {
         return Ok(());
     };
     let configured = element.child("operations").into_iter();
     let mut configured = configured.flat_map(Element::children);
-    if CALLED.contains(&name) || configured.any(|op| op.get("name") == Some(name)) {
+    if ALL_OPERATIONS.contains(&name) || configured.any(|op| op.get("name") == Some(name)) {
         return Ok(());
     }
     Err(
         Failure::usage(format!("{id} has no operation {name:?}")).cure(format!(
             "valid operations are {}, and any that are configured",
-            CALLED.join(", ")
+            ALL_OPERATIONS.join(", ")
         )),
     )
 }
 
 /// Returns copies of the template's operations, with ids for this resource. A resource's own
 /// operation overrides all template operations of the same kind.
-fn lent(root: &Element, element: &Element) -> Vec<Element> {
+fn inherited_operations(root: &Element, element: &Element) -> Vec<Element> {
     fn own_ids(element: &mut Element, id: &str) {
         if let Some(old) = element.id().map(str::to_owned) {
             element.set("id", &format!("{id}-{old}"));
@@ -102,7 +103,7 @@ fn lent(root: &Element, element: &Element) -> Vec<Element> {
     }
     let template = element
         .get("template")
-        .and_then(|template| object::resource(root, template));
+        .and_then(|template| object::find_resource_element(root, template));
     let operations = template.and_then(|(template, _)| template.child("operations"));
     let mut lent: Vec<Element> = operations
         .into_iter()
@@ -116,7 +117,7 @@ fn lent(root: &Element, element: &Element) -> Vec<Element> {
 }
 
 /// Returns the key by which a resource's operation overrides a template's.
-fn kind(op: &Element) -> (String, String) {
+fn override_key(op: &Element) -> (String, String) {
     let role = op.get("role").unwrap_or_default().to_ascii_lowercase();
     let plain = matches!(role.as_str(), "" | "started" | "unpromoted" | "slave");
     let name = op.get("name").unwrap_or_default().to_owned();
@@ -124,7 +125,13 @@ fn kind(op: &Element) -> (String, String) {
 }
 
 /// Adds or removes the trace parameters. Returns the number of operations affected.
-fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Element]) -> usize {
+fn set_trace_parameters(
+    element: &mut Element,
+    id: &str,
+    trace: &TraceArgs,
+    on: bool,
+    lent: &[Element],
+) -> usize {
     let interval_ms = trace
         .interval
         .as_deref()
@@ -141,11 +148,11 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
         let named: Vec<&str> = trace
             .op
             .as_deref()
-            .map_or_else(|| USUAL.to_vec(), |op| vec![op]);
+            .map_or_else(|| DEFAULT_OPERATIONS.to_vec(), |op| vec![op]);
         for name in named {
-            let own: Vec<_> = operations.children().map(kind).collect();
+            let own: Vec<_> = operations.children().map(override_key).collect();
             let named = lent.iter().filter(|op| op.get("name") == Some(name));
-            for op in named.filter(|op| !own.contains(&kind(op))) {
+            for op in named.filter(|op| !own.contains(&override_key(op))) {
                 operations.push(op.clone());
             }
             let there = operations
@@ -168,7 +175,7 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
     };
     let mut found = 0;
     for op in operations.children_mut().filter(|op| fits(op)) {
-        let had = unmark(op);
+        let had = remove_trace_parameters(op);
         if on {
             let own = op.id().unwrap_or_default().to_owned();
             let mut pairs = vec![("trace_ra", "1")];
@@ -196,8 +203,8 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
             !(bare && once && op.attrs().len() == 3 && fits(op))
         });
         let others = operations.children().filter(|op| !lent.contains(op));
-        let others: Vec<_> = others.map(kind).collect();
-        operations.retain_children(|op| !lent.contains(op) || others.contains(&kind(op)));
+        let others: Vec<_> = others.map(override_key).collect();
+        operations.retain_children(|op| !lent.contains(op) || others.contains(&override_key(op)));
         if operations.children().next().is_none() {
             element.retain_children(|child| !child.is("operations"));
         }
@@ -205,7 +212,7 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
     found
 }
 
-fn unmark(op: &mut Element) -> bool {
+fn remove_trace_parameters(op: &mut Element) -> bool {
     let mut had = false;
     for set in op
         .children_mut()
@@ -233,21 +240,30 @@ mod tests {
 
     #[test]
     fn untrace_restores_original_configuration() {
-        let trace = Trace {
+        let trace = TraceArgs {
             id: "a".into(),
             op: None,
             interval: None,
             folder: Some("/t".into()),
         };
         let mut element = primitive();
-        assert_eq!(mark(&mut element, "a", &trace, true, &[]), 3);
+        assert_eq!(
+            set_trace_parameters(&mut element, "a", &trace, true, &[]),
+            3
+        );
         let traced = element
             .descendants()
             .filter(|pair| pair.get("name") == Some("trace_ra"));
         assert_eq!(traced.count(), 3);
-        assert_eq!(mark(&mut element, "a", &trace, false, &[]), 3);
+        assert_eq!(
+            set_trace_parameters(&mut element, "a", &trace, false, &[]),
+            3
+        );
         assert_eq!(element, primitive());
-        assert_eq!(mark(&mut element, "a", &trace, false, &[]), 0);
+        assert_eq!(
+            set_trace_parameters(&mut element, "a", &trace, false, &[]),
+            0
+        );
     }
 
     #[test]
@@ -259,20 +275,26 @@ mod tests {
         let root =
             crate::xml::parse(text.as_bytes(), &crate::xml::Limits::CIB).expect("well-formed");
         let before = root.find_id("a").expect("it is there").clone();
-        let trace = Trace {
+        let trace = TraceArgs {
             id: "a".into(),
             op: Some("monitor".into()),
             interval: Some("0".into()),
             folder: None,
         };
-        let (mut element, lent) = (before.clone(), lent(&root, &before));
-        assert_eq!(mark(&mut element, "a", &trace, true, &lent), 1);
+        let (mut element, lent) = (before.clone(), inherited_operations(&root, &before));
+        assert_eq!(
+            set_trace_parameters(&mut element, "a", &trace, true, &lent),
+            1
+        );
         let intervals = element
             .descendants()
             .filter(|op| op.get("name") == Some("monitor"));
         let intervals: Vec<_> = intervals.filter_map(|op| op.get("interval")).collect();
         assert_eq!(intervals, ["10s", "20s", "0"]);
-        assert_eq!(mark(&mut element, "a", &trace, false, &lent), 1);
+        assert_eq!(
+            set_trace_parameters(&mut element, "a", &trace, false, &lent),
+            1
+        );
         assert_eq!(element, before);
     }
 }

@@ -2,11 +2,11 @@
 //! it twice goes back two changes.
 
 use crate::{
-    args::Undo,
+    args::UndoArgs,
     failure::Failure,
     ops::{
         agent_state,
-        config_history::{configuration, entries, entry, with_nodes_of},
+        config_history::{configuration_after, fetch_entries, fetch_entry, with_nodes_of},
     },
     raft::HistoryEntry,
     rpc::AdminRequest,
@@ -15,24 +15,24 @@ use crate::{
     terms::CrmExit,
 };
 
-use super::cib::back_to;
+use super::cib::revert_to;
 
 /// Prefix of the history comment of a revert; followed by the number of the reverted change.
-const TAKES_BACK: &str = "takes back change ";
+const REVERT_COMMENT_PREFIX: &str = "takes back change ";
 
 /// Reverts the last change.
-pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
-    let all = entries(&mut *shell.access, AdminRequest::Log { last: usize::MAX })?;
-    for change in regretted(&all) {
-        let before = before(shell, change)?;
-        let then = configuration(&before)?;
-        let after = configuration(&entry(&mut *shell.access, change.number)?)?;
+pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
+    let all = fetch_entries(&mut *shell.access, AdminRequest::Log { last: usize::MAX })?;
+    for change in revertible_changes(&all) {
+        let before = previous_entry(shell, change)?;
+        let then = configuration_after(&before)?;
+        let after = configuration_after(&fetch_entry(&mut *shell.access, change.number)?)?;
         // Agents and handlers write through Pacemaker's tools, as root like an operator.
         let by_operator = matches!(change.client.as_str(), "crm" | "web");
         if !by_operator && agent_state::is_only_difference(&then, &after) {
             continue;
         }
-        let reverted = agent_state::changed(&then, &after);
+        let reverted = agent_state::changed_keys(&then, &after);
         let now = shell.session()?.document.configuration().clone();
         let mut result = with_nodes_of(then.clone(), &now);
         agent_state::synchronize(&mut result, &now, &reverted);
@@ -45,34 +45,34 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
         }
         let reason = shell.comment.as_ref().map(|why| format!(": {why}"));
         let comment = format!(
-            "{TAKES_BACK}{}{}",
+            "{REVERT_COMMENT_PREFIX}{}{}",
             change.number,
             reason.unwrap_or_default()
         );
-        return back_to(shell, then, &reverted, &comment, &undo.how);
+        return revert_to(shell, then, &reverted, &comment, &undo.how);
     }
-    Err(nothing())
+    Err(nothing_to_undo_error())
 }
 
-fn nothing() -> Failure {
+fn nothing_to_undo_error() -> Failure {
     Failure::new(CrmExit::NO_SUCH, "there is no change to undo")
         .cure("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
 }
 
 /// Returns the preceding history entry.
-fn before(shell: &mut Shell, change: &HistoryEntry) -> Result<HistoryEntry, Failure> {
+fn previous_entry(shell: &mut Shell, change: &HistoryEntry) -> Result<HistoryEntry, Failure> {
     match change.number {
-        0 | 1 => Err(nothing()),
-        number => entry(&mut *shell.access, number - 1),
+        0 | 1 => Err(nothing_to_undo_error()),
+        number => fetch_entry(&mut *shell.access, number - 1),
     }
 }
 
 /// Returns the user changes that have not been reverted, newest first. Changes made by the cluster
 /// itself, such as a node joining, are skipped.
-fn regretted(all: &[HistoryEntry]) -> impl Iterator<Item = &HistoryEntry> {
+fn revertible_changes(all: &[HistoryEntry]) -> impl Iterator<Item = &HistoryEntry> {
     let mut gone: Vec<u64> = Vec::new();
     all.iter().rev().filter(move |change| {
-        let back = change.comment.strip_prefix(TAKES_BACK);
+        let back = change.comment.strip_prefix(REVERT_COMMENT_PREFIX);
         let back: Option<u64> = back.and_then(|rest| rest.split(':').next()?.parse().ok());
         let by_itself = change.user.is_empty() && change.uid.is_none();
         let counts = back.is_none() && !by_itself && !gone.contains(&change.number);
@@ -113,7 +113,7 @@ mod tests {
                 .zip(comments)
                 .map(|(number, it)| change(number, it))
                 .collect();
-            regretted(&all).map(|it| it.number).collect()
+            revertible_changes(&all).map(|it| it.number).collect()
         };
         assert_eq!(of(&["", "why", "node n2 joined"]), [2, 1]);
         assert_eq!(of(&["", "", "takes back change 2"]), [1]);

@@ -1,10 +1,12 @@
 //! crmsh commands that are unsupported or have a different equivalent. Each returns an error that
 //! names the alternative.
 
-use crate::{failure::Failure, ops::membership::Ring, shell::Shell, show::quorum, terms::CrmExit};
+use crate::{
+    failure::Failure, ops::membership::MembershipView, shell::Shell, show::quorum, terms::CrmExit,
+};
 
 /// Each command, why it is unsupported, and the alternative.
-const ANSWERS: &[(&str, &str, &str)] = &[
+const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "assist",
         "configuration templates are not supported",
@@ -109,14 +111,20 @@ const ANSWERS: &[(&str, &str, &str)] = &[
 ];
 
 /// Returns an error that names the alternative to `word`.
-pub(crate) fn answer(shell: &mut Shell, word: &str, rest: &[String]) -> Result<(), Failure> {
+pub(crate) fn reject_command(
+    shell: &mut Shell,
+    word: &str,
+    rest: &[String],
+) -> Result<(), Failure> {
     // `corosync status` is supported, because clients query it.
     if word == "corosync" && rest.first().is_some_and(|word| word == "status") {
-        let ring = Ring::read(&mut *shell.access)?;
-        shell.say(&quorum::status(&ring, &quorum::Style::default()))?;
+        let ring = MembershipView::fetch(&mut *shell.access)?;
+        shell.say(&quorum::status(&ring, &quorum::MemberListStyle::default()))?;
         return quorum::result(&ring);
     }
-    let found = ANSWERS.iter().find(|(known, ..)| *known == word);
+    let found = UNSUPPORTED_COMMANDS
+        .iter()
+        .find(|(known, ..)| *known == word);
     let (text, cure) = found.map_or(("not supported", "help"), |(_, text, cure)| (*text, *cure));
     let said = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {word}: {text}"));
     Err(said.cure(cure))
@@ -124,11 +132,11 @@ pub(crate) fn answer(shell: &mut Shell, word: &str, rest: &[String]) -> Result<(
 
 #[cfg(test)]
 mod tests {
-    use super::ANSWERS;
+    use super::UNSUPPORTED_COMMANDS;
 
     #[test]
     fn every_unsupported_command_names_an_alternative() {
-        for (word, text, cure) in ANSWERS {
+        for (word, text, cure) in UNSUPPORTED_COMMANDS {
             assert!(
                 !word.is_empty() && !text.is_empty() && !cure.is_empty(),
                 "{word}"

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use crate::cib::{Cib, SCHEMA, config::options, schema, upgrade};
-use crate::language::{Object, Place as Section, SECTIONS};
+use crate::language::{Object, ObjectSection as Section, SECTIONS};
 use crate::xml::{self, Element, Limits};
 
-use super::note::{Broken, Place};
-use super::{Source, draft::Draft, options as before, plugins};
+use super::note::{BlockSyntaxError, SourceLocation};
+use super::{Source, draft::ImportBuilder, options as before, plugins};
 
 /// Options that the cluster sets automatically.
-const OWN: &[&str] = &[
+const AUTOMATIC_OPTIONS: &[&str] = &[
     "dc-version",
     "cluster-infrastructure",
     "cluster-name",
@@ -19,48 +19,52 @@ const OWN: &[&str] = &[
     "last-lrm-refresh",
 ];
 
-pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let file = source.file.as_str();
     let root = xml::parse(&source.text, &Limits::STORED).map_err(|error| {
-        Broken::new(file, error.line, error.problem.to_string())
+        BlockSyntaxError::new(file, error.line, error.problem.to_string())
             .cure("export the CIB again with: cibadmin --query")
     })?;
-    let whole = whole(root, file)?;
+    let whole = wrap_fragment(root, file)?;
     let written = whole.get("validate-with").unwrap_or_default().to_owned();
-    let old = readable(whole);
+    let old = normalize_cib(whole);
     let mut new = old.clone();
     if old.has("validate-with") {
         // rules/input §3.1: older CIBs are upgraded to the latest schema.
         let refused = |violation: crate::cib::Violation| {
-            Broken::new(file, violation.line, violation.problem)
+            BlockSyntaxError::new(file, violation.line, violation.problem)
                 .cure("upgrade it to a newer schema first: cibadmin --upgrade --force")
         };
         let violations = schema::check(&Cib::new(old.clone()));
         if let Some(violation) = violations.into_iter().next() {
-            return Err(Broken::new(file, violation.line, violation.to_string())
-                .cure("correct it; crm_verify lists all errors"));
+            return Err(
+                BlockSyntaxError::new(file, violation.line, violation.to_string())
+                    .cure("correct it; crm_verify lists all errors"),
+            );
         }
         new = upgrade::latest(&old).map_err(refused)?;
         if old.get("validate-with") != new.get("validate-with") {
-            let at = Place::new(file, old.line());
+            let at = SourceLocation::new(file, old.line());
             let today = new.get("validate-with").unwrap_or_default();
-            draft.became(&at, format!("validate-with={written}"), today);
+            draft.note_converted(&at, format!("validate-with={written}"), today);
         }
     }
     if let Some(status) = old.child("status").filter(|status| status.has_children()) {
-        let at = Place::new(file, status.line());
-        draft.not_needed(&at, "status", "resources are probed when a node joins");
+        let at = SourceLocation::new(file, status.line());
+        draft.note_not_needed(&at, "status", "resources are probed when a node joins");
     }
     let Some(configuration) = new.child("configuration") else {
-        return Err(Broken::new(file, old.line(), "it has no <configuration>")
-            .cure("import a whole CIB, as cibadmin --query prints it"));
+        return Err(
+            BlockSyntaxError::new(file, old.line(), "it has no <configuration>")
+                .cure("import a whole CIB, as cibadmin --query prints it"),
+        );
     };
-    told(&old, configuration, file, draft);
-    objects(configuration, file, draft)
+    note_objects(&old, configuration, file, draft);
+    add_objects(configuration, file, draft)
 }
 
 /// Wraps a CIB fragment into a complete CIB.
-fn whole(root: Element, file: &str) -> Result<Element, Broken> {
+fn wrap_fragment(root: Element, file: &str) -> Result<Element, BlockSyntaxError> {
     if root.is("cib") {
         return Ok(root);
     }
@@ -74,7 +78,7 @@ fn whole(root: Element, file: &str) -> Result<Element, Broken> {
         Some(section) => Element::new(section.section()).with_child(root),
         None => {
             let text = format!("<{}> is not a CIB element", root.tag());
-            return Err(Broken::new(file, root.line(), text)
+            return Err(BlockSyntaxError::new(file, root.line(), text)
                 .cure("import a <cib>, a <configuration>, one of its sections, or an object"));
         }
     };
@@ -83,7 +87,7 @@ fn whole(root: Element, file: &str) -> Result<Element, Broken> {
 
 /// Normalizes CIBs found in practice: shells save them without a status section, and pacemaker-1.1
 /// was the development name of 1.2.
-fn readable(mut cib: Element) -> Element {
+fn normalize_cib(mut cib: Element) -> Element {
     if cib.get("validate-with") == Some("pacemaker-1.1") {
         cib.set("validate-with", "pacemaker-1.2");
     }
@@ -94,7 +98,7 @@ fn readable(mut cib: Element) -> Element {
 }
 
 /// Adds a note for each original object.
-fn told(old: &Element, new: &Element, file: &str, draft: &mut Draft) {
+fn note_objects(old: &Element, new: &Element, file: &str, draft: &mut ImportBuilder) {
     let schema = old.get("validate-with").unwrap_or(SCHEMA);
     let mut ids: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in new.descendants() {
@@ -110,23 +114,28 @@ fn told(old: &Element, new: &Element, file: &str, draft: &mut Draft) {
         for object in section.children() {
             if object.is("cluster_property_set") {
                 for pair in object.descendants().filter(|it| it.is("nvpair")) {
-                    option(pair, schema, file, draft);
+                    note_option(pair, schema, file, draft);
                 }
             } else {
-                tell(object, &ids, file, draft);
+                note_element(object, &ids, file, draft);
             }
         }
     }
 }
 
-fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut Draft) {
-    let at = Place::new(file, old.line());
+fn note_element(
+    old: &Element,
+    ids: &BTreeMap<&str, &Element>,
+    file: &str,
+    draft: &mut ImportBuilder,
+) {
+    let at = SourceLocation::new(file, old.line());
     let name = old.get("uname").or(old.id()).unwrap_or_default();
     let what = format!("{} {name}", old.tag());
     let what = what.trim_end();
     if old.is("node") {
-        draft.node(old);
-        draft.not_needed(
+        draft.record_node(old);
+        draft.note_not_needed(
             &at,
             what,
             "nodes are added by joining; their attributes are kept",
@@ -135,12 +144,16 @@ fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut D
     }
     let found = old.id().and_then(|id| ids.get(id).copied());
     match found {
-        Some(_) if plugins::tell(&at, &old.without_children(), draft) => {}
-        None => draft.nothing(&at, what, "not supported by the current schema; left out"),
-        Some(found) if found == old => draft.became(&at, what, format!("{what}, unchanged")),
+        Some(_) if plugins::note_unsupported(&at, &old.without_children(), draft) => {}
+        None => {
+            draft.note_no_equivalent(&at, what, "not supported by the current schema; left out")
+        }
+        Some(found) if found == old => {
+            draft.note_converted(&at, what, format!("{what}, unchanged"))
+        }
         Some(found) => {
             let tag = found.tag();
-            draft.became(
+            draft.note_converted(
                 &at,
                 what,
                 format!("{tag} {name}, converted to the current schema"),
@@ -151,10 +164,10 @@ fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut D
         .children()
         .filter(|it| Section::of_tag(it.tag()) == Some(Section::Resource))
     {
-        tell(inner, ids, file, draft);
+        note_element(inner, ids, file, draft);
     }
     if old.get("provider") == Some("pacemaker") && old.get("type") == Some("remote") {
-        draft.nothing(
+        draft.note_no_equivalent(
             &at,
             format!("ocf:pacemaker:remote in {name}"),
             "the host needs a certificate from this cluster instead of the shared key: run \
@@ -164,27 +177,28 @@ fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut D
     }
 }
 
-fn option(pair: &Element, schema: &str, file: &str, draft: &mut Draft) {
-    let at = Place::new(file, pair.line());
+fn note_option(pair: &Element, schema: &str, file: &str, draft: &mut ImportBuilder) {
+    let at = SourceLocation::new(file, pair.line());
     let (name, value) = (
         pair.get("name").unwrap_or_default(),
         pair.get("value").unwrap_or_default(),
     );
     let what = format!("{name}={value}");
-    if !OWN.contains(&name) && before::tell(&at, pair, schema, draft) {
+    if !AUTOMATIC_OPTIONS.contains(&name) && before::note_moved_or_removed(&at, pair, schema, draft)
+    {
         return;
     }
-    if OWN.contains(&name) {
-        draft.not_needed(&at, what, "the cluster sets it automatically");
+    if AUTOMATIC_OPTIONS.contains(&name) {
+        draft.note_not_needed(&at, what, "the cluster sets it automatically");
     } else if let Some(known) = options::find(name) {
         let new = if known.name == name {
             "the same option".to_owned()
         } else {
             format!("the same option, now named {}", known.name)
         };
-        draft.became(&at, what, new);
+        draft.note_converted(&at, what, new);
     } else {
-        draft.nothing(
+        draft.note_no_equivalent(
             &at,
             what,
             "unknown cluster option; it is kept but has no effect",
@@ -192,19 +206,23 @@ fn option(pair: &Element, schema: &str, file: &str, draft: &mut Draft) {
     }
 }
 
-fn objects(configuration: &Element, file: &str, draft: &mut Draft) -> Result<(), Broken> {
+fn add_objects(
+    configuration: &Element,
+    file: &str,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     for section in configuration.children() {
         if !SECTIONS.contains(&section.tag()) {
             let text = format!("<{}> is not a configuration section", section.tag());
-            return Err(Broken::new(file, section.line(), text).cure("remove it"));
+            return Err(BlockSyntaxError::new(file, section.line(), text).cure("remove it"));
         }
-        let at = Place::new(file, section.line());
+        let at = SourceLocation::new(file, section.line());
         if section.is("fencing-topology") {
-            draft.object(&at, Object::of(Section::Topology, section.clone()));
+            draft.add_object(&at, Object::of(Section::Topology, section.clone()));
             continue;
         }
         for element in section.children() {
-            let at = Place::new(file, element.line());
+            let at = SourceLocation::new(file, element.line());
             let place = match section.tag() {
                 "rsc_defaults" => Some(Section::RscDefaults),
                 "op_defaults" => Some(Section::OpDefaults),
@@ -212,20 +230,21 @@ fn objects(configuration: &Element, file: &str, draft: &mut Draft) -> Result<(),
             };
             let Some(place) = place else {
                 let text = format!("<{}> is not allowed in <{}>", element.tag(), section.tag());
-                return Err(
-                    Broken::at(&at, text).cure("remove it, or move it to the correct section")
-                );
+                return Err(BlockSyntaxError::at(&at, text)
+                    .cure("remove it, or move it to the correct section"));
             };
             let mut element = element.clone();
             if place == Section::Property {
                 element.retain_children(|pair| {
-                    !pair.get("name").is_some_and(|name| OWN.contains(&name))
+                    !pair
+                        .get("name")
+                        .is_some_and(|name| AUTOMATIC_OPTIONS.contains(&name))
                 });
                 if !element.has_children() {
                     continue;
                 }
             }
-            draft.object(&at, Object::of(place, element));
+            draft.add_object(&at, Object::of(place, element));
         }
     }
     Ok(())

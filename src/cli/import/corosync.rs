@@ -4,14 +4,14 @@
 
 use std::net::IpAddr;
 
-use super::note::{Broken, Place};
-use super::{Source, draft::Draft};
+use super::note::{BlockSyntaxError, SourceLocation};
+use super::{Source, draft::ImportBuilder};
 
 /// Maximum section nesting depth.
-const DEPTH: usize = 16;
+const MAX_NESTING_DEPTH: usize = 16;
 
 /// The default cluster port.
-const PORT: &str = "5405";
+const DEFAULT_PORT: &str = "5405";
 
 #[derive(Debug, Default)]
 struct Section {
@@ -34,7 +34,7 @@ impl Section {
     }
 }
 
-pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let file = source.file.as_str();
     let top = parse(&source.text, file)?;
     let totems: Vec<&Section> = top.all("totem").collect();
@@ -46,52 +46,52 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     let mut nodes = Vec::new();
     for section in top.all("nodelist") {
         for node in section.all("node") {
-            nodes.push(one_node(node, file, draft)?);
+            nodes.push(read_node(node, file, draft)?);
         }
-        others(section, &["node"], file, draft);
+        note_remaining(section, &["node"], file, draft);
     }
-    founding(&nodes, cluster, port.unwrap_or(PORT), draft);
+    add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), draft);
     for totem in totems {
-        self::totem(totem, file, draft)?;
+        self::read_totem(totem, file, draft)?;
     }
     for section in top.all("quorum") {
-        quorum(section, nodes.len(), file, draft);
+        read_quorum(section, nodes.len(), file, draft);
     }
     for section in &top.sections {
-        let at = Place::new(file, section.line);
+        let at = SourceLocation::new(file, section.line);
         match section.name.as_str() {
             "totem" | "nodelist" | "quorum" => {}
-            "logging" => draft.not_needed(
+            "logging" => draft.note_not_needed(
                 &at,
                 "logging",
                 "the daemon logs to the journal; SYSTOLE_LOG sets the level",
             ),
             "service" | "aisexec" | "qb" | "cmap" => {
-                draft.not_needed(
+                draft.note_not_needed(
                     &at,
                     &section.name,
                     "Systole is a single binary and loads no services",
                 );
             }
-            "uidgid" => draft.nothing(
+            "uidgid" => draft.note_no_equivalent(
                 &at,
                 "uidgid",
                 "use ACLs to grant access: crm configure role, acl_target, acl_group",
             ),
-            "resources" | "system" => draft.nothing(
+            "resources" | "system" => draft.note_no_equivalent(
                 &at,
                 &section.name,
                 "configure the watchdog in /etc/systole/systole.toml on each node: [watchdog] \
                  device = \"/dev/watchdog\"",
             ),
-            name => draft.nothing(&at, name, "this section is not known; remove it"),
+            name => draft.note_no_equivalent(&at, name, "this section is not known; remove it"),
         }
     }
-    others(&top, &["*"], file, draft);
+    note_remaining(&top, &["*"], file, draft);
     Ok(())
 }
 
-fn parse(text: &str, file: &str) -> Result<Section, Broken> {
+fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
     let mut open = vec![Section::default()];
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.trim();
@@ -99,9 +99,9 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
             continue;
         }
         if let Some(name) = line.strip_suffix('{') {
-            if open.len() > DEPTH {
-                let text = format!("sections are nested more than {DEPTH} deep");
-                return Err(Broken::new(file, number, text).cure("close one with }"));
+            if open.len() > MAX_NESTING_DEPTH {
+                let text = format!("sections are nested more than {MAX_NESTING_DEPTH} deep");
+                return Err(BlockSyntaxError::new(file, number, text).cure("close one with }"));
             }
             open.push(Section {
                 line: number,
@@ -111,7 +111,7 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
         } else if line == "}" {
             let done = open.pop().filter(|_| !open.is_empty());
             let (Some(done), Some(outer)) = (done, open.last_mut()) else {
-                return Err(Broken::new(file, number, "unmatched }")
+                return Err(BlockSyntaxError::new(file, number, "unmatched }")
                     .cure("remove it, or add the line that opens its section"));
             };
             outer.sections.push(done);
@@ -123,14 +123,14 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
         } else {
             let text =
                 format!("{line:?} is neither `key: value` nor the start or end of a section");
-            return Err(Broken::new(file, number, text)
+            return Err(BlockSyntaxError::new(file, number, text)
                 .cure("put a colon between key and value, and { after a section name"));
         }
     }
     let top = open.remove(0);
     match open.last() {
         None => Ok(top),
-        Some(section) => Err(Broken::new(
+        Some(section) => Err(BlockSyntaxError::new(
             file,
             section.line,
             format!("the section {} is never closed", section.name),
@@ -140,14 +140,18 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
 }
 
 struct Node {
-    at: Place,
+    at: SourceLocation,
     /// `None` if no file names the node; its host name is then used.
     name: Option<String>,
     addresses: Vec<String>,
 }
 
-fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broken> {
-    let at = Place::new(file, node.line);
+fn read_node(
+    node: &Section,
+    file: &str,
+    draft: &mut ImportBuilder,
+) -> Result<Node, BlockSyntaxError> {
+    let at = SourceLocation::new(file, node.line);
     let mut rings: Vec<(&str, u32, &str)> = Vec::new();
     for (line, key, value) in &node.values {
         let is_ring = key.starts_with("ring") && key.ends_with("_addr");
@@ -157,7 +161,7 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
     }
     rings.sort_by_key(|(key, ..)| *key);
     let Some((_, _, first)) = rings.first() else {
-        return Err(Broken::at(&at, "this node has no ring0_addr")
+        return Err(BlockSyntaxError::at(&at, "this node has no ring0_addr")
             .cure("add its address: ring0_addr: 192.0.2.1"));
     };
     let address = first.parse::<IpAddr>().ok();
@@ -175,41 +179,45 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
         .as_ref()
         .map_or("the unnamed node".to_owned(), |name| format!("node {name}"));
     for (key, line, value) in &rings {
-        let at = Place::new(file, *line);
-        draft.became(
+        let at = SourceLocation::new(file, *line);
+        draft.note_converted(
             &at,
             format!("{key}: {value}"),
             format!("--address {value} of {called}"),
         );
     }
     for (line, key, value) in &node.values {
-        let at = Place::new(file, *line);
+        let at = SourceLocation::new(file, *line);
         let what = format!("{key}: {value}");
         match key.as_str() {
             "name" => {
                 let name = name.as_deref().unwrap_or(value);
-                draft.became(&at, what, format!("--name {name}"));
+                draft.note_converted(&at, what, format!("--name {name}"));
             }
-            "nodeid" if known => draft.became(&at, what, format!("{called}, according to the CIB")),
-            "nodeid" => draft.not_needed(&at, what, "the cluster assigns node ids automatically"),
+            "nodeid" if known => {
+                draft.note_converted(&at, what, format!("{called}, according to the CIB"))
+            }
+            "nodeid" => {
+                draft.note_not_needed(&at, what, "the cluster assigns node ids automatically")
+            }
             "quorum_votes" if value == "1" => {
-                draft.not_needed(&at, what, "each voter has one vote")
+                draft.note_not_needed(&at, what, "each voter has one vote")
             }
-            "quorum_votes" if value == "0" => draft.became(
+            "quorum_votes" if value == "0" => draft.note_converted(
                 &at,
                 what,
                 format!(
                     "a learner, which has no vote: systole token --role learner (for {called})"
                 ),
             ),
-            "quorum_votes" => draft.nothing(
+            "quorum_votes" => draft.note_no_equivalent(
                 &at,
                 what,
                 "each voter has one vote; to change the balance, add a witness or make other \
                  nodes learners",
             ),
             key if key.starts_with("ring") => {}
-            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
+            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     let addresses = rings
@@ -224,7 +232,7 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
 }
 
 /// Returns the command line that joins a node.
-pub(super) fn join(name: &str, address: &str) -> String {
+pub(super) fn join_command(name: &str, address: &str) -> String {
     format!(
         "systole join --name {name} --address {address} TOKEN   # get the token with: systole \
          token"
@@ -232,7 +240,12 @@ pub(super) fn join(name: &str, address: &str) -> String {
 }
 
 /// Adds the setup steps: the first node creates the cluster, and the others join it.
-fn founding(nodes: &[Node], cluster: Option<&str>, port: &str, draft: &mut Draft) {
+fn add_bootstrap_steps(
+    nodes: &[Node],
+    cluster: Option<&str>,
+    port: &str,
+    draft: &mut ImportBuilder,
+) {
     let at_port = |address: &String| match address.contains(':') {
         true => format!("[{address}]:{port}"),
         false => format!("{address}:{port}"),
@@ -250,57 +263,63 @@ fn founding(nodes: &[Node], cluster: Option<&str>, port: &str, draft: &mut Draft
                 "{step}, run on that host: the node gets the host's name (uname -n), which is the \
                  name that constraints use"
             );
-            draft.became(&node.at, format!("node {}", node.addresses[0]), text);
+            draft.note_converted(&node.at, format!("node {}", node.addresses[0]), text);
             let token = match number {
                 0 => "",
                 _ => "; get the token with: systole token",
             };
-            draft.step(format!(
+            draft.add_step(format!(
                 "{step}   # run on that host; the node takes its host name{token}"
             ));
             continue;
         };
         let step = match number {
             0 => format!("systole init --name {name} --address {addresses}{cluster}"),
-            _ => join(name, &addresses),
+            _ => join_command(name, &addresses),
         };
-        draft.became(&node.at, format!("node {name}"), step.as_str());
-        draft.place(name, &step);
+        draft.note_converted(&node.at, format!("node {name}"), step.as_str());
+        draft.add_node_step(name, &step);
     }
 }
 
-fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
+fn read_totem(
+    totem: &Section,
+    file: &str,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     for (line, key, value) in &totem.values {
-        let at = Place::new(file, *line);
+        let at = SourceLocation::new(file, *line);
         let what = format!("{key}: {value}");
         match key.as_str() {
             "token" => {
                 let Ok(token_ms) = value.parse::<u64>() else {
-                    return Err(Broken::at(
+                    return Err(BlockSyntaxError::at(
                         &at,
                         format!("{value:?} is not a number of milliseconds"),
                     )
                     .cure("use for example token: 3000"));
                 };
-                let profile = profile(token_ms);
-                draft.became(
+                let profile = profile_for_token(token_ms);
+                draft.note_converted(
                     &at,
                     what,
                     format!(
                         "profile = \"{profile}\" in /etc/systole/systole.toml of each node (a \
                          node failure is detected after {})",
-                        silence(profile)
+                        detection_time(profile)
                     ),
                 );
                 if profile != "normal" {
-                    draft.step(format!(
+                    draft.add_step(format!(
                         "profile = \"{profile}\" in /etc/systole/systole.toml of each node, or systole daemon --profile {profile}"
                     ));
                 }
             }
-            "cluster_name" => draft.became(&at, what, format!("--cluster {value} of systole init")),
+            "cluster_name" => {
+                draft.note_converted(&at, what, format!("--cluster {value} of systole init"))
+            }
             "crypto_cipher" | "crypto_hash" | "secauth" | "keyfile" | "key" | "crypto_model"
-            | "crypto_type" => draft.not_needed(
+            | "crypto_type" => draft.note_not_needed(
                 &at,
                 what,
                 "nodes always use mutual TLS, each with its own certificate",
@@ -316,10 +335,10 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
             | "block_unlisted_ips"
             | "knet_mtu"
             | "knet_pmtud_interval" => {
-                draft.not_needed(&at, what, "nodes use the addresses given when they joined");
+                draft.note_not_needed(&at, what, "nodes use the addresses given when they joined");
             }
             "rrp_mode" | "link_mode" | "rrp_problem_count_timeout" => {
-                draft.not_needed(&at, what, "any reachable address of a node is used")
+                draft.note_not_needed(&at, what, "any reachable address of a node is used")
             }
             "token_coefficient"
             | "token_retransmit"
@@ -339,23 +358,27 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
             | "miss_count_const"
             | "send_join"
             | "cancel_token_hold_on_retransmit" => {
-                draft.not_needed(&at, what, "the timing profile sets all timeouts");
+                draft.note_not_needed(&at, what, "the timing profile sets all timeouts");
             }
-            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
+            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     for interface in &totem.sections {
         for (line, key, value) in &interface.values {
-            let at = Place::new(file, *line);
+            let at = SourceLocation::new(file, *line);
             let what = format!("{key}: {value}");
             match key.as_str() {
                 "mcastport" => {
-                    draft.became(&at, what, format!("port {value} in the nodes' addresses"))
+                    draft.note_converted(&at, what, format!("port {value} in the nodes' addresses"))
                 }
                 "ringnumber" | "linknumber" | "bindnetaddr" | "mcastaddr" | "broadcast" | "ttl" => {
-                    draft.not_needed(&at, what, "nodes use the addresses given when they joined");
+                    draft.note_not_needed(
+                        &at,
+                        what,
+                        "nodes use the addresses given when they joined",
+                    );
                 }
-                _ => draft.not_needed(&at, what, "any reachable address of a node is used"),
+                _ => draft.note_not_needed(&at, what, "any reachable address of a node is used"),
             }
         }
     }
@@ -364,7 +387,7 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
 
 /// Maps a token timeout to a timing profile. Corosync's default is 1 s or 3 s, so other values are
 /// deliberate.
-fn profile(token_ms: u64) -> &'static str {
+fn profile_for_token(token_ms: u64) -> &'static str {
     match token_ms {
         0..=999 => "fast",
         1000..=5000 => "normal",
@@ -372,7 +395,7 @@ fn profile(token_ms: u64) -> &'static str {
     }
 }
 
-fn silence(profile: &str) -> &'static str {
+fn detection_time(profile: &str) -> &'static str {
     match profile {
         "fast" => "0.2 s",
         "wan" => "2.5 s",
@@ -380,38 +403,38 @@ fn silence(profile: &str) -> &'static str {
     }
 }
 
-fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
+fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBuilder) {
     let on = |value: &str| matches!(value, "1" | "yes" | "on");
     for (line, key, value) in &quorum.values {
-        let at = Place::new(file, *line);
+        let at = SourceLocation::new(file, *line);
         let what = format!("{key}: {value}");
         match key.as_str() {
             "two_node" if on(value) && quorum.sections.is_empty() => {
-                draft.became(
+                draft.note_converted(
                     &at,
                     what,
                     "crm cluster two-node on: the node that fences its peer continues alone. This \
                      requires fence devices; without them, add a witness",
                 );
-                draft.step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
+                draft.add_step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
                      --role witness");
             }
-            "wait_for_all" if on(value) && nodes == 2 => draft.not_needed(
+            "wait_for_all" if on(value) && nodes == 2 => draft.note_not_needed(
                 &at,
                 what,
                 "in two-node mode a starting node waits for its peer, or for crm cluster \
                  confirm-off",
             ),
             "wait_for_all" if on(value) => {
-                draft.not_needed(&at, what, "no resources start until there is quorum");
+                draft.note_not_needed(&at, what, "no resources start until there is quorum");
             }
-            "auto_tie_breaker" | "auto_tie_breaker_node" if on(value) || key.ends_with("_node") => draft.nothing(
+            "auto_tie_breaker" | "auto_tie_breaker_node" if on(value) || key.ends_with("_node") => draft.note_no_equivalent(
                 &at,
                 what,
                 "half of the votes is not a quorum; add a witness: systole token --role witness",
             ),
             "last_man_standing" | "last_man_standing_window" if on(value) || key.ends_with("_window") => draft
-                .nothing(
+                .note_no_equivalent(
                     &at,
                     what,
                     "the expected votes are not reduced when nodes fail; a learner can replace a \
@@ -419,48 +442,48 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
                      and a witness helps keep quorum",
                 ),
             "expected_votes" | "votes" => {
-                draft.not_needed(&at, what, "votes are derived from the membership");
+                draft.note_not_needed(&at, what, "votes are derived from the membership");
             }
             "allow_downscale" if on(value) => {
-                draft.not_needed(&at, what, "remove a node permanently with: crm cluster remove");
+                draft.note_not_needed(&at, what, "remove a node permanently with: crm cluster remove");
             }
-            "provider" => draft.not_needed(&at, what, "quorum is a majority of the voters"),
-            _ if !on(value) => draft.not_needed(&at, what, "it is disabled"),
-            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
+            "provider" => draft.note_not_needed(&at, what, "quorum is a majority of the voters"),
+            _ if !on(value) => draft.note_not_needed(&at, what, "it is disabled"),
+            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     for device in quorum.all("device") {
-        let at = Place::new(file, device.line);
+        let at = SourceLocation::new(file, device.line);
         let net = device.all("net").next();
         match (device.get("model"), net.and_then(|net| net.get("host"))) {
             (Some("net"), Some(host)) => {
                 let step = format!(
                     "{}   # get the token with: systole token --role witness",
-                    join_witness(host)
+                    join_witness_command(host)
                 );
-                draft.became(
+                draft.note_converted(
                     &at,
                     format!("device net {host}"),
                     format!("a witness, which votes but runs no resources: {step}"),
                 );
-                draft.step(step);
+                draft.add_step(step);
             }
-            (model, _) => draft.nothing(
+            (model, _) => draft.note_no_equivalent(
                 &at,
                 format!("device {}", model.unwrap_or("without a model")),
                 "add a small host as a witness: systole token --role witness",
             ),
         }
         for (line, key, value) in net.into_iter().flat_map(|net| &net.values) {
-            let at = Place::new(file, *line);
+            let at = SourceLocation::new(file, *line);
             match key.as_str() {
                 "host" => {}
-                "algorithm" => draft.not_needed(
+                "algorithm" => draft.note_not_needed(
                     &at,
                     format!("{key}: {value}"),
                     "a witness has one vote, and quorum is a simple majority",
                 ),
-                _ => draft.not_needed(
+                _ => draft.note_not_needed(
                     &at,
                     format!("{key}: {value}"),
                     "a witness uses the same protocol as the other nodes",
@@ -468,8 +491,8 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
             }
         }
         for heuristics in device.all("heuristics") {
-            draft.nothing(
-                &Place::new(file, heuristics.line),
+            draft.note_no_equivalent(
+                &SourceLocation::new(file, heuristics.line),
                 "heuristics",
                 "connectivity does not affect a node's vote; to move resources based on it, use \
                  ocf:pacemaker:ping with a location rule",
@@ -478,15 +501,15 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
     }
 }
 
-fn join_witness(host: &str) -> String {
+fn join_witness_command(host: &str) -> String {
     format!("systole join --name witness --address {host} TOKEN")
 }
 
 /// Reports the remaining values and subsections of a section, except those in `looked_at`.
-fn others(section: &Section, looked_at: &[&str], file: &str, draft: &mut Draft) {
+fn note_remaining(section: &Section, looked_at: &[&str], file: &str, draft: &mut ImportBuilder) {
     for (line, key, value) in &section.values {
-        let at = Place::new(file, *line);
-        draft.nothing(
+        let at = SourceLocation::new(file, *line);
+        draft.note_no_equivalent(
             &at,
             format!("{key}: {value}"),
             "not valid in this section; remove it",
@@ -494,8 +517,8 @@ fn others(section: &Section, looked_at: &[&str], file: &str, draft: &mut Draft) 
     }
     for inner in &section.sections {
         if !looked_at.contains(&"*") && !looked_at.contains(&inner.name.as_str()) {
-            let at = Place::new(file, inner.line);
-            draft.nothing(
+            let at = SourceLocation::new(file, inner.line);
+            draft.note_no_equivalent(
                 &at,
                 inner.name.as_str(),
                 "not valid in this section; remove it",

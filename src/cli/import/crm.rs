@@ -1,32 +1,32 @@
 //! Imports crm shell files: configuration statements, possibly surrounded by script commands.
 
 use crate::language::{
-    KEYWORDS, Place as Section, Statement, SyntaxError, parse_statement, statements,
+    KEYWORDS, ObjectSection as Section, Statement, SyntaxError, parse_statement, statements,
 };
 
-use super::note::{Broken, Place};
-use super::{Source, draft::Draft, options, plugins};
+use super::note::{BlockSyntaxError, SourceLocation};
+use super::{Source, draft::ImportBuilder, options, plugins};
 
 /// Script commands that only navigate, or commit what the import commits anyway.
-const AROUND: &[&str] = &[
+const NAVIGATION_COMMANDS: &[&str] = &[
     "commit", "verify", "end", "up", "cd", "bye", "exit", "quit", "back", "ptest", "show",
     "refresh",
 ];
 
-pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let text = &source.text;
-    let lines = Lines::of(text);
+    let lines = LineIndex::new(text);
     let wrong = |error: SyntaxError| {
-        let line = lines.at(error.span.start);
-        let broken = Broken::new(&source.file, line, error.message);
+        let line = lines.line_at(error.span.start);
+        let broken = BlockSyntaxError::new(&source.file, line, error.message);
         match error.help {
             Some(help) => broken.cure(help),
             None => broken.cure("correct the line; crm configure help shows the syntax"),
         }
     };
     for mut statement in statements(text).map_err(wrong)? {
-        let at = Place::new(&source.file, lines.at(statement.span.start));
-        unwrap(&mut statement, text);
+        let at = SourceLocation::new(&source.file, lines.line_at(statement.span.start));
+        strip_command_prefix(&mut statement, text);
         let Some(first) = statement.words.first().map(|word| word.text.clone()) else {
             continue;
         };
@@ -36,24 +36,24 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
             let mut object = parse_statement(&statement).map_err(wrong)?;
             let what = format!("{first} {}", object.id());
             if object.place == Section::Node {
-                draft.node(&object.element);
-                draft.not_needed(
+                draft.record_node(&object.element);
+                draft.note_not_needed(
                     &at,
                     what,
                     "nodes are added by joining; their attributes are kept",
                 );
             } else if object.place == Section::Property {
-                options::bring(&at, &mut object.element, draft)?;
+                options::upgrade_options(&at, &mut object.element, draft)?;
                 if !object.element.has_children() {
                     continue;
                 }
-                draft.became(&at, what.as_str(), format!("{what}, unchanged"));
-            } else if !plugins::tell(&at, &object.element, draft) {
-                draft.became(&at, what.as_str(), format!("{what}, unchanged"));
+                draft.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
+            } else if !plugins::note_unsupported(&at, &object.element, draft) {
+                draft.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
             }
-            draft.object(&at, object);
-        } else if AROUND.contains(&first.as_str()) {
-            draft.not_needed(&at, first, "the whole file is applied as one change");
+            draft.add_object(&at, object);
+        } else if NAVIGATION_COMMANDS.contains(&first.as_str()) {
+            draft.note_not_needed(&at, first, "the whole file is applied as one change");
         } else {
             let line: Vec<&str> = statement
                 .words
@@ -61,7 +61,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
                 .map(|word| word.text.as_str())
                 .collect();
             let line = line.join(" ");
-            draft.nothing(
+            draft.note_no_equivalent(
                 &at,
                 line.as_str(),
                 format!("not a configuration statement; run it once the cluster is up: crm {line}"),
@@ -72,7 +72,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
 }
 
 /// Strips a leading `crm` and `configure` from a statement.
-fn unwrap(statement: &mut Statement, text: &str) {
+fn strip_command_prefix(statement: &mut Statement, text: &str) {
     let front = statement
         .words
         .iter()
@@ -97,15 +97,15 @@ fn unwrap(statement: &mut Statement, text: &str) {
 
 /// Index of line offsets. A file may have thousands of lines, and every statement needs its line
 /// number.
-struct Lines(Vec<usize>);
+struct LineIndex(Vec<usize>);
 
-impl Lines {
-    fn of(text: &str) -> Self {
+impl LineIndex {
+    fn new(text: &str) -> Self {
         let ends = text.match_indices('\n').map(|(at, _)| at);
-        Lines(ends.collect())
+        LineIndex(ends.collect())
     }
 
-    fn at(&self, byte: usize) -> u32 {
+    fn line_at(&self, byte: usize) -> u32 {
         let before = self.0.partition_point(|end| *end < byte);
         u32::try_from(before + 1).unwrap_or(u32::MAX)
     }

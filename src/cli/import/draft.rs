@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::language::{
-    Document, Object, Place as Section, SyntaxError, parse_statement, statements,
+    Document, Object, ObjectSection as Section, SyntaxError, parse_statement, statements,
 };
 use crate::xml::Element;
 
 use super::handover;
-use super::note::{Broken, Note, Place, Verdict};
+use super::note::{BlockSyntaxError, ConversionResult, Note, SourceLocation};
 
 /// The import result under construction.
 #[derive(Debug, Default)]
-pub(super) struct Draft {
+pub(super) struct ImportBuilder {
     objects: Vec<Object>,
-    places: BTreeMap<String, Place>,
+    places: BTreeMap<String, SourceLocation>,
     /// Notes with their sequence numbers. They are reported by file, then line, then insertion
     /// order.
     notes: BTreeMap<Note, usize>,
@@ -26,32 +26,37 @@ pub(super) struct Draft {
     /// Nodes whose addresses are known.
     placed: BTreeSet<String>,
     /// Location of the first object; errors about the whole configuration are reported there.
-    first: Option<Place>,
+    first: Option<SourceLocation>,
 }
 
 /// The result of an import.
 #[derive(Debug)]
-pub(crate) struct Import {
+pub(crate) struct ImportResult {
     /// The objects, in the order of their files.
     pub(crate) objects: Vec<Object>,
     /// A note for every input line.
     pub(crate) notes: Vec<Note>,
     /// Manual steps needed in addition to the configuration, in order.
     pub(crate) steps: Vec<String>,
-    places: BTreeMap<String, Place>,
-    first: Option<Place>,
+    places: BTreeMap<String, SourceLocation>,
+    first: Option<SourceLocation>,
 }
 
-impl Draft {
-    pub(super) fn of(files: impl Iterator<Item = String>) -> Self {
-        Draft {
+impl ImportBuilder {
+    pub(super) fn new(files: impl Iterator<Item = String>) -> Self {
+        ImportBuilder {
             files: files.collect(),
-            ..Draft::default()
+            ..ImportBuilder::default()
         }
     }
 
     /// Adds a note, ignoring duplicates.
-    pub(super) fn note(&mut self, at: &Place, what: impl Into<String>, verdict: Verdict) {
+    pub(super) fn note(
+        &mut self,
+        at: &SourceLocation,
+        what: impl Into<String>,
+        verdict: ConversionResult,
+    ) {
         let note = Note {
             at: at.clone(),
             what: what.into(),
@@ -64,37 +69,42 @@ impl Draft {
         self.notes.entry(note).or_insert(number);
     }
 
-    pub(super) fn became(&mut self, at: &Place, what: impl Into<String>, new: impl Into<String>) {
-        self.note(at, what, Verdict::Became(new.into()));
+    pub(super) fn note_converted(
+        &mut self,
+        at: &SourceLocation,
+        what: impl Into<String>,
+        new: impl Into<String>,
+    ) {
+        self.note(at, what, ConversionResult::Became(new.into()));
     }
 
-    pub(super) fn not_needed(
+    pub(super) fn note_not_needed(
         &mut self,
-        at: &Place,
+        at: &SourceLocation,
         what: impl Into<String>,
         why: impl Into<String>,
     ) {
-        self.note(at, what, Verdict::NotNeeded(why.into()));
+        self.note(at, what, ConversionResult::NotNeeded(why.into()));
     }
 
-    pub(super) fn nothing(
+    pub(super) fn note_no_equivalent(
         &mut self,
-        at: &Place,
+        at: &SourceLocation,
         what: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        self.note(at, what, Verdict::NoEquivalent(instead.into()));
+        self.note(at, what, ConversionResult::NoEquivalent(instead.into()));
     }
 
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
-    pub(super) fn guessed(&mut self, at: &Place) {
+    pub(super) fn note_guessed_encoding(&mut self, at: &SourceLocation) {
         let new =
             "the file is not valid UTF-8 and was read as Latin-1: check its non-ASCII characters";
-        self.became(at, "encoding", new);
+        self.note_converted(at, "encoding", new);
     }
 
     /// Records a node named in a configuration.
-    pub(super) fn node(&mut self, element: &Element) {
+    pub(super) fn record_node(&mut self, element: &Element) {
         let of = |name| element.get(name).unwrap_or_default().to_owned();
         self.nodes.push((of("id"), of("uname")));
     }
@@ -107,27 +117,27 @@ impl Draft {
     }
 
     /// Adds the step that creates a node.
-    pub(super) fn place(&mut self, name: &str, step: &str) {
+    pub(super) fn add_node_step(&mut self, name: &str, step: &str) {
         self.placed.insert(name.to_owned());
-        self.step(step);
+        self.add_step(step);
     }
 
     /// Adds a manual step.
-    pub(super) fn step(&mut self, step: impl Into<String>) {
+    pub(super) fn add_step(&mut self, step: impl Into<String>) {
         let step = step.into();
         if !self.steps.contains(&step) {
             self.steps.push(step);
         }
     }
 
-    pub(super) fn object(&mut self, at: &Place, object: Object) {
+    pub(super) fn add_object(&mut self, at: &SourceLocation, object: Object) {
         self.first.get_or_insert_with(|| at.clone());
         self.places.insert(object.id().to_owned(), at.clone());
         self.objects.push(object);
     }
 
     /// Adds a manual step before all others.
-    pub(super) fn first_step(&mut self, step: impl Into<String>) {
+    pub(super) fn prepend_step(&mut self, step: impl Into<String>) {
         let step = step.into();
         if !self.steps.contains(&step) {
             self.steps.insert(0, step);
@@ -135,14 +145,18 @@ impl Draft {
     }
 
     /// Adds a generated crm shell statement.
-    pub(super) fn statement(&mut self, at: &Place, line: &str) -> Result<(), Broken> {
+    pub(super) fn add_statement(
+        &mut self,
+        at: &SourceLocation,
+        line: &str,
+    ) -> Result<(), BlockSyntaxError> {
         let wrong = |error: SyntaxError| {
-            let broken = Broken::at(at, format!("{} (in: {line})", error.message));
+            let broken = BlockSyntaxError::at(at, format!("{} (in: {line})", error.message));
             broken.cure("use a simpler name")
         };
         for statement in statements(line).map_err(wrong)? {
             let object = parse_statement(&statement).map_err(wrong)?;
-            self.object(at, object);
+            self.add_object(at, object);
         }
         Ok(())
     }
@@ -163,7 +177,7 @@ impl Draft {
     }
 
     /// Whether an imported file defined a fence device.
-    pub(super) fn has_device(&self) -> bool {
+    pub(super) fn has_fence_device(&self) -> bool {
         let elements = self
             .objects
             .iter()
@@ -173,16 +187,16 @@ impl Draft {
             .any(|it| it.get("class") == Some("stonith"))
     }
 
-    pub(super) fn finish(mut self) -> Import {
+    pub(super) fn finish(mut self) -> ImportResult {
         for (_, name) in std::mem::take(&mut self.nodes) {
             if !self.placed.contains(&name) {
-                self.step(super::corosync::join(&name, "ADDRESS"));
+                self.add_step(super::corosync::join_command(&name, "ADDRESS"));
             }
         }
         let files: BTreeMap<&String, usize> = self.files.iter().zip(0..).collect();
         let mut notes: Vec<(Note, usize)> = self.notes.into_iter().collect();
         notes.sort_by_key(|(note, number)| (files.get(&note.at.file), note.at.line, *number));
-        Import {
+        ImportResult {
             objects: self.objects,
             notes: notes.into_iter().map(|(note, _)| note).collect(),
             steps: self.steps,
@@ -197,31 +211,34 @@ fn is_bare_node(section: Section, element: &Element) -> bool {
     section == Section::Node && !element.has_children()
 }
 
-impl Import {
+impl ImportResult {
     /// Adds the objects to a configuration. Resources that provide the same addresses with another
     /// agent are set to stopped; returns their names.
-    pub(crate) fn put_into(&self, document: &mut Document) -> Result<Vec<String>, Broken> {
+    pub(crate) fn apply_to(
+        &self,
+        document: &mut Document,
+    ) -> Result<Vec<String>, BlockSyntaxError> {
         let mut changed = document.clone();
-        let stopped =
-            handover::put(&mut changed, &self.objects).map_err(|error| self.wrong(error))?;
+        let stopped = handover::add_with_handover(&mut changed, &self.objects)
+            .map_err(|error| self.locate_error(error))?;
         *document = changed;
         Ok(stopped)
     }
 
     /// Renders the configuration in crm shell syntax. Nodes are created by joining, so only nodes
     /// with attributes are included.
-    pub(crate) fn text(&self) -> Result<String, Broken> {
+    pub(crate) fn text(&self) -> Result<String, BlockSyntaxError> {
         let mut document = Document::new(Element::new("configuration"));
-        self.put_into(&mut document)?;
+        self.apply_to(&mut document)?;
         Ok(document.show(|section, element| !is_bare_node(section, element)))
     }
 
     /// Reports a consistency error at the source line of the affected object.
-    fn wrong(&self, error: SyntaxError) -> Broken {
+    fn locate_error(&self, error: SyntaxError) -> BlockSyntaxError {
         let about = error.message.split(':').next().unwrap_or_default();
         let at = self.places.get(about).or(self.first.as_ref());
-        let nowhere = Place::new("import", 0);
-        let broken = Broken::at(at.unwrap_or(&nowhere), error.message.clone());
+        let nowhere = SourceLocation::new("import", 0);
+        let broken = BlockSyntaxError::at(at.unwrap_or(&nowhere), error.message.clone());
         match error.help {
             Some(help) => broken.cure(help),
             None if error.message.contains("there is no") => broken.cure(

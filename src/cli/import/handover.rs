@@ -6,18 +6,18 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::language::{Document, Mode, Object, Place, SyntaxError, parse_all};
+use crate::language::{Document, Mode, Object, ObjectSection, SyntaxError, parse_all};
 use crate::xml::Element;
 
 /// A resource that holds addresses.
-struct Holder {
+struct AddressHolder {
     id: String,
     speaks: bool,
     addresses: BTreeSet<IpAddr>,
 }
 
 /// Returns the addresses of a `vrrp` or `IPaddr2` primitive.
-fn holder(element: &Element) -> Option<Holder> {
+fn address_holder(element: &Element) -> Option<AddressHolder> {
     let speaks = match element.get("type") {
         Some("vrrp") => true,
         Some("IPaddr2") => false,
@@ -31,7 +31,7 @@ fn holder(element: &Element) -> Option<Holder> {
         .flat_map(|value| value.split(','));
     // Each entry is an address, optionally followed by a prefix length and options.
     let addresses = all.filter_map(|text| text.trim().split([' ', '/']).next()?.parse().ok());
-    Some(Holder {
+    Some(AddressHolder {
         id: element.id()?.to_owned(),
         speaks,
         addresses: addresses.collect(),
@@ -39,7 +39,7 @@ fn holder(element: &Element) -> Option<Holder> {
 }
 
 /// Returns the group that contains this resource, or the resource itself.
-fn whole(document: &Document, id: &str) -> String {
+fn group_or_self(document: &Document, id: &str) -> String {
     let objects = document.objects();
     let groups = objects.iter().filter(|(_, element)| element.is("group"));
     let mut around =
@@ -57,18 +57,28 @@ fn is_stopped(element: &Element) -> bool {
 
 /// Adds the objects. Resources that hold the same addresses with the other agent are stopped before
 /// the new ones start; returns their names.
-pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<String>, SyntaxError> {
+pub(super) fn add_with_handover(
+    document: &mut Document,
+    objects: &[Object],
+) -> Result<Vec<String>, SyntaxError> {
     document.put_all(objects.to_vec(), Mode::Update)?;
     let is_new = |id: &str| objects.iter().any(|object| object.id() == id);
     let known = document.objects();
-    let all = known.iter().filter_map(|(_, element)| holder(element));
-    let (new, old): (Vec<Holder>, Vec<Holder>) = all.partition(|holder| is_new(&holder.id));
+    let all = known
+        .iter()
+        .filter_map(|(_, element)| address_holder(element));
+    let (new, old): (Vec<AddressHolder>, Vec<AddressHolder>) =
+        all.partition(|holder| is_new(&holder.id));
     let mut pairs: Vec<(String, String)> = Vec::new();
     for old in &old {
-        let takes =
-            |new: &&Holder| new.speaks != old.speaks && !new.addresses.is_disjoint(&old.addresses);
+        let takes = |new: &&AddressHolder| {
+            new.speaks != old.speaks && !new.addresses.is_disjoint(&old.addresses)
+        };
         if let Some(new) = new.iter().find(takes) {
-            let pair = (whole(document, &old.id), whole(document, &new.id));
+            let pair = (
+                group_or_self(document, &old.id),
+                group_or_self(document, &new.id),
+            );
             if !pairs.contains(&pair) {
                 pairs.push(pair);
             }
@@ -77,7 +87,7 @@ pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<Str
     // Also stop the route resources that are tied to a replaced speaker.
     for (_, location) in known
         .iter()
-        .filter(|(place, _)| *place == Place::Constraint)
+        .filter(|(place, _)| *place == ObjectSection::Constraint)
     {
         let Some(rsc) = location.get("rsc").filter(|rsc| !is_new(rsc)) else {
             continue;
@@ -85,7 +95,7 @@ pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<Str
         let mut attributes = location.descendants().filter_map(|it| it.get("attribute"));
         let speaker = attributes.find_map(|name| name.strip_prefix("vrrp-"));
         let with = speaker.and_then(|speaker| {
-            let speaker = whole(document, speaker);
+            let speaker = group_or_self(document, speaker);
             let (_, new) = pairs.iter().find(|(old, _)| *old == speaker)?;
             Some((rsc.to_owned(), new.clone()))
         });

@@ -4,7 +4,7 @@ use crate::language::KEYWORDS;
 
 /// The file types that can be imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Kind {
+pub enum ImportFormat {
     /// A Pacemaker CIB as XML
     Cib,
     /// A crm shell file
@@ -15,8 +15,8 @@ pub enum Kind {
     Keepalived,
 }
 
-const COROSYNC: &[&str] = &["totem", "nodelist", "quorum", "logging", "qb", "service"];
-const KEEPALIVED: &[&str] = &[
+const COROSYNC_KEYWORDS: &[&str] = &["totem", "nodelist", "quorum", "logging", "qb", "service"];
+const KEEPALIVED_KEYWORDS: &[&str] = &[
     "vrrp_",
     "global_defs",
     "virtual_server",
@@ -31,27 +31,30 @@ const KEEPALIVED: &[&str] = &[
     "$",
 ];
 
-impl Kind {
+impl ImportFormat {
     /// Detects the type from the first line that identifies one.
-    pub(crate) fn of(text: &str) -> Option<Kind> {
+    pub(crate) fn detect(text: &str) -> Option<ImportFormat> {
         if text
             .trim_start_matches('\u{feff}')
             .trim_start()
             .starts_with('<')
         {
-            return Some(Kind::Cib);
+            return Some(ImportFormat::Cib);
         }
         text.lines().find_map(|line| {
             let line = line.trim();
             let word = line.split([' ', '\t', '{']).next().unwrap_or_default();
             if word.is_empty() || word.starts_with(['#', '!']) {
                 None
-            } else if COROSYNC.contains(&word) {
-                Some(Kind::Corosync)
-            } else if KEEPALIVED.iter().any(|known| word.starts_with(known)) {
-                Some(Kind::Keepalived)
+            } else if COROSYNC_KEYWORDS.contains(&word) {
+                Some(ImportFormat::Corosync)
+            } else if KEEPALIVED_KEYWORDS
+                .iter()
+                .any(|known| word.starts_with(known))
+            {
+                Some(ImportFormat::Keepalived)
             } else if KEYWORDS.contains(&word) || matches!(word, "configure" | "crm" | "cib") {
-                Some(Kind::Crm)
+                Some(ImportFormat::Crm)
             } else {
                 None
             }

@@ -1,6 +1,6 @@
 //! Imports the configuration of other software, with a note on how each line was converted.
 //! Inputs: the text of CIBs, crm shell files, `corosync.conf` and `keepalived.conf`.
-//! Outputs: `Import`: configuration objects, per-line notes and manual steps.
+//! Outputs: `ImportResult`: configuration objects, per-line notes and manual steps.
 //! Side effects: none; pure. The caller supplies included files.
 
 mod cib;
@@ -15,13 +15,13 @@ mod options;
 mod plugins;
 mod quotes;
 
-pub(crate) use draft::Import;
-pub(crate) use kind::Kind;
-pub(crate) use note::{Broken, Note};
+pub(crate) use draft::ImportResult;
+pub(crate) use kind::ImportFormat;
+pub(crate) use note::{BlockSyntaxError, Note};
 
 use crate::blocks::Include;
-use draft::Draft;
-use note::Place;
+use draft::ImportBuilder;
+use note::SourceLocation;
 
 /// An input file.
 #[derive(Debug, Clone)]
@@ -33,13 +33,13 @@ pub(crate) struct Source {
     /// The first line that is not valid UTF-8, if the file was read as Latin-1 as a fallback.
     pub(crate) guessed_from_line: Option<u32>,
     /// The file type; detected from the content if not given.
-    pub(crate) kind: Option<Kind>,
+    pub(crate) kind: Option<ImportFormat>,
     /// The node that the file applies to, for per-node files.
     pub(crate) node: Option<String>,
 }
 
 /// Context supplied by the caller.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct ImportContext<'a> {
     /// The local host name, used for files that name no node.
     pub(crate) here: &'a str,
     /// Directory of the built-in alert agents.
@@ -51,49 +51,54 @@ pub(crate) struct Surroundings<'a> {
 }
 
 /// Imports all files into one configuration.
-pub(crate) fn import(sources: &[Source], around: &Surroundings<'_>) -> Result<Import, Broken> {
+pub(crate) fn import(
+    sources: &[Source],
+    around: &ImportContext<'_>,
+) -> Result<ImportResult, BlockSyntaxError> {
     let files = sources.iter().map(|source| source.file.clone());
-    let mut draft = Draft::of(files);
-    let mut read: Vec<(Kind, Source)> = Vec::new();
+    let mut draft = ImportBuilder::new(files);
+    let mut read: Vec<(ImportFormat, Source)> = Vec::new();
     for source in sources {
         let mut source = source.clone();
         // Convert CR line endings, or the whole file would be one line.
         if !source.text.contains('\n') {
             source.text = source.text.replace('\r', "\n");
         }
-        let kind = source.kind.or_else(|| Kind::of(&source.text));
+        let kind = source.kind.or_else(|| ImportFormat::detect(&source.text));
         let Some(kind) = kind else {
-            return Err(Broken::new(&source.file, 1, "cannot detect the file type")
-                .cure("specify it with --kind cib, crm, corosync or keepalived"));
+            return Err(
+                BlockSyntaxError::new(&source.file, 1, "cannot detect the file type")
+                    .cure("specify it with --kind cib, crm, corosync or keepalived"),
+            );
         };
         if let Some(line) = source.guessed_from_line {
-            draft.guessed(&Place::new(&source.file, line));
+            draft.note_guessed_encoding(&SourceLocation::new(&source.file, line));
         }
-        if kind != Kind::Cib {
-            quotes::straighten(&mut source, &mut draft);
+        if kind != ImportFormat::Cib {
+            quotes::straighten_quotes(&mut source, &mut draft);
         }
         read.push((kind, source));
     }
-    let all = |wanted: Kind| {
+    let all = |wanted: ImportFormat| {
         let read = read.iter().filter(move |(kind, _)| *kind == wanted);
         read.map(|(_, source)| source)
     };
-    for source in all(Kind::Cib) {
+    for source in all(ImportFormat::Cib) {
         cib::read(source, &mut draft)?;
     }
-    for source in all(Kind::Crm) {
+    for source in all(ImportFormat::Crm) {
         crm::read(source, &mut draft)?;
     }
     // Read after the configurations above, which map its node ids to names.
-    for source in all(Kind::Corosync) {
+    for source in all(ImportFormat::Corosync) {
         corosync::read(source, &mut draft)?;
     }
     // Each of these files applies to one node; together they form one configuration.
-    let keepalived: Vec<&Source> = all(Kind::Keepalived).collect();
+    let keepalived: Vec<&Source> = all(ImportFormat::Keepalived).collect();
     if let (true, true, Some(source)) = (around.is_mixed, keepalived.is_empty(), sources.first()) {
         let text = "--mixed is for hosts that still run keepalived, but none of these files is a \
              keepalived configuration";
-        return Err(Broken::new(&source.file, 1, text)
+        return Err(BlockSyntaxError::new(&source.file, 1, text)
             .cure("omit --mixed, or specify the keepalived.conf of each host"));
     }
     keepalived::read(&keepalived, around, &mut draft)?;

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-pub(crate) use crate::blocks::{Broken, Place};
+pub(crate) use crate::blocks::{BlockSyntaxError, SourceLocation};
 
 /// The conversion result of an item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Verdict {
+pub(crate) enum ConversionResult {
     /// It was converted to this.
     Became(String),
     /// It is not needed, for this reason.
@@ -15,20 +15,22 @@ pub(crate) enum Verdict {
     NoEquivalent(String),
 }
 
-impl Verdict {
+impl ConversionResult {
     /// Returns the short label of the verdict.
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
-            Verdict::Became(_) => "became",
-            Verdict::NotNeeded(_) => "not needed",
-            Verdict::NoEquivalent(_) => "no equivalent",
+            ConversionResult::Became(_) => "became",
+            ConversionResult::NotNeeded(_) => "not needed",
+            ConversionResult::NoEquivalent(_) => "no equivalent",
         }
     }
 
     /// Returns the explanation.
     pub(crate) fn text(&self) -> &str {
         match self {
-            Verdict::Became(text) | Verdict::NotNeeded(text) | Verdict::NoEquivalent(text) => text,
+            ConversionResult::Became(text)
+            | ConversionResult::NotNeeded(text)
+            | ConversionResult::NoEquivalent(text) => text,
         }
     }
 }
@@ -37,16 +39,16 @@ impl Verdict {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Note {
     /// The source location.
-    pub(crate) at: Place,
+    pub(crate) at: SourceLocation,
     /// The item as written in its file.
     pub(crate) what: String,
     /// The conversion result.
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: ConversionResult,
 }
 
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (word, text) = (self.verdict.word(), self.verdict.text());
+        let (word, text) = (self.verdict.label(), self.verdict.text());
         write!(f, "{}: {}: {word}: {text}", self.at, self.what)
     }
 }

@@ -5,21 +5,21 @@ use crate::cib::upgrade;
 use crate::language::value_text;
 use crate::xml::Element;
 
-use super::draft::Draft;
-use super::note::{Broken, Place};
+use super::draft::ImportBuilder;
+use super::note::{BlockSyntaxError, SourceLocation};
 
 /// The last schema that supports the legacy names.
-const BEFORE: &str = "pacemaker-2.10";
+const LAST_LEGACY_SCHEMA: &str = "pacemaker-2.10";
 
 /// An option's section, name and value in the current schema.
-struct Today {
+struct UpgradedOption {
     section: String,
     name: String,
     value: String,
 }
 
 /// Upgrades an option from `schema`; `None` if it was removed.
-fn today(pair: &Element, schema: &str) -> Option<Today> {
+fn upgrade_option(pair: &Element, schema: &str) -> Option<UpgradedOption> {
     let set = Element::new("cluster_property_set")
         .with("id", "set")
         .with_child(pair.clone());
@@ -35,7 +35,7 @@ fn today(pair: &Element, schema: &str) -> Option<Today> {
         pairs.map(move |pair| (section.tag(), pair))
     });
     let (section, pair) = pairs.next()?;
-    Some(Today {
+    Some(UpgradedOption {
         section: section.to_owned(),
         name: pair.get("name")?.to_owned(),
         value: pair.get("value").unwrap_or_default().to_owned(),
@@ -43,14 +43,19 @@ fn today(pair: &Element, schema: &str) -> Option<Today> {
 }
 
 /// Adds a note if the option was moved to another section or removed. Returns whether it was.
-pub(super) fn tell(at: &Place, pair: &Element, schema: &str, draft: &mut Draft) -> bool {
+pub(super) fn note_moved_or_removed(
+    at: &SourceLocation,
+    pair: &Element,
+    schema: &str,
+    draft: &mut ImportBuilder,
+) -> bool {
     let (name, value) = (pair.get("name"), pair.get("value").unwrap_or_default());
     let what = format!("{}={value}", name.unwrap_or_default());
-    match today(pair, schema) {
-        None => draft.not_needed(at, what, "obsolete; left out"),
+    match upgrade_option(pair, schema) {
+        None => draft.note_not_needed(at, what, "obsolete; left out"),
         Some(new) if new.section != "crm_config" => {
             let (section, name, value) = (new.section, new.name, new.value);
-            draft.became(at, what, format!("{section} {name}={value}"));
+            draft.note_converted(at, what, format!("{section} {name}={value}"));
         }
         Some(_) => return false,
     }
@@ -59,23 +64,27 @@ pub(super) fn tell(at: &Place, pair: &Element, schema: &str, draft: &mut Draft) 
 
 /// Upgrades the options of a statement. crm shell files declare no schema, so legacy names keep
 /// their legacy meaning.
-pub(super) fn bring(at: &Place, set: &mut Element, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn upgrade_options(
+    at: &SourceLocation,
+    set: &mut Element,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let pairs: Vec<Element> = set.children_named("nvpair").cloned().collect();
     for pair in pairs {
         let Some(name) = pair.get("name") else {
             continue;
         };
-        let new = today(&pair, BEFORE);
+        let new = upgrade_option(&pair, LAST_LEGACY_SCHEMA);
         if new
             .as_ref()
             .is_some_and(|new| new.section == "crm_config" && new.name == name)
         {
             continue;
         }
-        if !tell(at, &pair, BEFORE, draft)
+        if !note_moved_or_removed(at, &pair, LAST_LEGACY_SCHEMA, draft)
             && let Some(new) = &new
         {
-            draft.became(at, name, format!("the same option, now named {}", new.name));
+            draft.note_converted(at, name, format!("the same option, now named {}", new.name));
         }
         set.retain_children(|it| it.get("name") != Some(name));
         if let Some(new) = new {
@@ -84,7 +93,7 @@ pub(super) fn bring(at: &Place, set: &mut Element, draft: &mut Draft) -> Result<
                 section => section,
             };
             let line = format!("{section} {}={}", new.name, value_text(&new.value));
-            draft.statement(at, &line)?;
+            draft.add_statement(at, &line)?;
         }
     }
     Ok(())

@@ -5,23 +5,27 @@ use crate::{
     xml::Element,
 };
 
-use super::draft::Draft;
-use super::note::Place;
+use super::draft::ImportBuilder;
+use super::note::SourceLocation;
 
 /// Adds a note with the alternative for each unsupported resource. Returns whether there was one.
-pub(super) fn tell(at: &Place, element: &Element, draft: &mut Draft) -> bool {
+pub(super) fn note_unsupported(
+    at: &SourceLocation,
+    element: &Element,
+    draft: &mut ImportBuilder,
+) -> bool {
     let mut found = false;
     for device in element.descendants() {
         let kind = device.get("type").unwrap_or_default();
-        if let Some(why) = corosync::needed(device) {
+        if let Some(why) = corosync::why_requires_corosync(device) {
             let name = device.id().unwrap_or_default();
-            let text = format!("{why}; instead, {}", corosync::INSTEAD);
-            draft.nothing(at, format!("{kind} of {name}"), text);
+            let text = format!("{why}; instead, {}", corosync::ALTERNATIVE_HINT);
+            draft.note_no_equivalent(at, format!("{kind} of {name}"), text);
             found = true;
             continue;
         }
         let instead = match device.get("class") {
-            Some("stonith") => glue_plugins::instead(kind),
+            Some("stonith") => glue_plugins::replacement_for(kind),
             _ => None,
         };
         let Some(instead) = instead else {
@@ -32,7 +36,7 @@ pub(super) fn tell(at: &Place, element: &Element, draft: &mut Draft) -> bool {
             "cluster-glue plugins are not supported, so the device will not start; use instead: \
              {instead}"
         );
-        draft.nothing(at, format!("stonith:{kind} of {name}"), text);
+        draft.note_no_equivalent(at, format!("stonith:{kind} of {name}"), text);
         found = true;
     }
     found

@@ -2,25 +2,25 @@
 //! Parsers treat them as ordinary characters, which makes the value invalid.
 
 use super::Source;
-use super::draft::Draft;
-use super::note::Place;
+use super::draft::ImportBuilder;
+use super::note::SourceLocation;
 
-const OPEN: &[char] = &['“', '”', '„', '‟', '«', '»', '‘', '’', '‚'];
+const TYPOGRAPHIC_QUOTES: &[char] = &['“', '”', '„', '‟', '«', '»', '‘', '’', '‚'];
 
 /// Replaces pairs of typographic quotes around words with plain quotes, adding a note for each.
-pub(super) fn straighten(source: &mut Source, draft: &mut Draft) {
-    if !source.text.contains(OPEN) {
+pub(super) fn straighten_quotes(source: &mut Source, draft: &mut ImportBuilder) {
+    if !source.text.contains(TYPOGRAPHIC_QUOTES) {
         return;
     }
     let mut text = String::with_capacity(source.text.len());
     for (number, line) in (1..).zip(source.text.split_inclusive('\n')) {
         let mut rest = line;
         while let Some((from, to)) = next_pair(rest) {
-            let (open, close) = (width(rest, from), width(rest, to));
+            let (open, close) = (char_len_at(rest, from), char_len_at(rest, to));
             let inner = &rest[from + open..to];
-            let place = Place::new(&source.file, number);
+            let place = SourceLocation::new(&source.file, number);
             let quoted = &rest[from..to + close];
-            draft.became(&place, quoted, format!("\"{inner}\", with plain quotes"));
+            draft.note_converted(&place, quoted, format!("\"{inner}\", with plain quotes"));
             text.push_str(&rest[..from]);
             text.push_str(&format!("\"{inner}\""));
             rest = &rest[to + close..];
@@ -30,7 +30,7 @@ pub(super) fn straighten(source: &mut Source, draft: &mut Draft) {
     source.text = text;
 }
 
-fn width(text: &str, at: usize) -> usize {
+fn char_len_at(text: &str, at: usize) -> usize {
     text[at..].chars().next().map_or(0, char::len_utf8)
 }
 
@@ -49,7 +49,7 @@ fn next_pair(line: &str) -> Option<(usize, usize)> {
             (Some(_), _) => {}
             // Text that contains plain quotes cannot be wrapped in them.
             (None, Some(_)) if c == '"' => return None,
-            (None, Some(from)) if OPEN.contains(&c) => {
+            (None, Some(from)) if TYPOGRAPHIC_QUOTES.contains(&c) => {
                 let next = line[at + c.len_utf8()..].chars().next();
                 if next.is_none_or(|next| next.is_whitespace() || ";\\{}#".contains(next)) {
                     return Some((from, at));
@@ -57,7 +57,9 @@ fn next_pair(line: &str) -> Option<(usize, usize)> {
             }
             (None, Some(_)) => {}
             (None, None) if "\"'".contains(c) => quote = Some(c),
-            (None, None) if OPEN.contains(&c) && (before.is_whitespace() || before == '=') => {
+            (None, None)
+                if TYPOGRAPHIC_QUOTES.contains(&c) && (before.is_whitespace() || before == '=') =>
+            {
                 open = Some(at);
             }
             (None, None) => {}

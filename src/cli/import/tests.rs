@@ -1,5 +1,5 @@
 use super::*;
-use crate::blocks::Text;
+use crate::blocks::IncludedFile;
 
 use crate::language::{Document, Mode, parse_all};
 use crate::xml::Element;
@@ -14,12 +14,12 @@ pub(super) fn source(file: &str, text: &str) -> Source {
     }
 }
 
-fn nothing(_: &str, pattern: &str) -> Result<Vec<Text>, String> {
+fn nothing(_: &str, pattern: &str) -> Result<Vec<IncludedFile>, String> {
     Err(format!("{pattern} is not there"))
 }
 
-pub(super) fn around() -> Surroundings<'static> {
-    Surroundings {
+pub(super) fn around() -> ImportContext<'static> {
+    ImportContext {
         here: "here",
         alerts: "/agents",
         is_mixed: false,
@@ -27,12 +27,12 @@ pub(super) fn around() -> Surroundings<'static> {
     }
 }
 
-pub(super) fn imported(sources: &[Source]) -> Import {
+pub(super) fn imported(sources: &[Source]) -> ImportResult {
     import(sources, &around()).unwrap_or_else(|broken| panic!("{broken}"))
 }
 
 /// Returns the imported configuration after checking that the crm shell parser accepts it.
-pub(super) fn text(import: &Import) -> String {
+pub(super) fn text(import: &ImportResult) -> String {
     let text = import.text().unwrap_or_else(|broken| panic!("{broken}"));
     let objects = parse_all(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
     let mut document = Document::new(Element::new("configuration"));
@@ -42,7 +42,7 @@ pub(super) fn text(import: &Import) -> String {
     text
 }
 
-pub(super) fn broken(text: &str, kind: Kind) -> String {
+pub(super) fn broken(text: &str, kind: ImportFormat) -> String {
     let source = Source {
         kind: Some(kind),
         ..source("f", text)
@@ -54,13 +54,13 @@ pub(super) fn broken(text: &str, kind: Kind) -> String {
 }
 
 /// Returns `LINE VERDICT` for each note whose item starts with `what`.
-pub(super) fn told(import: &Import, what: &str) -> Vec<String> {
+pub(super) fn told(import: &ImportResult, what: &str) -> Vec<String> {
     let about = import
         .notes
         .iter()
         .filter(|note| note.what.starts_with(what));
     about
-        .map(|note| format!("{} {}", note.at.line, note.verdict.word()))
+        .map(|note| format!("{} {}", note.at.line, note.verdict.label()))
         .collect()
 }
 
@@ -145,7 +145,7 @@ fn corosync_errors_report_line_numbers() {
             "f:2: this node has no ring0_addr",
         ),
     ] {
-        let told = broken(text, Kind::Corosync);
+        let told = broken(text, ImportFormat::Corosync);
         assert!(told.starts_with(says), "{told}");
     }
 }
@@ -222,7 +222,7 @@ fn cib_errors_report_line_numbers() {
             "f:2: <primitive> is not allowed in <nodes>",
         ),
     ] {
-        let told = broken(text, Kind::Cib);
+        let told = broken(text, ImportFormat::Cib);
         assert!(told.starts_with(says), "{told}");
     }
 }
@@ -252,7 +252,7 @@ fn crm_script_imports_its_configuration() {
             "f:2: g: there is no resource \"c\"",
         ),
     ] {
-        let told = broken(script, Kind::Crm);
+        let told = broken(script, ImportFormat::Crm);
         assert!(told.starts_with(says), "{told}");
     }
 }
@@ -273,7 +273,7 @@ fn accepts_legacy_cib_without_status() {
     let new = "rsc_defaults resource-stickiness=100".to_owned();
     assert_eq!(
         stickiness.map(|note| &note.verdict),
-        Some(&note::Verdict::Became(new))
+        Some(&note::ConversionResult::Became(new))
     );
     assert_eq!(told(&read, "expected-quorum-votes"), ["3 not needed"]);
     assert_eq!(told(&read, "stonith:external/sbd"), ["4 no equivalent"]);
@@ -357,21 +357,21 @@ fn unnamed_nodes_take_names_from_cib() {
 
 #[test]
 fn detects_file_type_from_content() {
-    assert_eq!(Kind::of(OLD_CIB), Some(Kind::Cib));
-    assert_eq!(Kind::of(TWO), Some(Kind::Corosync));
+    assert_eq!(ImportFormat::detect(OLD_CIB), Some(ImportFormat::Cib));
+    assert_eq!(ImportFormat::detect(TWO), Some(ImportFormat::Corosync));
     assert_eq!(
-        Kind::of("! a comment\nglobal_defs {\n}\n"),
-        Some(Kind::Keepalived)
+        ImportFormat::detect("! a comment\nglobal_defs {\n}\n"),
+        Some(ImportFormat::Keepalived)
     );
     assert_eq!(
-        Kind::of("@lb1 vrrp_instance A {\n}\n"),
-        Some(Kind::Keepalived)
+        ImportFormat::detect("@lb1 vrrp_instance A {\n}\n"),
+        Some(ImportFormat::Keepalived)
     );
     assert_eq!(
-        Kind::of("# a comment\nprimitive a ocf:x:y\n"),
-        Some(Kind::Crm)
+        ImportFormat::detect("# a comment\nprimitive a ocf:x:y\n"),
+        Some(ImportFormat::Crm)
     );
-    assert_eq!(Kind::of("Dear reader,\n"), None);
+    assert_eq!(ImportFormat::detect("Dear reader,\n"), None);
 }
 
 /// Arbitrary input never panics, and the output can be parsed again.
@@ -436,7 +436,7 @@ fn arbitrary_text_is_imported_or_rejected() {
     let texts = prop::collection::vec(words, 0..60).prop_map(|words| words.concat());
     let any = prop_oneof![texts, ".{0,80}"];
     proptest!(ProptestConfig::with_cases(400), |(text in any)| {
-        for kind in [Kind::Cib, Kind::Crm, Kind::Corosync, Kind::Keepalived] {
+        for kind in [ImportFormat::Cib, ImportFormat::Crm, ImportFormat::Corosync, ImportFormat::Keepalived] {
             let source = Source { kind: Some(kind), ..source("f", &text) };
             if let Ok(import) = import(&[source], &around())
                 && let Ok(text) = import.text()

@@ -5,18 +5,18 @@
 use std::io::{Read as _, Write as _};
 
 use crate::{
-    attributes::{Answer, Refusal, Request, Wait, Which},
+    attributes::{AckMode, AttributeRejection, AttributeResponse, AttributeSelector, Request},
     decode,
     failure::Failure,
     ops::{
-        attribute::{self, known},
+        attribute::{self, resolve_node},
         attribute_manager,
         node::attribute_node,
         object,
     },
     terms::{CrmExit, NodeName, span},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -49,7 +49,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Do {
+enum AttrdAction {
     Update,
     Both,
     Delay,
@@ -60,24 +60,24 @@ enum Do {
 }
 
 #[derive(Default)]
-struct Asked {
+struct AttrdArgs {
     name: Option<String>,
     pattern: Option<String>,
     node: Option<String>,
     value: Option<String>,
-    command: Option<Do>,
+    command: Option<AttrdAction>,
     all: bool,
     delay: Option<String>,
     set: Option<String>,
     private: bool,
-    wait: Wait,
+    wait: AckMode,
     xml: bool,
 }
 
 /// `attrd_updater`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked::default();
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = AttrdArgs::default();
     while let Some((option, given)) = options.next()? {
         match option {
             "help" => {
@@ -88,27 +88,27 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "name" => asked.name = Some(given),
             "pattern" => asked.pattern = Some(given),
             "node" => asked.node = Some(given),
-            "update" => (asked.command, asked.value) = (Some(Do::Update), Some(given)),
-            "update-both" => (asked.command, asked.value) = (Some(Do::Both), Some(given)),
-            "update-delay" => asked.command = Some(Do::Delay),
-            "query" => asked.command = Some(Do::Query),
-            "delete" => asked.command = Some(Do::Delete),
-            "lines" => asked.command = Some(Do::Lines),
-            "refresh" => asked.command = Some(Do::Refresh),
+            "update" => (asked.command, asked.value) = (Some(AttrdAction::Update), Some(given)),
+            "update-both" => (asked.command, asked.value) = (Some(AttrdAction::Both), Some(given)),
+            "update-delay" => asked.command = Some(AttrdAction::Delay),
+            "query" => asked.command = Some(AttrdAction::Query),
+            "delete" => asked.command = Some(AttrdAction::Delete),
+            "lines" => asked.command = Some(AttrdAction::Lines),
+            "refresh" => asked.command = Some(AttrdAction::Refresh),
             "all" => asked.all = true,
             "delay" => asked.delay = Some(given),
             "set" => asked.set = Some(given),
             "private" => asked.private = true,
-            "wait" => asked.wait = wait(&given)?,
+            "wait" => asked.wait = parse_wait(&given)?,
             "output-as" => asked.xml = given == "xml",
             _ => {}
         }
     }
     // Default to a query, as old agents expect.
-    let command = asked.command.unwrap_or(Do::Query);
-    if command == Do::Refresh {
+    let command = asked.command.unwrap_or(AttrdAction::Query);
+    if command == AttrdAction::Refresh {
         return match tool.access.live() {
-            true => attribute_manager::done(attribute_manager::ask(
+            true => attribute_manager::check_response(attribute_manager::send_attribute_request(
                 &mut *tool.access,
                 &Request::Refresh,
             )?),
@@ -117,42 +117,42 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         };
     }
     if tool.access.live() {
-        live(tool, command, asked)
+        run_on_cluster(tool, command, asked)
     } else {
-        on_file(tool, command, asked)
+        run_on_file(tool, command, asked)
     }
 }
 
-fn wait(word: &str) -> Result<Wait, Failure> {
+fn parse_wait(word: &str) -> Result<AckMode, Failure> {
     match word {
         // `no` also waits for the local node, to learn whether the change was accepted.
-        "no" | "local" => Ok(Wait::Local),
-        "cluster" => Ok(Wait::Cluster),
+        "no" | "local" => Ok(AckMode::Local),
+        "cluster" => Ok(AckMode::Cluster),
         other => Err(Failure::usage(format!("invalid --wait value {other:?}"))
             .cure("one of no, local, cluster")),
     }
 }
 
-fn live(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
+fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Result<(), Failure> {
     let dampening_ms = match asked.delay.as_deref().map(span::parse_ms) {
         None => None,
         Some(Ok(ms)) => Some(ms),
         Some(Err(e)) => return Err(Failure::usage(format!("--delay: {e}"))),
     };
-    if matches!(command, Do::Both | Do::Delay) && dampening_ms.is_none() {
+    if matches!(command, AttrdAction::Both | AttrdAction::Delay) && dampening_ms.is_none() {
         return Err(Failure::usage("no dampening delay specified").cure("specify -d SECONDS"));
     }
     let node = node_name(&asked).map(NodeName::from);
-    if command == Do::Lines {
+    if command == AttrdAction::Lines {
         // Waiting for a CIB write after each of hundreds of lines would be slow.
         let wait = match asked.wait {
-            Wait::Written | Wait::Local => Wait::Local,
-            Wait::Cluster => Wait::Cluster,
+            AckMode::Written | AckMode::Local => AckMode::Local,
+            AckMode::Cluster => AckMode::Cluster,
         };
         let mut done = Ok(());
-        for (name, value) in lines()? {
+        for (name, value) in read_stdin_pairs()? {
             let update = Request::Update {
-                which: Which::Name(name),
+                which: AttributeSelector::Name(name),
                 node: node.clone(),
                 value,
                 dampening_ms,
@@ -161,56 +161,63 @@ fn live(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
                 private: asked.private,
                 wait,
             };
-            let answer = attribute_manager::ask(&mut *tool.access, &update)?;
-            done = done.and(attribute_manager::done(answer));
+            let answer = attribute_manager::send_attribute_request(&mut *tool.access, &update)?;
+            done = done.and(attribute_manager::check_response(answer));
         }
         return done;
     }
     let which = match (asked.name, asked.pattern) {
-        (Some(name), _) => Which::Name(name),
-        (None, Some(pattern)) if command != Do::Query => Which::Pattern(pattern),
-        _ => return Err(nameless()),
+        (Some(name), _) => AttributeSelector::Name(name),
+        (None, Some(pattern)) if command != AttrdAction::Query => {
+            AttributeSelector::Pattern(pattern)
+        }
+        _ => return Err(missing_name_error()),
     };
     let request = match (command, which) {
-        (Do::Query, which) => {
+        (AttrdAction::Query, which) => {
             let name = match which {
-                Which::Name(name) | Which::Pattern(name) => name,
+                AttributeSelector::Name(name) | AttributeSelector::Pattern(name) => name,
             };
             let request = Request::Query {
                 name: name.clone(),
                 node,
                 all: asked.all,
             };
-            return match attribute_manager::ask(&mut *tool.access, &request)? {
-                Answer::Values(values) => show(tool, &name, &values, asked.xml),
-                Answer::Done => Ok(()),
-                Answer::Refused(Refusal::Unknown(name)) => Err(missing(&name)),
-                Answer::Refused(why) => Err(attribute_manager::refused(&why)),
+            return match attribute_manager::send_attribute_request(&mut *tool.access, &request)? {
+                AttributeResponse::Values(values) => show(tool, &name, &values, asked.xml),
+                AttributeResponse::Done => Ok(()),
+                AttributeResponse::Refused(AttributeRejection::Unknown(name)) => {
+                    Err(missing_attribute_error(&name))
+                }
+                AttributeResponse::Refused(why) => Err(attribute_manager::rejection_error(&why)),
             };
         }
-        (Do::Delay, which) => Request::Dampen {
+        (AttrdAction::Delay, which) => Request::Dampen {
             which,
             dampening_ms: dampening_ms.unwrap_or(0),
         },
         (_, which) => Request::Update {
             which,
             node,
-            value: asked.value.filter(|_| command != Do::Delete),
+            value: asked.value.filter(|_| command != AttrdAction::Delete),
             dampening_ms,
-            both: command == Do::Both,
+            both: command == AttrdAction::Both,
             set_id: asked.set,
             private: asked.private,
             wait: asked.wait,
         },
     };
-    attribute_manager::done(attribute_manager::ask(&mut *tool.access, &request)?)
+    attribute_manager::check_response(attribute_manager::send_attribute_request(
+        &mut *tool.access,
+        &request,
+    )?)
 }
 
 /// Reads names and values from standard input; a name without a value is deleted.
-fn lines() -> Result<Vec<(String, Option<String>)>, Failure> {
+fn read_stdin_pairs() -> Result<Vec<(String, Option<String>)>, Failure> {
     let mut bytes = Vec::new();
     std::io::stdin().lock().read_to_end(&mut bytes)?;
-    let text = decode::read("standard input", &bytes)?.text;
+    let text = decode::decode_file("standard input", &bytes)?.text;
     let lines = text.lines().filter(|line| !line.is_empty());
     let pair = |line: &str| match line.split_once('=') {
         Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
@@ -220,12 +227,12 @@ fn lines() -> Result<Vec<(String, Option<String>)>, Failure> {
 }
 
 /// Returns the explicitly named node. Agents on remote nodes name their node.
-fn node_name(asked: &Asked) -> Option<String> {
+fn node_name(asked: &AttrdArgs) -> Option<String> {
     let node = asked.node.clone();
     node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost"))
 }
 
-fn nameless() -> Failure {
+fn missing_name_error() -> Failure {
     Failure::usage("no attribute specified").cure("specify -n NAME")
 }
 
@@ -248,7 +255,7 @@ fn show(
         return Ok(());
     }
     for (host, value) in values {
-        let (name, value) = (quoted(name), quoted(value));
+        let (name, value) = (escape_for_shell(name), escape_for_shell(value));
         writeln!(
             tool.out,
             "name=\"{name}\" host=\"{host}\" value=\"{value}\""
@@ -257,7 +264,7 @@ fn show(
     Ok(())
 }
 
-fn quoted(text: &str) -> String {
+fn escape_for_shell(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         if matches!(c, '"' | '\\' | '$' | '`') {
@@ -268,46 +275,47 @@ fn quoted(text: &str) -> String {
     out
 }
 
-fn on_file(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
-    if command == Do::Delay {
+fn run_on_file(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Result<(), Failure> {
+    if command == AttrdAction::Delay {
         return Ok(());
     }
     let node = node_name(&asked);
-    if command == Do::Lines {
+    if command == AttrdAction::Lines {
         let root = tool.access.cib()?.into_root();
-        let (uname, id) = whose(tool, &root, node)?;
-        for (name, value) in lines()? {
-            attribute::transient(&mut *tool.access, &uname, &id, &name, value.as_deref())?;
+        let (uname, id) = resolve_target_node(tool, &root, node)?;
+        for (name, value) in read_stdin_pairs()? {
+            attribute::set_transient(&mut *tool.access, &uname, &id, &name, value.as_deref())?;
         }
         return Ok(());
     }
-    let name = asked.name.ok_or_else(nameless)?;
+    let name = asked.name.ok_or_else(missing_name_error)?;
     let root = tool.access.cib()?.into_root();
-    if command == Do::Query && asked.all {
+    if command == AttrdAction::Query && asked.all {
         let status = root.child("status").into_iter();
         let states = status.flat_map(|status| status.children_named("node_state"));
         let value = |state: &Element| {
-            let value = object::transient(&root, state.id()?, &name)?;
+            let value = object::get_transient(&root, state.id()?, &name)?;
             Some((NodeName::from(state.get("uname")?), value.to_owned()))
         };
         let values: Vec<_> = states.filter_map(value).collect();
         if values.is_empty() {
-            return Err(missing(&name));
+            return Err(missing_attribute_error(&name));
         }
         return show(tool, &name, &values, asked.xml);
     }
-    let (uname, id) = whose(tool, &root, node)?;
-    if command == Do::Query {
-        let value = object::transient(&root, &id, &name).ok_or_else(|| missing(&name))?;
+    let (uname, id) = resolve_target_node(tool, &root, node)?;
+    if command == AttrdAction::Query {
+        let value = object::get_transient(&root, &id, &name)
+            .ok_or_else(|| missing_attribute_error(&name))?;
         let values = [(NodeName::from(&uname), value.to_owned())];
         return show(tool, &name, &values, asked.xml);
     }
-    let value = asked.value.filter(|_| command != Do::Delete);
-    attribute::transient(&mut *tool.access, &uname, &id, &name, value.as_deref())
+    let value = asked.value.filter(|_| command != AttrdAction::Delete);
+    attribute::set_transient(&mut *tool.access, &uname, &id, &name, value.as_deref())
 }
 
 /// Returns the name and id of the given node, defaulting to the local one.
-fn whose(
+fn resolve_target_node(
     tool: &mut Tool,
     root: &Element,
     node: Option<String>,
@@ -316,10 +324,10 @@ fn whose(
         Some(node) => node,
         None => attribute_node(&mut *tool.access)?,
     };
-    known(root, &uname)
+    resolve_node(root, &uname)
 }
 
-fn missing(name: &str) -> Failure {
+fn missing_attribute_error(name: &str) -> Failure {
     Failure::new(
         CrmExit::NO_SUCH,
         format!("Could not query value of {name}: attribute does not exist"),

@@ -7,11 +7,11 @@ use crate::{
     failure::Failure,
     show::xml::text_element,
     terms::CrmExit,
-    tools::{options::Options, tool::Tool},
+    tools::{options::OptionParser, tool::Tool},
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 
-use super::show_access::{self, Style};
+use super::show_access::{self, AccessStyle};
 
 const OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
@@ -85,7 +85,7 @@ Examples:
 ";
 
 #[derive(Default)]
-struct Asked {
+struct CibadminArgs {
     command: &'static str,
     file: Option<String>,
     text: Option<String>,
@@ -96,13 +96,13 @@ struct Asked {
     flags: Flags,
     user: String,
     paths: bool,
-    access: Option<Style>,
+    access: Option<AccessStyle>,
     schema: Option<String>,
 }
 
 /// Runs `cibadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let Some(asked) = options(tool, args)? else {
+    let Some(asked) = parse_args(tool, args)? else {
         return Ok(());
     };
     let dangerous = matches!(asked.command, "erase" | "delete-all" | "upgrade");
@@ -113,7 +113,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         )
         .cure("use --force to proceed"));
     }
-    let input = input(&asked)?;
+    let input = read_input(&asked)?;
     match asked.command {
         "empty" => {
             let mut root = Cib::empty().into_root();
@@ -177,10 +177,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return match (tool.access.write(command), &given) {
             (Err(failure), Some(given)) if failure.exit == CrmExit::CONFIG => {
                 let file = asked.file.as_deref().unwrap_or("the input");
-                Err(located(failure, given, file))
+                Err(add_line_numbers(failure, given, file))
             }
             (Err(failure), Some(given)) if creates && failure.exit == CrmExit::EXISTS => {
-                output(tool, &refused(given))?;
+                output(tool, &failed_create_element(given))?;
                 Err(failure)
             }
             (result, _) => result.map(|_| ()),
@@ -191,9 +191,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return show_access(tool, &cib, &command, style);
     }
     if let (true, Target::XPath(xpath)) = (asked.paths, &command.target) {
-        return paths(tool, cib.root(), xpath);
+        return print_match_paths(tool, cib.root(), xpath);
     }
-    match crate::cib::query(&cib, &command).map_err(told)? {
+    match crate::cib::query(&cib, &command).map_err(cib_call_failure)? {
         Some(answer) => output(tool, &answer),
         None => Ok(()),
     }
@@ -210,7 +210,7 @@ fn output_text(tool: &mut Tool, text: &str) -> Result<(), Failure> {
 }
 
 /// Builds the element that the CIB manager returns for a failed create.
-fn refused(input: &Element) -> Element {
+fn failed_create_element(input: &Element) -> Element {
     let update = Element::new("failed_update")
         .with_some("id", input.id())
         .with("object-type", input.tag())
@@ -221,36 +221,41 @@ fn refused(input: &Element) -> Element {
 }
 
 /// Prints the requested part of the CIB, annotated with the user's permissions.
-fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> Result<(), Failure> {
+fn show_access(
+    tool: &mut Tool,
+    cib: &Cib,
+    command: &Command,
+    style: AccessStyle,
+) -> Result<(), Failure> {
     let Some(acl) = Acl::of(cib, &command.origin) else {
         return output(tool, cib.root());
     };
     let (root, user) = (cib.root(), &command.origin.user);
     let mut by_root = command.clone();
     by_root.origin.user.clear();
-    crate::cib::query(cib, &by_root).map_err(told)?;
+    crate::cib::query(cib, &by_root).map_err(cib_call_failure)?;
     let places = match &command.target {
         Target::Whole => vec![Vec::new()],
         Target::Section(name) => {
             let parts = ["/cib", "/cib/configuration"].map(|above| format!("{above}/{name}"));
-            match places(root, &parts.join("|"))? {
+            match match_index_paths(root, &parts.join("|"))? {
                 // An unknown section name selects the whole CIB.
                 none if none.is_empty() => vec![Vec::new()],
                 found => found,
             }
         }
-        Target::XPath(xpath) => places(root, xpath)?,
+        Target::XPath(xpath) => match_index_paths(root, xpath)?,
     };
     let heads = command.flags.no_children;
     let text = show_access::render(root, user, &acl.rights(root), style, &places, heads);
-    if style == Style::Color && !tool.xml() {
-        return Ok(tool.out.paint(&text)?);
+    if style == AccessStyle::Color && !tool.is_xml() {
+        return Ok(tool.out.write_styled(&text)?);
     }
     output_text(tool, &text)
 }
 
 /// Returns the index paths of an XPath's matches.
-fn places(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
+fn match_index_paths(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
     let wrong =
         |error: &dyn std::fmt::Display| Failure::usage(format!("invalid XPath {xpath:?}: {error}"));
     let parsed = XPath::parse(xpath).map_err(|error| wrong(&error))?;
@@ -259,8 +264,8 @@ fn places(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
 }
 
 /// Prints the paths of an XPath's matches.
-fn paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
-    let lines: Vec<String> = places(root, xpath)?
+fn print_match_paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
+    let lines: Vec<String> = match_index_paths(root, xpath)?
         .iter()
         .map(|place| {
             let mut at = root;
@@ -274,14 +279,16 @@ fn paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
         })
         .collect();
     if lines.is_empty() {
-        return Err(told(crate::cib::Error::NoSuch(xpath.to_owned())));
+        return Err(cib_call_failure(crate::cib::Error::NoSuch(
+            xpath.to_owned(),
+        )));
     }
     output_text(tool, &lines.join("\n"))
 }
 
 /// Adds the input line numbers of the objects that the error names, since the stored CIB has no
 /// line numbers.
-fn located(failure: Failure, input: &Element, file: &str) -> Failure {
+fn add_line_numbers(failure: Failure, input: &Element, file: &str) -> Failure {
     let named = |id: &str| failure.message.contains(&format!("id=\"{id}\""));
     let places: Vec<String> = input
         .descendants()
@@ -301,7 +308,7 @@ fn located(failure: Failure, input: &Element, file: &str) -> Failure {
     failure.cure(cure)
 }
 
-fn told(error: crate::cib::Error) -> Failure {
+fn cib_call_failure(error: crate::cib::Error) -> Failure {
     Failure::new(
         error.exit(),
         format!("CIB API call failed: {}", error.text()),
@@ -313,18 +320,18 @@ fn missing_input() -> Failure {
     Failure::usage("no input specified").cure("use -x FILE, -X TEXT or -p")
 }
 
-fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
-    let mut asked = Asked {
+fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, Failure> {
+    let mut asked = CibadminArgs {
         command: "query",
-        ..Asked::default()
+        ..CibadminArgs::default()
     };
-    let mut options = Options::new(OPTIONS, args).with_optional(&["show-access", "empty"]);
+    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["show-access", "empty"]);
     while let Some((name, value)) = options.next()? {
         match name {
-            "show-access" => asked.access = Some(style(options.attached())?),
+            "show-access" => asked.access = Some(parse_style(options.take_attached())?),
             "user" => asked.user = value,
             "node-path" => asked.paths = true,
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             "help" => {
                 write!(tool.out, "{HELP}")?;
                 return Ok(None);
@@ -341,7 +348,7 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
             | "erase" | "bump" | "upgrade" | "empty" | "md5-sum" | "md5-sum-versioned" => {
                 asked.command = name;
                 if name == "empty" {
-                    asked.schema = options.optional();
+                    asked.schema = options.take_optional();
                 }
             }
             "xml-file" => asked.file = Some(value),
@@ -368,12 +375,12 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
     }
 }
 
-fn style(word: Option<String>) -> Result<Style, Failure> {
+fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {
     match word.as_deref() {
-        None | Some("auto") if std::io::stdout().is_terminal() => Ok(Style::Color),
-        None | Some("auto" | "text") => Ok(Style::Text),
-        Some("color") => Ok(Style::Color),
-        Some("namespace") => Ok(Style::Namespace),
+        None | Some("auto") if std::io::stdout().is_terminal() => Ok(AccessStyle::Color),
+        None | Some("auto" | "text") => Ok(AccessStyle::Text),
+        Some("color") => Ok(AccessStyle::Color),
+        Some("namespace") => Ok(AccessStyle::Namespace),
         Some(other) => Err(
             Failure::usage(format!("invalid --show-access style {other:?}"))
                 .cure("color, text, namespace or auto"),
@@ -381,7 +388,7 @@ fn style(word: Option<String>) -> Result<Style, Failure> {
     }
 }
 
-fn input(asked: &Asked) -> Result<Option<Element>, Failure> {
+fn read_input(asked: &CibadminArgs) -> Result<Option<Element>, Failure> {
     let bytes = if let Some(file) = &asked.file {
         std::fs::read(file).map_err(|error| {
             let failure = Failure::from(error);

@@ -10,7 +10,7 @@ use crate::{
     failure::Failure,
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{self, Element, Limits, write},
@@ -41,7 +41,7 @@ enum Source {
 
 /// Runs `crm_verify`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     let (mut source, mut save) = (None, None);
     let (mut verbose, mut quiet) = (false, false);
     while let Some((name, value)) = options.next()? {
@@ -57,8 +57,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "xml-text" => source = Some(Source::Text(value)),
             "xml-pipe" => source = Some(Source::Pipe),
             "save-xml" => save = Some(PathBuf::from(value)),
-            "output-as" => tool.output_as(&value)?,
-            "output-to" => tool.output_to(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }
@@ -69,22 +69,22 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let live = matches!(source, Source::Live) && tool.access.live();
     let root = read(tool, source)?;
     if let Some(path) = &save {
-        access::store(path, &write::pretty(&root))?;
+        access::store_atomically(path, &write::pretty(&root))?;
     }
     // Upgrade first, as the cluster would.
     let root = upgrade::to_check(&root);
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
-    let found = validate::without_agents(&root, !live);
+    let found = validate::validate_without_agents(&root, !live);
     if verbose && !quiet {
         // The cluster accepts these, so they are only warnings.
-        for doubt in validate::unreadable(&root, None, !live) {
+        for doubt in validate::unparsable_values(&root, None, !live) {
             tool.error(&format!("warning: {}", doubt.text));
         }
     }
     if found.is_empty() {
         return Ok(());
     }
-    if tool.xml() || (verbose && !quiet) {
+    if tool.is_xml() || (verbose && !quiet) {
         for (error, text) in &found {
             let level = if *error { "error" } else { "warning" };
             tool.error(&format!("{level}: {text}"));
@@ -93,7 +93,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     if !quiet {
         tool.error("Configuration invalid");
-        if !(verbose || tool.xml()) {
+        if !(verbose || tool.is_xml()) {
             tool.error("(-V shows the errors)");
         }
     }

@@ -1,13 +1,13 @@
 //! `crmadmin`: lists the nodes, the DC and the controller state.
 
 use crate::{
-    access::unexpected,
+    access::unexpected_response,
     failure::Failure,
     ops::object,
-    rpc::{AdminAnswer, AdminRequest, ClusterStatus},
+    rpc::{AdminRequest, AdminResponse, ClusterStatus},
     terms::{CrmExit, DateTime},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -33,7 +33,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `crmadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args).with_optional(&["nodes"]);
+    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["nodes"]);
     let (mut quiet, mut export, mut asked) = (false, false, None);
     while let Some((name, value)) = options.next()? {
         match name {
@@ -44,8 +44,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "version" => return version(tool),
             "quiet" => quiet = true,
             "bash-export" => export = true,
-            "output-as" => tool.output_as(&value)?,
-            "nodes" => asked = Some((name, options.optional().unwrap_or_default())),
+            "output-as" => tool.set_output_format(&value)?,
+            "nodes" => asked = Some((name, options.take_optional().unwrap_or_default())),
             "verbose" | "timeout" | "ipc-name" => {}
             _ => asked = Some((name, value)),
         }
@@ -54,26 +54,26 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
     }
     match asked {
-        Some(("nodes", kinds)) => nodes(tool, &kinds, quiet, export),
-        Some(("status", node)) => state(tool, &node, quiet),
-        Some(("pacemakerd", _)) => server(tool, quiet),
+        Some(("nodes", kinds)) => print_nodes(tool, &kinds, quiet, export),
+        Some(("status", node)) => print_controller_state(tool, &node, quiet),
+        Some(("pacemakerd", _)) => print_daemon_status(tool, quiet),
         Some(("election", _)) => tool
             .access
             .ask(AdminRequest::StepDown { node: None })
             .map(|_| ()),
-        Some(_) => coordinator(tool, quiet),
+        Some(_) => print_dc(tool, quiet),
         None => Err(Failure::usage("no command specified").cure("one of -N, -D, -S NODE, -P, -E")),
     }
 }
 
 /// Kind, name and id of a node.
-struct Listed {
+struct ListedNode {
     kind: &'static str,
     name: String,
     id: String,
 }
 
-fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), Failure> {
+fn print_nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), Failure> {
     let wanted: Vec<&str> = match kinds {
         "" | "all" => vec!["cluster", "guest", "remote"],
         kinds => kinds.split(',').collect(),
@@ -87,7 +87,7 @@ fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), 
     }
     let root = tool.access.cib()?.into_root();
     let all = wanted.contains(&"all");
-    let found: Vec<Listed> = listed(&root)
+    let found: Vec<ListedNode> = configured_nodes(&root)
         .into_iter()
         .filter(|node| all || wanted.contains(&node.kind))
         .collect();
@@ -101,7 +101,7 @@ fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), 
     if found.is_empty() {
         tool.line("No nodes configured")?;
     }
-    for Listed { kind, name, id } in &found {
+    for ListedNode { kind, name, id } in &found {
         if quiet {
             tool.line(name)?;
         } else if export {
@@ -114,13 +114,13 @@ fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), 
 }
 
 /// Lists all configured nodes: members, then guest nodes, then remote nodes.
-fn listed(root: &Element) -> Vec<Listed> {
+fn configured_nodes(root: &Element) -> Vec<ListedNode> {
     let mut found = Vec::new();
     let text = |value: Option<&str>| value.unwrap_or_default().to_owned();
     let entries = root.descend(&["configuration", "nodes"]);
     for entry in entries.into_iter().flat_map(Element::children) {
         if !matches!(entry.get("type"), Some("remote" | "ping")) {
-            found.push(Listed {
+            found.push(ListedNode {
                 kind: "cluster",
                 name: text(entry.get("uname")),
                 id: text(entry.id()),
@@ -133,8 +133,8 @@ fn listed(root: &Element) -> Vec<Listed> {
         all.filter(|it| it.is("primitive"))
     };
     for rsc in primitives() {
-        if let Some(name) = object::get(rsc, object::Set::Meta, "remote-node") {
-            found.push(Listed {
+        if let Some(name) = object::get_nvpair(rsc, object::AttributeSetKind::Meta, "remote-node") {
+            found.push(ListedNode {
                 kind: "guest",
                 name: name.to_owned(),
                 id: name.to_owned(),
@@ -144,7 +144,7 @@ fn listed(root: &Element) -> Vec<Listed> {
     for rsc in primitives() {
         let agent = ["class", "provider", "type"].map(|name| rsc.get(name).unwrap_or_default());
         if agent == ["ocf", "pacemaker", "remote"] {
-            found.push(Listed {
+            found.push(ListedNode {
                 kind: "remote",
                 name: text(rsc.id()),
                 id: text(rsc.id()),
@@ -156,8 +156,8 @@ fn listed(root: &Element) -> Vec<Listed> {
 
 fn status(tool: &mut Tool) -> Result<ClusterStatus, Failure> {
     match tool.access.ask(AdminRequest::Status)? {
-        AdminAnswer::Status(status) => Ok(*status),
-        other => Err(unexpected(&other)),
+        AdminResponse::Status(status) => Ok(*status),
+        other => Err(unexpected_response(&other)),
     }
 }
 
@@ -176,7 +176,7 @@ fn is_busy(status: &ClusterStatus) -> bool {
         .unwrap_or_default()
 }
 
-fn coordinator(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
+fn print_dc(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
     let status = status(tool)?;
     let Some(name) = leader(&status) else {
         tool.line("Designated Controller not yet elected")?;
@@ -191,7 +191,7 @@ fn coordinator(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
 }
 
 /// Prints the controller state of a node.
-fn state(tool: &mut Tool, node: &str, quiet: bool) -> Result<(), Failure> {
+fn print_controller_state(tool: &mut Tool, node: &str, quiet: bool) -> Result<(), Failure> {
     let status = status(tool)?;
     let member = status
         .members
@@ -220,7 +220,7 @@ fn state(tool: &mut Tool, node: &str, quiet: bool) -> Result<(), Failure> {
 }
 
 /// Reports that the local daemon is running if it responds.
-fn server(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
+fn print_daemon_status(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
     status(tool)?;
     let now = DateTime::from_epoch(crate::clock::wall_s()).ctime();
     tool.element(

@@ -7,7 +7,7 @@ use crate::{
     show::daemon,
     terms::FEATURE_SET,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::write,
@@ -34,25 +34,25 @@ pub fn execd(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 /// `pacemaker-based`.
 pub fn based(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    with_options(tool, args, "pacemaker-based")
+    run_with_options(tool, args, "pacemaker-based")
 }
 
 /// `pacemaker-controld`.
 pub fn controld(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    with_options(tool, args, "pacemaker-controld")
+    run_with_options(tool, args, "pacemaker-controld")
 }
 
 /// `pacemaker-fenced`.
 pub fn fenced(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    with_options(tool, args, "pacemaker-fenced")
+    run_with_options(tool, args, "pacemaker-fenced")
 }
 
 /// `pacemaker-schedulerd`.
 pub fn schedulerd(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    with_options(tool, args, "pacemaker-schedulerd")
+    run_with_options(tool, args, "pacemaker-schedulerd")
 }
 
-fn with_options(tool: &mut Tool, args: &[String], name: &str) -> Result<(), Failure> {
+fn run_with_options(tool: &mut Tool, args: &[String], name: &str) -> Result<(), Failure> {
     let (what, options) = daemon::options(name).unwrap_or_default();
     run(tool, args, name, what, options)
 }
@@ -64,12 +64,12 @@ fn run(
     what: &str,
     known: Vec<&'static ClusterOption>,
 ) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     while let Some((option, _)) = options.next()? {
         match option {
             "help" => return help(tool, name, what, OPTIONS),
             "version" => return version(tool),
-            "features" => return features(tool),
+            "features" => return print_features(tool),
             _ => {}
         }
     }
@@ -103,7 +103,7 @@ pub fn pacemakerd(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 }
 
 /// Prints the build's features, using the keywords that clients look for.
-fn features(tool: &mut Tool) -> Result<(), Failure> {
+fn print_features(tool: &mut Tool) -> Result<(), Failure> {
     version(tool)?;
     tool.line(&format!(
         " Supporting v{FEATURE_SET}: agent-manpages monotonic remote systemd"

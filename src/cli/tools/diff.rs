@@ -8,7 +8,7 @@ use crate::{
     show::xml::text_element,
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{Element, Limits, Node, parse, write},
@@ -36,7 +36,7 @@ enum Input {
 }
 
 #[derive(Default)]
-struct Asked {
+struct DiffArgs {
     old: Option<Input>,
     new: Option<Input>,
     patch: Option<Input>,
@@ -46,8 +46,8 @@ struct Asked {
 
 /// Runs `crm_diff`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked::default();
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = DiffArgs::default();
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => {
@@ -62,7 +62,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "patch" => asked.patch = Some(Input::File(value)),
             "cib" => asked.as_cib = true,
             "no-version" => asked.no_version = true,
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
@@ -126,7 +126,7 @@ fn apply(tool: &mut Tool, old: &Element, patch: &Element, as_cib: bool) -> Resul
     tool.line(text.trim_end())
 }
 
-fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &Asked) -> Result<(), Failure> {
+fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &DiffArgs) -> Result<(), Failure> {
     let mut target = new.clone();
     if asked.no_version {
         // Ignore version differences.
@@ -161,7 +161,7 @@ fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &Asked) -> Resu
 }
 
 /// Formats a patch for display: `--` deleted, `++` created, `+` modified, `+~` moved.
-pub(super) fn lines(patch: &Patch) -> Vec<String> {
+pub(super) fn format_patch(patch: &Patch) -> Vec<String> {
     let mut out = Vec::new();
     if let (Some(source), Some(target)) = (patch.source, patch.target) {
         let digest = patch.digest.as_deref().unwrap_or("(no digest)");
@@ -232,7 +232,7 @@ mod tests {
         let mut patch = patch::diff(&old, &new);
         patch.source = None;
         assert_eq!(
-            lines(&patch),
+            format_patch(&patch),
             [
                 "-- /cib/resources/comment (2)",
                 "+  /cib:  @epoch=2",

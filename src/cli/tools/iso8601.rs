@@ -7,7 +7,7 @@ use crate::{
     show::xml::text_element,
     terms::{CrmExit, DateTime, Duration},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -31,11 +31,11 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 /// Seconds from the first day of year 1 to 1970.
-const YEAR_ONE_S: i64 = 62_135_596_800;
+const YEAR_ONE_TO_EPOCH_S: i64 = 62_135_596_800;
 
 /// The date output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Form {
+enum DateFormat {
     #[default]
     Calendar,
     Ordinal,
@@ -46,35 +46,38 @@ enum Form {
     Epoch,
 }
 
-impl Form {
+impl DateFormat {
     /// Formats a date in its own offset or in UTC.
-    fn write(self, date: DateTime, local: bool) -> String {
+    fn format(self, date: DateTime, local: bool) -> String {
         let date = if local { date } else { date.at_offset(0) };
         match self {
-            Form::Calendar => date.to_string(),
-            Form::Ordinal => date.ordinal(),
-            Form::Week => date.week_date(),
-            Form::Seconds => date.epoch_s().saturating_add(YEAR_ONE_S).to_string(),
-            Form::Epoch => date.epoch_s().to_string(),
+            DateFormat::Calendar => date.to_string(),
+            DateFormat::Ordinal => date.ordinal(),
+            DateFormat::Week => date.week_date(),
+            DateFormat::Seconds => date
+                .epoch_s()
+                .saturating_add(YEAR_ONE_TO_EPOCH_S)
+                .to_string(),
+            DateFormat::Epoch => date.epoch_s().to_string(),
         }
     }
 }
 
 #[derive(Debug, Default)]
-struct Asked {
+struct Iso8601Args {
     /// The date argument; the inner `None` means now.
     date: Option<Option<String>>,
     period: Option<String>,
     duration: Option<String>,
     expected: Option<String>,
-    form: Form,
+    form: DateFormat,
     local: bool,
 }
 
 /// Runs `iso8601`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked::default();
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = Iso8601Args::default();
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => return help(tool, "iso8601", "read ISO 8601 dates", OPTIONS),
@@ -84,22 +87,22 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "period" => asked.period = Some(value),
             "duration" => asked.duration = Some(value),
             "expected" => asked.expected = Some(value),
-            "seconds" => asked.form = Form::Seconds,
-            "epoch" => asked.form = Form::Epoch,
-            "ordinal" => asked.form = Form::Ordinal,
-            "week" => asked.form = Form::Week,
+            "seconds" => asked.form = DateFormat::Seconds,
+            "epoch" => asked.form = DateFormat::Epoch,
+            "ordinal" => asked.form = DateFormat::Ordinal,
+            "week" => asked.form = DateFormat::Week,
             "local" => asked.local = true,
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
     let now_s = clock::wall_s();
     let now = DateTime::from_epoch(now_s).at_offset(clock::utc_offset_s(now_s));
-    answer(tool, &asked, now)
+    print_result(tool, &asked, now)
 }
 
-fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> {
-    let shown = |date| asked.form.write(date, asked.local);
+fn print_result(tool: &mut Tool, asked: &Iso8601Args, now: DateTime) -> Result<(), Failure> {
+    let shown = |date| asked.form.format(date, asked.local);
     let date = match &asked.date {
         None => None,
         Some(None) => {
@@ -118,13 +121,13 @@ fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> 
     let mut duration = None;
     if let Some(text) = &asked.duration {
         let read = Duration::parse(text).ok_or_else(|| invalid("duration", text, "P1M"))?;
-        tool.line(&format!("Duration: {}", words(&read)))?;
-        tool.element(text_element("duration", &words(&read)));
+        tool.line(&format!("Duration: {}", format_duration(&read)))?;
+        tool.element(text_element("duration", &format_duration(&read)));
         duration = Some(read);
     }
     if let Some(text) = &asked.period {
-        let (start, end) =
-            period(text, now).ok_or_else(|| invalid("interval", text, "2005-040/2005-043"))?;
+        let (start, end) = parse_period(text, now)
+            .ok_or_else(|| invalid("interval", text, "2005-040/2005-043"))?;
         let (start, end) = (shown(start), shown(end));
         tool.line(&format!("Period: {start} to {end}"))?;
         tool.element(
@@ -138,7 +141,7 @@ fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> 
             let end = date.plus(&duration);
             // Quirk: the end is shown in the date's offset, but compared with the expected value in
             // UTC.
-            let local = asked.form.write(end, true);
+            let local = asked.form.format(end, true);
             tool.line(&format!("Duration ends at: {local}"))?;
             tool.element(text_element("duration_ends", &local));
             Some(end)
@@ -160,7 +163,7 @@ fn invalid(what: &str, text: &str, example: &str) -> Failure {
 }
 
 /// `START/END`, `START/DURATION`, `DURATION/END`, or a duration that starts now.
-fn period(text: &str, now: DateTime) -> Option<(DateTime, DateTime)> {
+fn parse_period(text: &str, now: DateTime) -> Option<(DateTime, DateTime)> {
     let date = |text: &str| DateTime::parse(text, now).ok();
     match text.split_once('/') {
         None => {
@@ -181,7 +184,7 @@ fn period(text: &str, now: DateTime) -> Option<(DateTime, DateTime)> {
 
 /// Formats `   1 year  2 months 25 days 18367 seconds (5 hours 6 minutes 7 seconds)`: calendar
 /// parts, then clock time.
-fn words(duration: &Duration) -> String {
+fn format_duration(duration: &Duration) -> String {
     let plural = |number: i64| if number == 1 { "" } else { "s" };
     let days = duration
         .weeks
@@ -239,7 +242,11 @@ mod tests {
             ("P-1YT-61S", "  -1 years -61 seconds (1 minute 1 second)"),
             ("P1M", " 1 month "),
         ] {
-            assert_eq!(words(&Duration::parse(text).unwrap()), wanted, "{text}");
+            assert_eq!(
+                format_duration(&Duration::parse(text).unwrap()),
+                wanted,
+                "{text}"
+            );
         }
     }
 
@@ -247,7 +254,8 @@ mod tests {
     fn parses_periods() {
         let now = DateTime::from_epoch(1_700_000_000);
         let show = |text: &str| {
-            period(text, now).map(|(start, end)| format!("{} {}", start.ordinal(), end.ordinal()))
+            parse_period(text, now)
+                .map(|(start, end)| format!("{} {}", start.ordinal(), end.ordinal()))
         };
         for (text, wanted) in [
             ("2005-040/2005-043", "2005-040 00:00:00Z 2005-043 00:00:00Z"),

@@ -1,15 +1,15 @@
 //! `crm_node`: shows the local node's identity and the cluster membership.
 
 use crate::{
-    access::unexpected,
+    access::unexpected_response,
     cib::Cib,
     failure::Failure,
     ops::{cluster, facts::facts_of, node::local_node},
     policy::facts::Node,
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -34,7 +34,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `crm_node`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     let mut asked: Vec<(&str, String)> = Vec::new();
     let mut force = false;
     while let Some((name, value)) = options.next()? {
@@ -49,8 +49,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
             "version" => return version(tool),
             "force" => force = true,
-            "output-as" => tool.output_as(&value)?,
-            "output-to" => tool.output_to(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             "verbose" | "quiet" => {}
             _ => asked.push((name, value)),
         }
@@ -67,20 +67,20 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         .cure("use --force to proceed"));
     }
     for (name, value) in asked {
-        answer(tool, name, &value)?;
+        run_command(tool, name, &value)?;
     }
     Ok(())
 }
 
-fn answer(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
+fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
     if name == "name" {
         let local = local_node(&mut *tool.access)?;
-        return one(tool, "uname", &local);
+        return print_property(tool, "uname", &local);
     }
     if name == "remove" {
         let node = value.to_owned();
         return match tool.access.ask(AdminRequest::Remove { node })? {
-            AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
+            AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
             _ => Ok(()),
         };
     }
@@ -92,13 +92,13 @@ fn answer(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
             let local = local_node(&mut *tool.access)?;
             let mut nodes = facts.nodes.iter();
             let node = nodes.find(|node| node.name.as_str() == local);
-            let node = node.ok_or_else(|| unknown(&local))?;
-            one(tool, "nodeid", &node.id)
+            let node = node.ok_or_else(|| unknown_node_error(&local))?;
+            print_property(tool, "nodeid", &node.id)
         }
         "name-for-id" => {
             let node = facts.nodes.iter().find(|node| &*node.id == value);
-            let node = node.ok_or_else(|| unknown(value))?;
-            one(tool, "uname", node.name.as_str())
+            let node = node.ok_or_else(|| unknown_node_error(value))?;
+            print_property(tool, "uname", node.name.as_str())
         }
         "list" => {
             for node in known.clone() {
@@ -124,7 +124,7 @@ fn answer(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
 }
 
 /// Prints one property of a node.
-fn one(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
+fn print_property(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
     tool.line(value)?;
     tool.element(Element::new("node-info").with(name, value));
     Ok(())
@@ -150,11 +150,11 @@ fn has_quorum(tool: &mut Tool, cib: &Cib) -> Result<bool, Failure> {
         return Ok(cluster::quorate(cib, None));
     }
     match tool.access.ask(AdminRequest::Status)? {
-        AdminAnswer::Status(status) => Ok(status.quorate),
-        other => Err(unexpected(&other)),
+        AdminResponse::Status(status) => Ok(status.quorate),
+        other => Err(unexpected_response(&other)),
     }
 }
 
-fn unknown(name: &str) -> Failure {
+fn unknown_node_error(name: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("the node {name:?} is not known"))
 }

@@ -2,12 +2,12 @@
 //! same in every tool; a tool-specific entry takes precedence.
 
 /// Returns the description of a tool's option, given its long name.
-pub(crate) fn text(tool: &str, option: &str) -> &'static str {
-    let own = TEXTS
+pub(crate) fn option_description(tool: &str, option: &str) -> &'static str {
+    let own = OPTION_DESCRIPTIONS
         .iter()
         .find(|(of, name, _)| *of == tool && *name == option);
     let common = || {
-        TEXTS
+        OPTION_DESCRIPTIONS
             .iter()
             .find(|(of, name, _)| of.is_empty() && *name == option)
     };
@@ -16,7 +16,7 @@ pub(crate) fn text(tool: &str, option: &str) -> &'static str {
 
 /// Tool (empty for all tools), option and description.
 #[rustfmt::skip]
-const TEXTS: &[(&str, &str, &str)] = &[
+const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     // Common options.
     ("", "help", "Show this help"),
     ("", "help-all", "Same as --help"),

@@ -34,7 +34,7 @@ pub(crate) fn help(
         };
         let value = if *value { "=VALUE" } else { "" };
         let option = format!("{short}--{long}{value}");
-        let text = option_help::text(name, long);
+        let text = option_help::option_description(name, long);
         writeln!(tool.out, "  {option:<30}  {text}")?;
     }
     Ok(())
@@ -42,7 +42,7 @@ pub(crate) fn help(
 
 /// A getopt-style option parser: supports bundled flags, `=` and unambiguous abbreviations of long
 /// names.
-pub(crate) struct Options<'a> {
+pub(crate) struct OptionParser<'a> {
     spec: &'a [(char, &'a str, bool)],
     words: Vec<String>,
     at: usize,
@@ -53,10 +53,10 @@ pub(crate) struct Options<'a> {
     pub(crate) free: Vec<String>,
 }
 
-impl<'a> Options<'a> {
+impl<'a> OptionParser<'a> {
     /// `spec`: short name (or NUL), long name, whether a value follows.
     pub(crate) fn new(spec: &'a [(char, &'a str, bool)], args: &[String]) -> Self {
-        Options {
+        OptionParser {
             spec,
             words: args.to_vec(),
             at: 0,
@@ -81,9 +81,9 @@ impl<'a> Options<'a> {
             if word == "--" {
                 self.free.extend(self.words.drain(self.at..));
             } else if let Some(long) = word.strip_prefix("--") {
-                return self.long(long).map(Some);
+                return self.parse_long(long).map(Some);
             } else if let Some(short) = word.strip_prefix('-').filter(|rest| !rest.is_empty()) {
-                return self.short(short).map(Some);
+                return self.parse_short(short).map(Some);
             } else {
                 self.free.push(word);
             }
@@ -91,7 +91,7 @@ impl<'a> Options<'a> {
         Ok(None)
     }
 
-    fn long(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
+    fn parse_long(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (text, None),
@@ -109,7 +109,7 @@ impl<'a> Options<'a> {
         };
         match (found.2, value) {
             (true, Some(value)) => Ok((found.1, value)),
-            (true, None) => Ok((found.1, self.value(found.1)?)),
+            (true, None) => Ok((found.1, self.take_value(found.1)?)),
             (false, None) => Ok((found.1, String::new())),
             (false, value) if self.may_have_value.contains(&found.1) => {
                 self.attached = value;
@@ -119,7 +119,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    fn short(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
+    fn parse_short(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
         let mut chars = text.chars();
         let name = chars.next().unwrap_or_default();
         let rest = chars.as_str();
@@ -136,19 +136,19 @@ impl<'a> Options<'a> {
             return Ok((found.1, String::new()));
         }
         if rest.is_empty() {
-            Ok((found.1, self.value(found.1)?))
+            Ok((found.1, self.take_value(found.1)?))
         } else {
             Ok((found.1, rest.to_owned()))
         }
     }
 
     /// Takes the value attached to the last option.
-    pub(crate) fn attached(&mut self) -> Option<String> {
+    pub(crate) fn take_attached(&mut self) -> Option<String> {
         self.attached.take()
     }
 
     /// Takes the last option's optional value, attached or in the next argument.
-    pub(crate) fn optional(&mut self) -> Option<String> {
+    pub(crate) fn take_optional(&mut self) -> Option<String> {
         if let Some(attached) = self.attached.take() {
             return Some(attached);
         }
@@ -161,7 +161,7 @@ impl<'a> Options<'a> {
         Some(word)
     }
 
-    fn value(&mut self, name: &str) -> Result<String, Failure> {
+    fn take_value(&mut self, name: &str) -> Result<String, Failure> {
         let value = self.words.get(self.at).cloned();
         self.at += 1;
         value.ok_or_else(|| Failure::usage(format!("--{name} needs a value")))

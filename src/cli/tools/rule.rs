@@ -7,7 +7,7 @@ use crate::{
     policy::{DateVerdict, judge_date},
     terms::{CrmExit, DateTime},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{self, Element, Limits},
@@ -29,7 +29,7 @@ const UNIMPLEMENTED: CrmExit = CrmExit(3);
 
 /// Runs `crm_rule`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     let (mut check, mut text, mut date, mut rules) = (false, None, None, Vec::new());
     while let Some((name, value)) = options.next()? {
         match name {
@@ -39,7 +39,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "xml-text" => text = Some(value),
             "date" => date = Some(value),
             "rule" => rules.push(value),
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
@@ -59,10 +59,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                 .cure("use a format like 2026-11-21 00:03:17 +02:00")
         })?;
     }
-    let document = document(tool, text)?;
+    let document = load_document(tool, text)?;
     let mut last = CrmExit::OK;
     for id in &rules {
-        last = one(tool, &document, id, now)?;
+        last = check_rule(tool, &document, id, now)?;
     }
     match last {
         CrmExit::OK => Ok(()),
@@ -71,7 +71,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 }
 
 /// Returns the XML from the argument or standard input, or else the CIB.
-fn document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
+fn load_document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
     let text = match text {
         None => return Ok(tool.access.cib()?.into_root()),
         Some(text) if text == "-" => std::io::read_to_string(std::io::stdin())?,
@@ -87,8 +87,13 @@ fn document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
 }
 
 /// Prints whether one rule is in effect.
-fn one(tool: &mut Tool, document: &Element, id: &str, now: DateTime) -> Result<CrmExit, Failure> {
-    let (exit, outcome) = match judge(document, id, now) {
+fn check_rule(
+    tool: &mut Tool,
+    document: &Element,
+    id: &str,
+    now: DateTime,
+) -> Result<CrmExit, Failure> {
+    let (exit, outcome) = match evaluate_rule(document, id, now) {
         Ok(DateVerdict::InEffect) => (CrmExit::OK, Ok("is still in effect")),
         Ok(DateVerdict::Satisfied) => (CrmExit::OK, Ok("satisfies conditions")),
         Ok(DateVerdict::Expired) => (CrmExit::EXPIRED, Ok("is expired")),
@@ -111,7 +116,7 @@ fn one(tool: &mut Tool, document: &Element, id: &str, now: DateTime) -> Result<C
 }
 
 /// Evaluates the single date expression of a rule.
-fn judge(
+fn evaluate_rule(
     document: &Element,
     id: &str,
     now: DateTime,
@@ -154,7 +159,7 @@ mod tests {
         let text = format!("<constraints><rule id=\"r\">{conditions}</rule></constraints>");
         let document = xml::parse(&text, &Limits::CIB).unwrap();
         // 2026-11-21 00:03:17
-        judge(&document, "r", DateTime::from_epoch(1_795_219_397))
+        evaluate_rule(&document, "r", DateTime::from_epoch(1_795_219_397))
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::{
     show::xml::text_element,
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{Element, write},
@@ -50,7 +50,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 #[derive(Default)]
-struct Asked {
+struct ShadowArgs {
     force: bool,
     batch: bool,
     all: bool,
@@ -59,8 +59,8 @@ struct Asked {
 
 /// Runs `crm_shadow`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked::default();
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = ShadowArgs::default();
     let mut command = None;
     while let Some((name, value)) = options.next()? {
         match name {
@@ -73,7 +73,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "batch" => asked.batch = true,
             "all" => asked.all = true,
             "validate-with" => asked.schema = Some(value),
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             "verbose" => {}
             _ => command = Some((name, value)),
         }
@@ -85,17 +85,17 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if matches!(command, "which" | "display" | "edit" | "diff" | "file") {
         return query(tool, command);
     }
-    shadow::checked(&name)?;
-    tool.access = access::behind_shadow();
+    shadow::validate_name(&name)?;
+    tool.access = access::open_without_shadow();
     match command {
         "create" => {
             shadow::create(&mut *tool.access, &name, asked.force)?;
-            created(tool, &name, &asked)
+            enter_new_shadow(tool, &name, &asked)
         }
         "create-empty" => {
             let schema = shadow::create_empty(&name, asked.schema.as_deref(), asked.force)?;
             tool.line(&format!("Created new {schema} configuration"))?;
-            created(tool, &name, &asked)
+            enter_new_shadow(tool, &name, &asked)
         }
         "reset" => {
             let what =
@@ -105,26 +105,27 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             // active.
             let unused = access::active_shadow().is_none();
             let there = access::shadow_file(OsStr::new(&name)).exists();
-            let plain = active_is(&name) && !api_version::is_todays() || unused && there;
-            meant(&name, asked.force || plain, what, "the shadow copy")?;
-            shadow::renew(&mut *tool.access, &name)?;
-            created(tool, &name, &asked)
+            let plain =
+                is_active_shadow(&name) && !api_version::expects_current_tools() || unused && there;
+            require_force(&name, asked.force || plain, what, "the shadow copy")?;
+            shadow::reset_to_active(&mut *tool.access, &name)?;
+            enter_new_shadow(tool, &name, &asked)
         }
         "commit" => {
             let what = "The commit command overwrites the active cluster configuration.";
-            meant(&name, asked.force, what, "the cluster")?;
+            require_force(&name, asked.force, what, "the cluster")?;
             shadow::commit(&mut *tool.access, &name, asked.all)
         }
         "delete" => {
             let what = "The delete command removes the specified shadow file.";
-            meant(&name, asked.force, what, "the shadow file")?;
+            require_force(&name, asked.force, what, "the shadow file")?;
             shadow::delete(&name)?;
-            if !active_is(&name) {
+            if !is_active_shadow(&name) {
                 return Ok(());
             }
             let text = "Remember to unset the CIB_shadow variable by entering the following into your \
                         shell:\n\tunset CIB_shadow";
-            instruct(tool, text)
+            print_instruction(tool, text)
         }
         _ => {
             shadow::read(OsStr::new(&name))?;
@@ -164,7 +165,7 @@ fn query(tool: &mut Tool, what: &str) -> Result<(), Failure> {
         "edit" => edit(&active, &file),
         _ => {
             let new = shadow::read(&active)?.into_root();
-            tool.access = access::behind_shadow();
+            tool.access = access::open_without_shadow();
             let old = shadow::active_cib(&mut *tool.access)?.into_root();
             let patch = patch::diff_in_order(&old, &new);
             if patch.changes.is_empty() {
@@ -173,7 +174,7 @@ fn query(tool: &mut Tool, what: &str) -> Result<(), Failure> {
             }
             let text = write::pretty(&patch.to_element());
             tool.element(element.with_child(text_element("xml-patchset", &text)));
-            for line in diff::lines(&patch) {
+            for line in diff::format_patch(&patch) {
                 tool.line(&line)?;
             }
             Err(Failure::new(CrmExit::ERROR, ""))
@@ -181,12 +182,12 @@ fn query(tool: &mut Tool, what: &str) -> Result<(), Failure> {
     }
 }
 
-fn active_is(name: &str) -> bool {
+fn is_active_shadow(name: &str) -> bool {
     access::active_shadow().is_some_and(|active| active == *name)
 }
 
 /// Requires --force for a command that overwrites or deletes.
-fn meant(name: &str, force: bool, what: &str, victim: &str) -> Result<(), Failure> {
+fn require_force(name: &str, force: bool, what: &str, victim: &str) -> Result<(), Failure> {
     if force {
         return Ok(());
     }
@@ -203,17 +204,17 @@ fn meant(name: &str, force: bool, what: &str, victim: &str) -> Result<(), Failur
     Err(Failure::usage(text.join("\n")))
 }
 
-fn created(tool: &mut Tool, name: &str, asked: &Asked) -> Result<(), Failure> {
+fn enter_new_shadow(tool: &mut Tool, name: &str, asked: &ShadowArgs) -> Result<(), Failure> {
     let what = "A new shadow instance was created. To begin using it, enter";
     enter(tool, name, asked, what)
 }
 
 /// Prints how to activate a shadow CIB, or starts a shell in which it is active.
-fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), Failure> {
+fn enter(tool: &mut Tool, name: &str, asked: &ShadowArgs, what: &str) -> Result<(), Failure> {
     let terminal = std::io::IsTerminal::is_terminal(&std::io::stdin());
-    if asked.batch || tool.xml() || !terminal || active_is(name) {
+    if asked.batch || tool.is_xml() || !terminal || is_active_shadow(name) {
         let text = format!("{what} the following into your shell:\n\texport CIB_shadow={name}");
-        return instruct(tool, &text);
+        return print_instruction(tool, &text);
     }
     let shell = std::env::var_os("SHELL").unwrap_or_else(|| OsString::from("/bin/sh"));
     tool.line("Type Ctrl-D to leave the shadow CIB shell")?;
@@ -230,7 +231,7 @@ fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), F
     })
 }
 
-fn instruct(tool: &mut Tool, text: &str) -> Result<(), Failure> {
+fn print_instruction(tool: &mut Tool, text: &str) -> Result<(), Failure> {
     tool.element(text_element("instruction", text));
     tool.line(text)
 }

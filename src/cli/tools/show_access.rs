@@ -4,27 +4,27 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    cib::acl::Right,
-    out::visible,
+    cib::acl::AccessLevel,
+    out::escape_controls,
     xml::{Element, Node, write},
 };
 
 /// How permissions are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Style {
+pub(super) enum AccessStyle {
     Color,
     Text,
     Namespace,
 }
 
 /// The elements where permissions change, keyed by index path.
-type Rights = BTreeMap<Vec<usize>, Right>;
+type PermissionMap = BTreeMap<Vec<usize>, AccessLevel>;
 
-fn word(right: Right) -> &'static str {
+fn permission_name(right: AccessLevel) -> &'static str {
     match right {
-        Right::Write => "writable",
-        Right::Read => "readable",
-        Right::Denied => "denied",
+        AccessLevel::Write => "writable",
+        AccessLevel::Read => "readable",
+        AccessLevel::Denied => "denied",
     }
 }
 
@@ -32,12 +32,12 @@ fn word(right: Right) -> &'static str {
 pub(super) fn render(
     root: &Element,
     user: &str,
-    rights: &Rights,
-    style: Style,
+    rights: &PermissionMap,
+    style: AccessStyle,
     places: &[Vec<usize>],
     heads: bool,
 ) -> String {
-    let mut page = Page {
+    let mut page = AccessRenderer {
         rights,
         style,
         heads,
@@ -53,68 +53,74 @@ pub(super) fn render(
             .rev()
             .find_map(|length| rights.get(&place[..length]));
         page.top = place.len();
-        page.element(
+        page.render_element(
             element,
             &mut place.clone(),
-            around.copied().unwrap_or(Right::Denied),
+            around.copied().unwrap_or(AccessLevel::Denied),
         );
     }
     page.out
 }
 
-struct Page<'a> {
-    rights: &'a Rights,
-    style: Style,
+struct AccessRenderer<'a> {
+    rights: &'a PermissionMap,
+    style: AccessStyle,
     heads: bool,
     /// Depth of the element being shown.
     top: usize,
     out: String,
 }
 
-impl Page<'_> {
+impl AccessRenderer<'_> {
     /// Escapes user-supplied text in colour mode, so that it cannot inject escape sequences.
-    fn text(&self, text: String) -> String {
+    fn escape(&self, text: String) -> String {
         match self.style {
-            Style::Color => visible(&text).into_owned(),
+            AccessStyle::Color => escape_controls(&text).into_owned(),
             _ => text,
         }
     }
 
-    fn element(&mut self, element: &Element, path: &mut Vec<usize>, around: Right) {
+    fn render_element(&mut self, element: &Element, path: &mut Vec<usize>, around: AccessLevel) {
         let own = self.rights.get(path.as_slice()).copied();
         let right = own.unwrap_or(around);
         let is_top = path.len() == self.top;
         let marked = own.is_some() || is_top;
         let indent = "  ".repeat(path.len() - self.top);
-        if marked && self.style == Style::Text {
+        if marked && self.style == AccessStyle::Text {
             if !is_top {
                 self.out.push_str(&format!("{indent}\n"));
             }
             let label = match right {
-                Right::Write => "WRITABLE",
-                Right::Read => "READABLE",
-                Right::Denied => "~DENIED~",
+                AccessLevel::Write => "WRITABLE",
+                AccessLevel::Read => "READABLE",
+                AccessLevel::Denied => "~DENIED~",
             };
             self.out
                 .push_str(&format!("{indent}vvv---[ {label} ]---vvv\n"));
         }
         let mut head = element.without_children();
-        if marked && self.style == Style::Namespace {
-            head.set_tag(&format!("pcmk-access-{}:{}", word(right), element.tag()));
+        if marked && self.style == AccessStyle::Namespace {
+            head.set_tag(&format!(
+                "pcmk-access-{}:{}",
+                permission_name(right),
+                element.tag()
+            ));
         }
-        if is_top && self.style == Style::Namespace {
-            for right in [Right::Write, Right::Read, Right::Denied].map(word) {
+        if is_top && self.style == AccessStyle::Namespace {
+            for right in
+                [AccessLevel::Write, AccessLevel::Read, AccessLevel::Denied].map(permission_name)
+            {
                 let uri = format!("http://clusterlabs.org/ns/pacemaker/access/{right}");
                 head.set(&format!("xmlns:pcmk-access-{right}"), &uri);
             }
         }
         let (colour, plain) = match (self.style, right) {
-            (Style::Color, Right::Write) => ("\x1b[32m", "\x1b[0m"),
-            (Style::Color, Right::Read) => ("\x1b[34m", "\x1b[0m"),
-            (Style::Color, Right::Denied) => ("\x1b[31m", "\x1b[0m"),
+            (AccessStyle::Color, AccessLevel::Write) => ("\x1b[32m", "\x1b[0m"),
+            (AccessStyle::Color, AccessLevel::Read) => ("\x1b[34m", "\x1b[0m"),
+            (AccessStyle::Color, AccessLevel::Denied) => ("\x1b[31m", "\x1b[0m"),
             _ => ("", ""),
         };
-        let tag = self.text(write::compact(&head));
+        let tag = self.escape(write::compact(&head));
         if element.nodes().is_empty() || self.heads {
             self.out
                 .push_str(&format!("{indent}{colour}{tag}{plain}\n"));
@@ -125,9 +131,9 @@ impl Page<'_> {
         for (index, node) in element.nodes().iter().enumerate() {
             path.push(index);
             match node {
-                Node::Element(child) => self.element(child, path, right),
+                Node::Element(child) => self.render_element(child, path, right),
                 Node::Comment(text) => {
-                    let text = self.text(text.to_string());
+                    let text = self.escape(text.to_string());
                     self.out.push_str(&format!("{indent}  <!--{text}-->\n"));
                 }
                 Node::Text(_) => {}

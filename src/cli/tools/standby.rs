@@ -2,16 +2,16 @@
 
 use crate::{
     failure::Failure,
-    ops::{fail_count::Failures, node::local_node, object},
+    ops::{fail_count::FailCountSelector, node::local_node, object},
     terms::span,
     tools::{
         attribute,
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
 };
 
-const STANDBY: &[(char, &str, bool)] = &[
+const STANDBY_OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
     ('h', "help", false),
     ('$', "version", false),
@@ -29,14 +29,14 @@ const STANDBY: &[(char, &str, bool)] = &[
 
 /// `crm_standby`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(STANDBY, args);
+    let mut options = OptionParser::new(STANDBY_OPTIONS, args);
     let (mut node, mut lifetime, mut value, mut id) = (None, None, None, None);
     let (mut delete, mut quiet) = (false, false);
     while let Some((option, given)) = options.next()? {
         match option {
             "help" => {
                 let what = "query, set or end the standby mode of a node";
-                return help(tool, "crm_standby", what, STANDBY);
+                return help(tool, "crm_standby", what, STANDBY_OPTIONS);
             }
             "version" => return version(tool),
             "quiet" => quiet = true,
@@ -57,16 +57,16 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let lifetime = match lifetime {
         Some(lifetime) => lifetime,
         // A permanent standby attribute overrides the transient one.
-        None if query && !has_own(tool, &node)? => "reboot".to_owned(),
+        None if query && !has_permanent_standby(tool, &node)? => "reboot".to_owned(),
         None => "forever".to_owned(),
     };
-    let mut asked = attribute::Asked {
+    let mut asked = attribute::AttributeArgs {
         name: Some("standby".to_owned()),
         node: Some(node),
         lifetime: Some(lifetime),
         id,
         quiet,
-        ..attribute::Asked::default()
+        ..attribute::AttributeArgs::default()
     };
     match value {
         Some(value) => asked.value = Some(value),
@@ -77,17 +77,19 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             asked.default = anywhere.then(|| "off".to_owned());
         }
     }
-    attribute::one(tool, &asked)
+    attribute::execute_request(tool, &asked)
 }
 
 /// Whether the node has a permanent standby attribute.
-fn has_own(tool: &mut Tool, node: &str) -> Result<bool, Failure> {
+fn has_permanent_standby(tool: &mut Tool, node: &str) -> Result<bool, Failure> {
     let root = tool.access.cib()?.into_root();
-    let entry = object::node(&root, node);
-    Ok(entry.is_some_and(|entry| object::get(entry, object::Set::Params, "standby").is_some()))
+    let entry = object::find_node_element(&root, node);
+    Ok(entry.is_some_and(|entry| {
+        object::get_nvpair(entry, object::AttributeSetKind::Params, "standby").is_some()
+    }))
 }
 
-const FAILCOUNT: &[(char, &str, bool)] = &[
+const FAILCOUNT_OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
     ('h', "help", false),
     ('$', "version", false),
@@ -108,14 +110,14 @@ const FAILCOUNT: &[(char, &str, bool)] = &[
 
 /// `crm_failcount`: the fail count of a resource on a node, for one operation or all.
 pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(FAILCOUNT, args);
+    let mut options = OptionParser::new(FAILCOUNT_OPTIONS, args);
     let (mut rsc, mut operation, mut interval, mut node) = (None, None, None, None);
     let (mut query, mut delete, mut quiet, mut value) = (false, false, false, None);
     while let Some((option, given)) = options.next()? {
         match option {
             "help" => {
                 let what = "query or clear the fail count of a resource";
-                return help(tool, "crm_failcount", what, FAILCOUNT);
+                return help(tool, "crm_failcount", what, FAILCOUNT_OPTIONS);
             }
             "version" => return version(tool),
             "quiet" => quiet = true,
@@ -146,15 +148,15 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         Some(node) => node,
         None => local_node(&mut *tool.access)?,
     };
-    let failures = Failures {
+    let failures = FailCountSelector {
         rsc,
         operation: operation.map(|name| (name, interval_ms(interval.as_deref()))),
         node,
     };
     if delete {
-        return failures.forget(&mut *tool.access);
+        return failures.clear(&mut *tool.access);
     }
-    let told = failures.told(&mut *tool.access, quiet)?;
+    let told = failures.format_total(&mut *tool.access, quiet)?;
     tool.line(&told)
 }
 

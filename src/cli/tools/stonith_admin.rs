@@ -4,16 +4,18 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    access::{question, unexpected},
+    access::{send_request, unexpected_response},
     clock,
     failure::Failure,
-    fencer::{self, Action, Delay, Device, Level, LevelTarget, Question, Reply, State},
-    ops::{agents, facts::facts_of, node::no_node},
-    rpc::{AdminAnswer, AdminRequest},
-    show::{Fencing, Wanted, xml::text_element},
+    fencer::{
+        self, Action, Device, FencerToolRequest, Level, LevelTarget, PriorityDelay, Reply, State,
+    },
+    ops::{agents, facts::facts_of, node::unknown_node_error},
+    rpc::{AdminRequest, AdminResponse},
+    show::{DisplayOptions, FencingHistoryView, xml::text_element},
     terms::{CrmExit, DateTime, NodeName, span},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -62,7 +64,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 /// Default timeout per device. // rules/cluster §16.3
-const TIMEOUT_MS: u64 = 120_000;
+const DEFAULT_TIMEOUT_MS: u64 = 120_000;
 
 /// The command-line options other than the command.
 #[derive(Debug, Default)]
@@ -70,14 +72,14 @@ const TIMEOUT_MS: u64 = 120_000;
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-struct Asked {
+struct StonithAdminArgs {
     agent: Option<String>,
     params: BTreeMap<String, String>,
     devices: Vec<String>,
     index: u32,
     timeout_ms: u64,
     tolerance_ms: u64,
-    delay: Delay,
+    delay: PriorityDelay,
     tag: Option<String>,
     verbose: bool,
     quiet: bool,
@@ -88,10 +90,10 @@ struct Asked {
 
 /// Runs `stonith_admin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked {
-        timeout_ms: TIMEOUT_MS,
-        ..Asked::default()
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = StonithAdminArgs {
+        timeout_ms: DEFAULT_TIMEOUT_MS,
+        ..StonithAdminArgs::default()
     };
     let mut command = None;
     while let Some((name, value)) = options.next()? {
@@ -105,9 +107,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                 );
             }
             "version" => return version(tool),
-            "output-as" => tool.output_as(&value)?,
-            "output-to" => tool.output_to(&value)?,
-            name if asked.take(name, &value)? => {}
+            "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
+            name if asked.apply_option(name, &value)? => {}
             // The first command wins.
             _ => drop(command.get_or_insert((name, value))),
         }
@@ -119,29 +121,29 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "reboot" => fence(tool, &asked, given, Action::Reboot),
         "unfence" => fence(tool, &asked, given, Action::On),
         "confirm" => {
-            known(tool, &given)?;
+            ensure_node_exists(tool, &given)?;
             confirm(tool, given)
         }
         "history" => history(tool, &asked, &given),
-        "last" => last(tool, &asked, given),
+        "last" => print_last_fenced(tool, &asked, given),
         "list-registered" => {
-            let names = names(tool, Question::Registered)?;
-            list(tool, ("registered fence devices", "fence device"), names)
+            let names = query_names(tool, FencerToolRequest::Registered)?;
+            print_names(tool, ("registered fence devices", "fence device"), names)
         }
         "list" => {
-            let question = Question::Able(given.as_str().into(), asked.timeout_ms);
-            let names = names(tool, question)?;
-            list(tool, ("registered fence devices", "fence device"), names)
+            let question = FencerToolRequest::Able(given.as_str().into(), asked.timeout_ms);
+            let names = query_names(tool, question)?;
+            print_names(tool, ("registered fence devices", "fence device"), names)
         }
-        "list-targets" => targets(tool, &asked, &given),
+        "list-targets" => list_targets(tool, &asked, &given),
         "list-installed" => {
             let names = agents::fence_agents().into_iter().collect();
-            list(tool, ("installed fence devices", "fence device"), names)
+            print_names(tool, ("installed fence devices", "fence device"), names)
         }
         "query" => {
-            let question = Question::Status(given.as_str().into(), asked.timeout_ms);
+            let question = FencerToolRequest::Status(given.as_str().into(), asked.timeout_ms);
             let failed = |exit, why| Failure::new(exit, format!("device {given}: {why}"));
-            done(ask(tool, question)?, failed)
+            check_reply(send_fencer_request(tool, question)?, failed)
         }
         "metadata" => {
             let agent = format!("stonith:{}", asked.agent("--metadata")?);
@@ -156,21 +158,26 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                 provides_unfencing: false,
             };
             let failed = |exit, why| Failure::new(exit, format!("Can't register {given}: {why}"));
-            done(ask(tool, Question::Register(device))?, failed)
+            check_reply(
+                send_fencer_request(tool, FencerToolRequest::Register(device))?,
+                failed,
+            )
         }
         "deregister" => {
-            let question = Question::Deregister(given.as_str().into());
+            let question = FencerToolRequest::Deregister(given.as_str().into());
             let failed = |exit, why| Failure::new(exit, format!("Can't deregister {given}: {why}"));
-            done(ask(tool, question)?, failed)
+            check_reply(send_fencer_request(tool, question)?, failed)
         }
-        "register-level" | "deregister-level" => level(tool, asked, command, &given),
+        "register-level" | "deregister-level" => {
+            change_topology_level(tool, asked, command, &given)
+        }
         other => Err(Failure::usage(format!("--{other} is not a command"))),
     }
 }
 
-impl Asked {
+impl StonithAdminArgs {
     /// Applies an option. Returns false if it is a command.
-    fn take(&mut self, name: &str, value: &str) -> Result<bool, Failure> {
+    fn apply_option(&mut self, name: &str, value: &str) -> Result<bool, Failure> {
         let ms = |value: &str| {
             let wrong =
                 |_| Failure::usage(format!("--{name} {value}: expected a time such as 60s"));
@@ -201,10 +208,10 @@ impl Asked {
             "tolerance" => self.tolerance_ms = ms(value)?,
             "delay" => {
                 self.delay = match value.trim() {
-                    "-1" => Delay::Disabled,
+                    "-1" => PriorityDelay::Disabled,
                     value => match ms(value)? {
-                        0 => Delay::None,
-                        ms => Delay::Add(ms),
+                        0 => PriorityDelay::None,
+                        ms => PriorityDelay::Add(ms),
                     },
                 }
             }
@@ -227,20 +234,20 @@ impl Asked {
     }
 }
 
-fn ask(tool: &mut Tool, asked: Question) -> Result<Reply, Failure> {
-    question(&mut *tool.access, asked)
+fn send_fencer_request(tool: &mut Tool, asked: FencerToolRequest) -> Result<Reply, Failure> {
+    send_request(&mut *tool.access, asked)
 }
 
 /// Converts a fencer reply to success, or to an error with its exit code.
-fn done(reply: Reply, failed: impl Fn(CrmExit, String) -> Failure) -> Result<(), Failure> {
+fn check_reply(reply: Reply, failed: impl Fn(CrmExit, String) -> Failure) -> Result<(), Failure> {
     match reply {
         Reply::NoDevice(_) => Err(failed(CrmExit::NO_SUCH, "No such device".into())),
-        Reply::Failed(why) => Err(failed(exit_of(&why), text_of(&why))),
+        Reply::Failed(why) => Err(failed(failure_exit_code(&why), failure_text(&why))),
         Reply::Done | Reply::Names(_) | Reply::History(_) => Ok(()),
     }
 }
 
-fn exit_of(why: &fencer::Failure) -> CrmExit {
+fn failure_exit_code(why: &fencer::Failure) -> CrmExit {
     match why {
         fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => CrmExit::NO_SUCH,
         fencer::Failure::TimedOut(_) => CrmExit::TIMEOUT,
@@ -249,7 +256,7 @@ fn exit_of(why: &fencer::Failure) -> CrmExit {
 }
 
 /// Formats a fencer failure; clients match on the first words.
-fn text_of(why: &fencer::Failure) -> String {
+fn failure_text(why: &fencer::Failure) -> String {
     match why {
         fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => {
             format!("No such device ({why})")
@@ -259,9 +266,14 @@ fn text_of(why: &fencer::Failure) -> String {
     }
 }
 
-fn fence(tool: &mut Tool, asked: &Asked, node: String, action: Action) -> Result<(), Failure> {
-    known(tool, &node)?;
-    let question = Question::Fence {
+fn fence(
+    tool: &mut Tool,
+    asked: &StonithAdminArgs,
+    node: String,
+    action: Action,
+) -> Result<(), Failure> {
+    ensure_node_exists(tool, &node)?;
+    let question = FencerToolRequest::Fence {
         target: NodeName::from(node.as_str()),
         action,
         timeout_ms: asked.timeout_ms,
@@ -278,67 +290,71 @@ fn fence(tool: &mut Tool, asked: &Asked, node: String, action: Action) -> Result
         "fence"
     };
     let failed = |exit, why| Failure::new(exit, format!("Couldn't {word} {node}: {why}"));
-    done(ask(tool, question)?, failed)
+    check_reply(send_fencer_request(tool, question)?, failed)
 }
 
 /// Fails if the node is unknown.
-fn known(tool: &mut Tool, node: &str) -> Result<(), Failure> {
+fn ensure_node_exists(tool: &mut Tool, node: &str) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let mut nodes = facts.nodes.iter();
     if nodes.any(|known| known.name.as_str().eq_ignore_ascii_case(node)) {
         Ok(())
     } else {
-        Err(no_node(cib.root(), node))
+        Err(unknown_node_error(cib.root(), node))
     }
 }
 
 fn confirm(tool: &mut Tool, node: String) -> Result<(), Failure> {
     match tool.access.ask(AdminRequest::Confirm { node })? {
-        AdminAnswer::Done => Ok(()),
-        AdminAnswer::Text(text) => tool.line(text.trim_end()),
-        AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
-        other => Err(unexpected(&other)),
+        AdminResponse::Done => Ok(()),
+        AdminResponse::Text(text) => tool.line(text.trim_end()),
+        AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
+        other => Err(unexpected_response(&other)),
     }
 }
 
-fn names(tool: &mut Tool, question: Question) -> Result<Vec<String>, Failure> {
-    match ask(tool, question)? {
+fn query_names(tool: &mut Tool, question: FencerToolRequest) -> Result<Vec<String>, Failure> {
+    match send_fencer_request(tool, question)? {
         Reply::Names(names) => Ok(names),
         other => {
-            done(other, Failure::new)?;
+            check_reply(other, Failure::new)?;
             Ok(Vec::new())
         }
     }
 }
 
 /// `-s`: lists the nodes that a device can fence.
-fn targets(tool: &mut Tool, asked: &Asked, device: &str) -> Result<(), Failure> {
+fn list_targets(tool: &mut Tool, asked: &StonithAdminArgs, device: &str) -> Result<(), Failure> {
     let failed = |exit, why| Failure::new(exit, format!("Couldn't list targets: {why}"));
-    let question = Question::Targets(device.into(), asked.timeout_ms);
-    let Reply::Names(names) = ask_ok(tool, question, failed)? else {
+    let question = FencerToolRequest::Targets(device.into(), asked.timeout_ms);
+    let Reply::Names(names) = send_checked(tool, question, failed)? else {
         return Err(failed(CrmExit::ERROR, "No data available".into()));
     };
-    list(tool, ("fence targets", "fence target"), names)
+    print_names(tool, ("fence targets", "fence target"), names)
 }
 
 /// Sends a request and converts a failure reply to an error.
-fn ask_ok(
+fn send_checked(
     tool: &mut Tool,
-    question: Question,
+    question: FencerToolRequest,
     failed: impl Fn(CrmExit, String) -> Failure,
 ) -> Result<Reply, Failure> {
-    let reply = ask(tool, question)?;
-    done(reply.clone(), failed)?;
+    let reply = send_fencer_request(tool, question)?;
+    check_reply(reply.clone(), failed)?;
     Ok(reply)
 }
 
 /// Prints names and their count.
-fn list(tool: &mut Tool, (title, one): (&str, &str), names: Vec<String>) -> Result<(), Failure> {
+fn print_names(
+    tool: &mut Tool,
+    (title, one): (&str, &str),
+    names: Vec<String>,
+) -> Result<(), Failure> {
     for name in &names {
         tool.line(name)?;
     }
-    count(tool, one, names.len())?;
+    print_count(tool, one, names.len())?;
     let what = (one == "fence device").then_some("device");
     tool.element(
         Element::new("list")
@@ -353,13 +369,18 @@ fn list(tool: &mut Tool, (title, one): (&str, &str), names: Vec<String>) -> Resu
     Ok(())
 }
 
-fn count(tool: &mut Tool, one: &str, number: usize) -> Result<(), Failure> {
+fn print_count(tool: &mut Tool, one: &str, number: usize) -> Result<(), Failure> {
     let s = if number == 1 { "" } else { "s" };
     tool.line(&format!("{number} {one}{s} found"))
 }
 
 /// `-r`, `-d`: adds or removes topology levels outside the configuration.
-fn level(tool: &mut Tool, asked: Asked, command: &str, given: &str) -> Result<(), Failure> {
+fn change_topology_level(
+    tool: &mut Tool,
+    asked: StonithAdminArgs,
+    command: &str,
+    given: &str,
+) -> Result<(), Failure> {
     let target = match (given.strip_prefix('@'), given.split_once('=')) {
         (Some(pattern), _) => LevelTarget::Pattern(pattern.to_owned()),
         (None, Some((name, value))) => LevelTarget::Attribute(name.to_owned(), value.to_owned()),
@@ -381,19 +402,19 @@ fn level(tool: &mut Tool, asked: Asked, command: &str, given: &str) -> Result<()
     }
     let question = if register {
         let devices = asked.devices.iter().flat_map(|words| words.split(','));
-        Question::Level(Level {
+        FencerToolRequest::Level(Level {
             target,
             index,
             devices: devices.map(|device| device.trim().into()).collect(),
         })
     } else {
-        Question::Unlevel(target, index)
+        FencerToolRequest::Unlevel(target, index)
     };
-    done(ask(tool, question)?, failed)
+    check_reply(send_fencer_request(tool, question)?, failed)
 }
 
 /// `-K`: validates the parameters with the agent.
-fn validate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+fn validate(tool: &mut Tool, asked: &StonithAdminArgs) -> Result<(), Failure> {
     let agent = asked.agent("--validate")?;
     let installed = agents::fence_agents().contains(&agent);
     let result = if installed {
@@ -435,7 +456,7 @@ fn validate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// `-H`: the fencing history.
-fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
+fn history(tool: &mut Tool, asked: &StonithAdminArgs, node: &str) -> Result<(), Failure> {
     let all = node == "*" || node.is_empty();
     if asked.cleanup {
         if !asked.quiet {
@@ -443,14 +464,17 @@ fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
         }
         let target = (!all).then(|| NodeName::from(node));
         let failed = |exit, why| Failure::new(exit, format!("Can't clean up the history: {why}"));
-        return done(ask(tool, Question::Cleanup(target))?, failed);
+        return check_reply(
+            send_fencer_request(tool, FencerToolRequest::Cleanup(target))?,
+            failed,
+        );
     }
     if asked.broadcast && !asked.quiet {
         tool.line("gather fencing-history from all nodes")?;
     }
-    let of_node = recorded(tool, asked.broadcast)?
+    let of_node = fetch_history(tool, asked.broadcast)?
         .only(|record| all || record.target.as_str().eq_ignore_ascii_case(node));
-    let wanted = wanted();
+    let wanted = display_options();
     // Text output shows only the last success unless verbose; XML includes everything.
     let shown = if asked.verbose {
         of_node.clone()
@@ -464,7 +488,7 @@ fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
         };
         tool.line(&text)?;
     }
-    count(tool, "event", shown.records().len())?;
+    print_count(tool, "event", shown.records().len())?;
     let events: Vec<Element> = of_node.events(&wanted).collect();
     tool.element(
         Element::new("list")
@@ -475,25 +499,29 @@ fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn wanted() -> Wanted {
-    Wanted {
+fn display_options() -> DisplayOptions {
+    DisplayOptions {
         utc_offset_s: clock::utc_offset_s(clock::wall_s()),
-        ..Wanted::default()
+        ..DisplayOptions::default()
     }
 }
 
-fn recorded(tool: &mut Tool, gather: bool) -> Result<Fencing, Failure> {
-    match ask(tool, Question::History { gather })? {
-        Reply::History(records) => Ok(Fencing::new(records)),
+fn fetch_history(tool: &mut Tool, gather: bool) -> Result<FencingHistoryView, Failure> {
+    match send_fencer_request(tool, FencerToolRequest::History { gather })? {
+        Reply::History(records) => Ok(FencingHistoryView::new(records)),
         other => {
-            done(other, Failure::new)?;
-            Ok(Fencing::default())
+            check_reply(other, Failure::new)?;
+            Ok(FencingHistoryView::default())
         }
     }
 }
 
 /// `-h`: when a node was last fenced.
-fn last(tool: &mut Tool, asked: &Asked, node: String) -> Result<(), Failure> {
+fn print_last_fenced(
+    tool: &mut Tool,
+    asked: &StonithAdminArgs,
+    node: String,
+) -> Result<(), Failure> {
     let name = if asked.by_id {
         let cib = tool.access.cib()?;
         let facts = facts_of(&cib);
@@ -503,7 +531,7 @@ fn last(tool: &mut Tool, asked: &Asked, node: String) -> Result<(), Failure> {
     } else {
         node
     };
-    let of_node = recorded(tool, false)?.only(|record| {
+    let of_node = fetch_history(tool, false)?.only(|record| {
         record.state == State::Done
             && record.action.kills()
             && record.target.as_str().eq_ignore_ascii_case(&name)

@@ -12,7 +12,7 @@ use crate::{
     show::xml::ticket_element,
     terms::{CrmExit, DateTime, text},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{Element, write},
@@ -46,20 +46,20 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 #[derive(Debug, Default)]
-struct Asked {
+struct TicketArgs {
     ticket: Option<String>,
     /// The query command, or `cleanup`; `None` for changes.
     command: Option<&'static str>,
     get: String,
     default: Option<String>,
     /// The attribute changes, in order.
-    changes: Vec<ticket::Change>,
+    changes: Vec<ticket::TicketAttributeChange>,
     force: bool,
 }
 
 /// Runs `crm_ticket`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let Some(asked) = options(tool, args)? else {
+    let Some(asked) = parse_args(tool, args)? else {
         return Ok(());
     };
     match asked.command {
@@ -72,15 +72,15 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             Err(Failure::usage("Must supply a command").cure("see --help"))
         }
         _ => {
-            let id = need(&asked, CrmExit::USAGE)?;
-            ticket::change(&mut *tool.access, id, &asked.changes, asked.force)
+            let id = require_ticket_id(&asked, CrmExit::USAGE)?;
+            ticket::update_attributes(&mut *tool.access, id, &asked.changes, asked.force)
         }
     }
 }
 
-fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked::default();
+fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Failure> {
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = TicketArgs::default();
     let mut unset: Option<String> = None;
     while let Some((name, value)) = options.next()? {
         let mut set = |name: &str, value: &str| {
@@ -110,7 +110,7 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
             "activate" => set("standby", "false"),
             "set-attr" => {
                 if let Some(name) = unset.replace(value) {
-                    return Err(no_value(&name));
+                    return Err(missing_value_error(&name));
                 }
             }
             // A value belongs to the preceding name.
@@ -123,28 +123,28 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
             "default" => asked.default = Some(value),
             "force" => asked.force = true,
             "ticket" => asked.ticket = Some(value),
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
     match unset {
-        Some(name) => Err(no_value(&name)),
+        Some(name) => Err(missing_value_error(&name)),
         None => Ok(Some(asked)),
     }
 }
 
-fn no_value(name: &str) -> Failure {
+fn missing_value_error(name: &str) -> Failure {
     Failure::usage(format!("Must supply value with -v for -S {name}")).cure("specify -v VALUE")
 }
 
-fn need(asked: &Asked, exit: CrmExit) -> Result<&str, Failure> {
+fn require_ticket_id(asked: &TicketArgs, exit: CrmExit) -> Result<&str, Failure> {
     asked.ticket.as_deref().ok_or_else(|| {
         Failure::new(exit, "Must supply ticket ID with -t").cure("specify -t TICKET")
     })
 }
 
 /// Returns the tickets that have a state or are referenced by a constraint.
-fn known(tool: &mut Tool) -> Result<BTreeMap<String, Ticket>, Failure> {
+fn known_tickets(tool: &mut Tool) -> Result<BTreeMap<String, Ticket>, Failure> {
     let cib = tool.access.cib()?;
     let mut known: BTreeMap<String, Ticket> = facts_of(&cib)
         .tickets
@@ -162,10 +162,12 @@ fn known(tool: &mut Tool) -> Result<BTreeMap<String, Ticket>, Failure> {
     Ok(known)
 }
 
-fn list(tool: &mut Tool, command: &str, asked: &Asked) -> Result<(), Failure> {
-    let mut tickets = known(tool)?;
+fn list(tool: &mut Tool, command: &str, asked: &TicketArgs) -> Result<(), Failure> {
+    let mut tickets = known_tickets(tool)?;
     if let Some(id) = &asked.ticket {
-        let ticket = tickets.remove(id).ok_or_else(|| ticket::no_ticket(id))?;
+        let ticket = tickets
+            .remove(id)
+            .ok_or_else(|| ticket::unknown_ticket_error(id))?;
         tickets = BTreeMap::from([(id.clone(), ticket)]);
     }
     if tickets.is_empty() {
@@ -174,7 +176,7 @@ fn list(tool: &mut Tool, command: &str, asked: &Asked) -> Result<(), Failure> {
     for (id, ticket) in &tickets {
         let line = match command {
             "raw" => id.clone(),
-            _ => line(id, ticket, command == "details"),
+            _ => format_ticket(id, ticket, command == "details"),
         };
         tool.line(&line)?;
     }
@@ -186,7 +188,7 @@ fn list(tool: &mut Tool, command: &str, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// `A  granted [standby] last-granted="..."`, with all attributes when details are asked for.
-fn line(id: &str, ticket: &Ticket, details: bool) -> String {
+fn format_ticket(id: &str, ticket: &Ticket, details: bool) -> String {
     let mut line = format!(
         "{id}\t{}{}",
         if ticket.granted { "granted" } else { "revoked" },
@@ -301,12 +303,12 @@ fn constraints(tool: &mut Tool, id: Option<&str>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+fn get(tool: &mut Tool, asked: &TicketArgs) -> Result<(), Failure> {
     // Quirk: a query without a ticket fails as not found, not as a usage error.
-    let id = need(asked, CrmExit::NO_SUCH)?;
+    let id = require_ticket_id(asked, CrmExit::NO_SUCH)?;
     let value = ticket::get(&mut *tool.access, id, &asked.get)?;
     let value = value.or_else(|| asked.default.clone());
-    let value = value.ok_or_else(|| ticket::no_attribute(id, &asked.get))?;
+    let value = value.ok_or_else(|| ticket::missing_attribute_error(id, &asked.get))?;
     tool.line(&value)?;
     let attribute = Element::new("attribute")
         .with("name", &asked.get)
@@ -316,15 +318,15 @@ fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-fn cleanup(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = need(asked, CrmExit::USAGE)?;
+fn cleanup(tool: &mut Tool, asked: &TicketArgs) -> Result<(), Failure> {
+    let id = require_ticket_id(asked, CrmExit::USAGE)?;
     let root = tool.access.cib()?.into_root();
     let Some(found) = ticket::state(&root, id) else {
         // With --force, cleaning up a missing ticket succeeds.
         return if asked.force {
             tool.line(&format!("Cleaned up {id}"))
         } else {
-            Err(ticket::no_ticket(id))
+            Err(ticket::unknown_ticket_error(id))
         };
     };
     if text::is_true(found.get("granted")) && !asked.force {
@@ -359,13 +361,16 @@ mod tests {
 
     #[test]
     fn details_list_every_attribute() {
-        assert_eq!(line("A", &ticket(&[]), true), "A\trevoked");
+        assert_eq!(format_ticket("A", &ticket(&[]), true), "A\trevoked");
         let standby = ticket(&[("standby", "false")]);
-        assert_eq!(line("A", &standby, true), "A\trevoked\t(standby=false)");
-        assert_eq!(line("A", &standby, false), "A\trevoked");
+        assert_eq!(
+            format_ticket("A", &standby, true),
+            "A\trevoked\t(standby=false)"
+        );
+        assert_eq!(format_ticket("A", &standby, false), "A\trevoked");
         let granted = ticket(&[("granted", "true"), ("standby", "true"), ("a", "b")]);
         let wanted = "A\tgranted [standby]\t(granted=true, standby=true, a=b)";
-        let found = line("A", &granted, true);
+        let found = format_ticket("A", &granted, true);
         for part in ["granted=true", "standby=true", "a=b"] {
             assert!(found.contains(part), "{found}");
         }

@@ -10,7 +10,7 @@ use crate::{
     access::Access,
     api_version,
     failure::Failure,
-    out::Out,
+    out::OutputWriter,
     show,
     terms::CrmExit,
     xml::{Element, write},
@@ -21,9 +21,9 @@ pub struct Tool {
     /// The cluster or a file.
     pub access: Box<dyn Access>,
     /// Standard output.
-    pub out: Out,
+    pub out: OutputWriter,
     /// Output that is buffered until the end.
-    pub(crate) answer: Answer,
+    pub(crate) answer: ToolOutput,
 }
 
 /// The output format of a tool (`--output-as`).
@@ -40,7 +40,7 @@ pub(crate) enum Format {
 
 /// The buffered output of a tool.
 #[derive(Debug, Default)]
-pub(crate) struct Answer {
+pub(crate) struct ToolOutput {
     /// The requested format.
     pub(crate) format: Format,
     /// The command line, as echoed in the XML document.
@@ -49,13 +49,13 @@ pub(crate) struct Answer {
     errors: Vec<String>,
 }
 
-impl Answer {
+impl ToolOutput {
     /// Creates an empty result for this command line.
     pub(crate) fn new(name: &str, args: &[String]) -> Self {
         let words = std::iter::once(name).chain(args.iter().map(String::as_str));
-        Answer {
+        ToolOutput {
             request: words.collect::<Vec<_>>().join(" "),
-            ..Answer::default()
+            ..ToolOutput::default()
         }
     }
 }
@@ -65,7 +65,7 @@ impl Tool {
     ///
     /// # Errors
     /// Returns a usage error for an unknown format.
-    pub(crate) fn output_as(&mut self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn set_output_format(&mut self, name: &str) -> Result<(), Failure> {
         self.answer.format = match name {
             "text" => Format::Text,
             "xml" => Format::Xml,
@@ -82,7 +82,7 @@ impl Tool {
     ///
     /// # Errors
     /// Fails if the file cannot be created.
-    pub(crate) fn output_to(&mut self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn redirect_output(&mut self, name: &str) -> Result<(), Failure> {
         if name == "-" {
             return Ok(());
         }
@@ -90,12 +90,12 @@ impl Tool {
             let text = format!("failed to write {name}: {error}");
             Failure::new(CrmExit::CANNOT_CREATE, text)
         })?;
-        self.out = Out::to(file);
+        self.out = OutputWriter::to(file);
         Ok(())
     }
 
     /// Whether XML output was requested.
-    pub(crate) fn xml(&self) -> bool {
+    pub(crate) fn is_xml(&self) -> bool {
         self.answer.format == Format::Xml
     }
 
@@ -112,23 +112,23 @@ impl Tool {
 
     /// Adds an element in XML mode.
     pub(crate) fn element(&mut self, element: Element) {
-        if self.xml() {
+        if self.is_xml() {
             self.answer.elements.push(element);
         }
     }
 
     /// Reports an error message; the caller decides whether to continue and which exit code to use.
     pub(crate) fn error(&mut self, text: &str) {
-        if self.xml() {
+        if self.is_xml() {
             self.answer.errors.push(text.to_owned());
         } else {
             // Nothing can be reported if standard error is closed.
-            let _ = writeln!(Out::on(std::io::stderr()), "{text}");
+            let _ = writeln!(OutputWriter::on(std::io::stderr()), "{text}");
         }
     }
 
     /// Reports the result, writes the XML document if requested, and returns the exit code.
-    pub(crate) fn close(&mut self, name: &str, result: Result<(), Failure>) -> CrmExit {
+    pub(crate) fn finish(&mut self, name: &str, result: Result<(), Failure>) -> CrmExit {
         let finds_nothing = |failure: &Failure| failure.exit == CrmExit::NO_SUCH;
         if result.as_ref().err().is_none_or(finds_nothing)
             && let Some(doubt) = self.access.doubt()
@@ -140,18 +140,18 @@ impl Tool {
             Err(failure) => {
                 if !failure.message.is_empty() {
                     self.error(&format!("{name}: {failure}"));
-                    if let (false, Some(help)) = (self.xml(), &failure.help) {
+                    if let (false, Some(help)) = (self.is_xml(), &failure.help) {
                         self.error(&format!("  {help}"));
                     }
                 }
                 failure.exit
             }
         };
-        let written = if self.xml() {
+        let written = if self.is_xml() {
             let answer = std::mem::take(&mut self.answer);
             let document =
                 show::xml::envelope(&answer.request, answer.elements, exit, &answer.errors);
-            let document = api_version::spoken_here(document);
+            let document = api_version::adapt_to_local_clients(document);
             self.out
                 .write_all(write::pretty(&document).as_bytes())
                 .and_then(|()| self.out.flush())

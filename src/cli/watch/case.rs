@@ -3,30 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::config::constraint;
-use crate::policy::facts::{self, Facts, Kind};
+use crate::policy::facts::{self, Facts, ResourceKind};
 use crate::policy::{Input, RscIdx};
 use crate::xml::Element;
 
-use super::Answer;
+use super::SchedulerResult;
 
 /// Ids of top-level resources.
-pub(super) type Tops = BTreeSet<String>;
+pub(super) type TopLevelIds = BTreeSet<String>;
 
 /// Both schedulers' results for a CIB, and the cluster state that the policy engine reads from it.
 #[derive(Debug)]
-pub struct Case<'c> {
+pub struct ComparisonCase<'c> {
     pub(super) cib: &'c Element,
-    pub(super) theirs: Answer,
-    pub(super) ours: Answer,
+    pub(super) theirs: SchedulerResult,
+    pub(super) ours: SchedulerResult,
     pub(super) facts: Facts,
     /// Maps each id to its top-level resource.
     top: BTreeMap<String, String>,
 }
 
-impl<'c> Case<'c> {
+impl<'c> ComparisonCase<'c> {
     /// Creates a case.
     #[must_use]
-    pub fn new(cib: &'c Element, input: &Input, theirs: Answer, ours: Answer) -> Self {
+    pub fn new(
+        cib: &'c Element,
+        input: &Input,
+        theirs: SchedulerResult,
+        ours: SchedulerResult,
+    ) -> Self {
         let resources = cib.descend(&["configuration", "resources"]);
         let mut top = BTreeMap::new();
         for outer in resources.into_iter().flat_map(Element::children) {
@@ -37,7 +42,7 @@ impl<'c> Case<'c> {
             }
         }
         let facts = facts::read(cib, input);
-        Case {
+        ComparisonCase {
             cib,
             theirs,
             ours,
@@ -47,7 +52,7 @@ impl<'c> Case<'c> {
     }
 
     /// Returns the top-level resource of `rsc`.
-    pub(super) fn top(&self, rsc: &str) -> Option<&str> {
+    pub(super) fn top_level_of(&self, rsc: &str) -> Option<&str> {
         let base = rsc.split(':').next().unwrap_or(rsc);
         // The implicit parts of bundles are not in the CIB.
         let implied = || {
@@ -58,13 +63,13 @@ impl<'c> Case<'c> {
     }
 
     /// Extends `tops` with all resources linked to them by constraints, transitively.
-    pub(super) fn linked(&self, tops: &Tops) -> Tops {
+    pub(super) fn with_linked(&self, tops: &TopLevelIds) -> TopLevelIds {
         let constraints = self.cib.descend(&["configuration", "constraints"]);
-        let groups: Vec<Tops> = constraints
+        let groups: Vec<TopLevelIds> = constraints
             .into_iter()
             .flat_map(Element::children)
             .filter(|one| one.is("rsc_colocation") || one.is("rsc_order"))
-            .map(|one| self.named_in(one))
+            .map(|one| self.referenced_by(one))
             .collect();
         let mut linked = tops.clone();
         loop {
@@ -81,16 +86,16 @@ impl<'c> Case<'c> {
     }
 
     /// Returns the top-level resources that a constraint references.
-    pub(super) fn named_in(&self, constraint: &Element) -> Tops {
+    pub(super) fn referenced_by(&self, constraint: &Element) -> TopLevelIds {
         constraint::named(constraint)
-            .filter_map(|id| self.top(id))
+            .filter_map(|id| self.top_level_of(id))
             .map(str::to_owned)
             .collect()
     }
 
     /// Returns the ordering constraint behind `pseudo_event clone-one-or-more:ord-1 ...`, or behind
     /// the same event for one of its sets.
-    pub(super) fn of_order(&self, action: &str) -> Option<&Element> {
+    pub(super) fn ordering_constraint_of(&self, action: &str) -> Option<&Element> {
         let key = action.split(' ').nth(1)?;
         let (_, id) = key.split_once("one-or-more:")?;
         let mut orders = self.cib.descendants().filter(|e| e.is("rsc_order"));
@@ -99,7 +104,7 @@ impl<'c> Case<'c> {
     }
 
     /// Whether a node can run resources.
-    pub(super) fn usable(&self, name: &str) -> bool {
+    pub(super) fn is_node_usable(&self, name: &str) -> bool {
         let node = self.facts.node_by_name(name);
         node.map(|node| &self.facts.nodes[node])
             .is_some_and(|node| {
@@ -108,21 +113,21 @@ impl<'c> Case<'c> {
     }
 
     /// Returns the id of a resource's top-level resource.
-    pub(super) fn top_named(&self, rsc: RscIdx) -> Option<String> {
+    pub(super) fn top_level_id(&self, rsc: RscIdx) -> Option<String> {
         let root = self.facts.root_of(rsc);
         let id = self.facts.rscs[root].id.to_string();
-        self.top(&id).map(str::to_owned)
+        self.top_level_of(&id).map(str::to_owned)
     }
 
     /// All clones.
     pub(super) fn clones(&self) -> impl Iterator<Item = RscIdx> {
-        let is_clone = |rsc: &RscIdx| matches!(self.facts.rscs[*rsc].kind, Kind::Clone(_));
+        let is_clone = |rsc: &RscIdx| matches!(self.facts.rscs[*rsc].kind, ResourceKind::Clone(_));
         self.facts.rscs.indexes().filter(is_clone)
     }
 }
 
 /// Extracts the resource from a line like `* Move r-1 ( n1 -> n2 )`.
-pub(super) fn of_summary(line: &str) -> Option<&str> {
+pub(super) fn summary_line_resource(line: &str) -> Option<&str> {
     let mut words = line.split(' ').skip(1);
     (words.next() != Some("Fence"))
         .then(|| words.next())

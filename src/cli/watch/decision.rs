@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// One scheduler's result for a CIB.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct SchedulerResult {
     /// The transition summary, one action per line, with whitespace collapsed.
     pub summary: Vec<String>,
     /// The placement scores.
@@ -24,16 +24,16 @@ pub(crate) struct Difference {
     pub(crate) ours: Vec<String>,
 }
 
-impl Answer {
+impl SchedulerResult {
     /// Parses the summary from the output of a run without scores. Lines are sorted, so the
     /// position of removed resources does not matter.
-    pub(crate) fn summary_of(text: &str) -> Vec<String> {
+    pub(crate) fn parse_summary(text: &str) -> Vec<String> {
         let lines = text
             .lines()
             .skip_while(|line| !line.starts_with("Transition Summary"))
             .skip(1)
             .take_while(|line| !line.trim().is_empty());
-        let mut found: Vec<String> = lines.map(plain).collect();
+        let mut found: Vec<String> = lines.map(collapse_whitespace).collect();
         found.sort();
         found
     }
@@ -41,10 +41,10 @@ impl Answer {
     /// Parses the scores from the output of a run with scores. Clone instances are omitted: their
     /// scores are also printed for tentative assignments, which differ between versions.
     /// // rules/placement §13.4, §22
-    pub(crate) fn scores_of(text: &str) -> Vec<String> {
+    pub(crate) fn parse_scores(text: &str) -> Vec<String> {
         let lines = text.lines().filter(|line| line.contains(" score on "));
         let mut found: Vec<String> = lines
-            .map(plain)
+            .map(collapse_whitespace)
             .map(|line| match line.split_once(": ") {
                 // Strip the name of the step that printed the line.
                 Some((step, rest)) if !step.contains(' ') && rest.contains(" score on ") => {
@@ -59,13 +59,16 @@ impl Answer {
     }
 
     /// Returns the differences between two results, grouped by resource or node.
-    pub(crate) fn against(&self, ours: &Answer) -> Vec<Difference> {
+    pub(crate) fn diff(&self, ours: &SchedulerResult) -> Vec<Difference> {
         let mut found: BTreeMap<String, Difference> = BTreeMap::new();
         for (theirs, ours) in [(&self.summary, &ours.summary), (&self.scores, &ours.scores)] {
-            let (left, right) = (rest(theirs, ours), rest(ours, theirs));
+            let (left, right) = (
+                multiset_difference(theirs, ours),
+                multiset_difference(ours, theirs),
+            );
             for (lines, is_theirs) in [(left, true), (right, false)] {
                 for line in lines {
-                    let about = about(&line);
+                    let about = line_subject(&line);
                     let it = found.entry(about.clone()).or_insert_with(|| Difference {
                         about,
                         theirs: Vec::new(),
@@ -84,12 +87,12 @@ impl Answer {
     }
 }
 
-fn plain(line: &str) -> String {
+fn collapse_whitespace(line: &str) -> String {
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the multiset difference of `one` and `other`.
-fn rest(one: &[String], other: &[String]) -> Vec<String> {
+fn multiset_difference(one: &[String], other: &[String]) -> Vec<String> {
     let mut left: BTreeMap<&String, usize> = BTreeMap::new();
     for line in other {
         *left.entry(line).or_default() += 1;
@@ -105,7 +108,7 @@ fn rest(one: &[String], other: &[String]) -> Vec<String> {
 }
 
 /// Returns the resource (without instance number) or node that a line refers to.
-fn about(line: &str) -> String {
+fn line_subject(line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
     let name = match words[..] {
         ["*", "Fence", _, node, ..] => return node.to_owned(),
@@ -116,7 +119,7 @@ fn about(line: &str) -> String {
 }
 
 /// Returns the names of all resources and nodes with differences.
-pub(super) fn names(differences: &[Difference]) -> BTreeSet<&str> {
+pub(super) fn differing_names(differences: &[Difference]) -> BTreeSet<&str> {
     differences.iter().map(|it| it.about.as_str()).collect()
 }
 
@@ -124,10 +127,10 @@ pub(super) fn names(differences: &[Difference]) -> BTreeSet<&str> {
 mod tests {
     use super::*;
 
-    fn answer(lines: &[&str]) -> Answer {
-        Answer {
+    fn answer(lines: &[&str]) -> SchedulerResult {
+        SchedulerResult {
             summary: lines.iter().map(|line| (*line).to_owned()).collect(),
-            ..Answer::default()
+            ..SchedulerResult::default()
         }
     }
 
@@ -136,13 +139,13 @@ mod tests {
         let text = "Using the original execution date\nTransition Summary:\n  * Move    vip   ( n1 -> n2 )  \n  \
                     * Fence (reboot) n3 'lost'\n\nOther:\n  * Start x\n";
         assert_eq!(
-            Answer::summary_of(text),
+            SchedulerResult::parse_summary(text),
             ["* Fence (reboot) n3 'lost'", "* Move vip ( n1 -> n2 )"]
         );
         let text = "pcmk__primitive_assign: vip allocation score on n1: 0\nc:0 allocation score on n1: 5\nvip allocation \
                     score on n2: 10\nnothing\n";
         assert_eq!(
-            Answer::scores_of(text),
+            SchedulerResult::parse_scores(text),
             [
                 "vip allocation score on n1: 0",
                 "vip allocation score on n2: 10"
@@ -164,11 +167,11 @@ mod tests {
             "* Start c:1 ( n2 )",
             "* Stop a ( n1 )",
         ]);
-        let found = theirs.against(&ours);
+        let found = theirs.diff(&ours);
         let names: Vec<&str> = found.iter().map(|it| it.about.as_str()).collect();
         assert_eq!(names, ["c", "vip"]);
         assert_eq!(found[1].theirs, ["* Move vip ( n1 -> n2 )"]);
         assert_eq!(found[1].ours, ["* Move vip ( n1 -> n4 )"]);
-        assert!(theirs.against(&theirs).is_empty());
+        assert!(theirs.diff(&theirs).is_empty());
     }
 }

@@ -9,31 +9,31 @@ use std::collections::BTreeMap;
 
 use crate::xml::Element;
 
-use super::Answer;
-use super::case::{Case, Tops, of_summary};
-use super::graph_rows::{join, of_action, split, without_probes};
-use super::known_changes::{EXPLAINED, Explained};
+use super::SchedulerResult;
+use super::case::{ComparisonCase, TopLevelIds, summary_line_resource};
+use super::graph_rows::{action_resource, join_row, split_row, without_probes};
+use super::known_changes::{KNOWN_CHANGES, KnownChange};
 
-impl Case<'_> {
+impl ComparisonCase<'_> {
     /// Returns the explanation that accounts for all differences; `None` if even all of them
     /// together do not.
     #[must_use]
     pub fn explained(mut self) -> Option<String> {
-        let none = Tops::new();
+        let none = TopLevelIds::new();
         if self.theirs.summary == self.ours.summary
             && self.theirs.scores == self.ours.scores
-            && self.same_but_for(&none, false)
+            && self.matches_except(&none, false)
         {
             return Some("more actions wait for probes (rules/actions §7.2, §20)".to_owned());
         }
         (self.theirs.scores, self.ours.scores) = self.without_rules_on_unusable_nodes();
-        if self.same_but_for(&none, false) {
+        if self.matches_except(&none, false) {
             return Some(
                 "rules also apply on nodes that cannot run resources (rules/placement §7.4)"
                     .to_owned(),
             );
         }
-        let at_work: Vec<(&Explained, Tops)> = EXPLAINED
+        let at_work: Vec<(&KnownChange, TopLevelIds)> = KNOWN_CHANGES
             .iter()
             .map(|one| (one, (one.touches)(&self)))
             .filter(|(_, tops)| !tops.is_empty())
@@ -42,7 +42,7 @@ impl Case<'_> {
         for ties in [false, true] {
             let single = at_work
                 .iter()
-                .find(|(_, tops)| self.same_but_for(tops, ties));
+                .find(|(_, tops)| self.matches_except(tops, ties));
             if let Some((one, _)) = single {
                 let then = if ties {
                     ", which also changes the choice among equally scored nodes"
@@ -51,8 +51,8 @@ impl Case<'_> {
                 };
                 return Some(format!("{}{then} ({})", one.what, one.spec));
             }
-            let all: Tops = at_work.iter().flat_map(|(_, tops)| tops.clone()).collect();
-            if at_work.len() > 1 && self.same_but_for(&all, ties) {
+            let all: TopLevelIds = at_work.iter().flat_map(|(_, tops)| tops.clone()).collect();
+            if at_work.len() > 1 && self.matches_except(&all, ties) {
                 return Some("a combination of several known changes".to_owned());
             }
         }
@@ -63,14 +63,14 @@ impl Case<'_> {
     /// both sides have the same scores for it but pick different best nodes: the tie is broken by
     /// the number of resources per node, which depends on all earlier placements.
     /// (rules/placement §4.2)
-    fn same_but_for(&self, touched: &Tops, ties: bool) -> bool {
-        let mut touched = self.linked(touched);
+    fn matches_except(&self, touched: &TopLevelIds, ties: bool) -> bool {
+        let mut touched = self.with_linked(touched);
         loop {
-            let rest = |answer: &Answer| Answer {
-                summary: self.lines(&answer.summary, &touched, of_summary),
-                scores: self.lines(&answer.scores, &touched, |line| line.split(' ').next()),
+            let rest = |answer: &SchedulerResult| SchedulerResult {
+                summary: self.filter_lines(&answer.summary, &touched, summary_line_resource),
+                scores: self.filter_lines(&answer.scores, &touched, |line| line.split(' ').next()),
                 // Additional dependencies on probes may occur as well.
-                graph: without_probes(&self.graph(&answer.graph, &touched)),
+                graph: without_probes(&self.filter_graph(&answer.graph, &touched)),
             };
             let (theirs, ours) = (rest(&self.theirs), rest(&self.ours));
             if theirs == ours {
@@ -87,25 +87,25 @@ impl Case<'_> {
             let other =
                 |line: &&String| !(theirs.summary.contains(*line) && ours.summary.contains(*line));
             let lines = theirs.summary.iter().chain(&ours.summary).filter(other);
-            let tied: Tops = lines
-                .filter_map(|line| of_summary(line))
-                .filter(|rsc| weighed(rsc) && self.has_equals(rsc, &ours.scores))
-                .filter_map(|rsc| self.top(rsc))
+            let tied: TopLevelIds = lines
+                .filter_map(|line| summary_line_resource(line))
+                .filter(|rsc| weighed(rsc) && self.has_tied_nodes(rsc, &ours.scores))
+                .filter_map(|rsc| self.top_level_of(rsc))
                 .map(str::to_owned)
                 .collect();
             if tied.is_subset(&touched) {
                 return false;
             }
-            touched.extend(self.linked(&tied));
+            touched.extend(self.with_linked(&tied));
         }
     }
 
     /// Whether several usable nodes tie for the best score. Scores of clone instances are not
     /// compared, so they are not checked.
-    fn has_equals(&self, rsc: &str, scores: &[String]) -> bool {
+    fn has_tied_nodes(&self, rsc: &str, scores: &[String]) -> bool {
         let score = |rest: &str| {
             let (node, score) = rest.split_once(": ")?;
-            if !self.usable(node) {
+            if !self.is_node_usable(node) {
                 return None;
             }
             let score = match score {
@@ -123,35 +123,35 @@ impl Case<'_> {
         best.is_empty() || best.values().filter(|value| Some(*value) == most).count() > 1
     }
 
-    fn lines(
+    fn filter_lines(
         &self,
         lines: &[String],
-        touched: &Tops,
+        touched: &TopLevelIds,
         rsc: fn(&str) -> Option<&str>,
     ) -> Vec<String> {
         let untouched = |line: &&String| {
-            let top = rsc(line).and_then(|rsc| self.top(rsc));
+            let top = rsc(line).and_then(|rsc| self.top_level_of(rsc));
             top.is_none_or(|top| !touched.contains(top))
         };
         lines.iter().filter(untouched).cloned().collect()
     }
 
-    fn graph(&self, rows: &[String], touched: &Tops) -> Vec<String> {
+    fn filter_graph(&self, rows: &[String], touched: &TopLevelIds) -> Vec<String> {
         let untouched = |action: &str| {
-            if let Some(order) = self.of_order(action) {
-                return self.named_in(order).is_disjoint(touched);
+            if let Some(order) = self.ordering_constraint_of(action) {
+                return self.referenced_by(order).is_disjoint(touched);
             }
-            let top = of_action(action).and_then(|rsc| self.top(rsc));
+            let top = action_resource(action).and_then(|rsc| self.top_level_of(rsc));
             top.is_none_or(|top| !touched.contains(top))
         };
         let rows = rows.iter().filter_map(|row| {
-            let (action, inputs) = split(row)?;
+            let (action, inputs) = split_row(row)?;
             // A shutdown depends on all stops on its node, so skip it if any of them is affected.
             let leaves = action.starts_with("crm_event do_shutdown-");
             let stays = leaves && !inputs.iter().all(|input| untouched(input));
             (untouched(action) && !stays).then(|| {
                 let inputs: Vec<&str> = inputs.into_iter().filter(|one| untouched(one)).collect();
-                join(action, &inputs)
+                join_row(action, &inputs)
             })
         });
         rows.collect()
@@ -167,13 +167,14 @@ impl Case<'_> {
                     .any(|rule| rule.get("boolean-op") == Some("or"))
         };
         let rules = self.cib.descendants().filter(ruled);
-        let tops: Tops = rules.flat_map(|one| self.named_in(one)).collect();
-        let tops = self.linked(&tops);
+        let tops: TopLevelIds = rules.flat_map(|one| self.referenced_by(one)).collect();
+        let tops = self.with_linked(&tops);
         let kept = |line: &&String| {
             let mut words = line.split_whitespace();
-            let top = words.next().and_then(|rsc| self.top(rsc));
+            let top = words.next().and_then(|rsc| self.top_level_of(rsc));
             let node = words.find(|word| word.ends_with(':')).unwrap_or_default();
-            top.is_none_or(|top| !tops.contains(top)) || self.usable(node.trim_end_matches(':'))
+            top.is_none_or(|top| !tops.contains(top))
+                || self.is_node_usable(node.trim_end_matches(':'))
         };
         let keep = |lines: &[String]| lines.iter().filter(kept).cloned().collect();
         (keep(&self.theirs.scores), keep(&self.ours.scores))

@@ -19,7 +19,7 @@ use crate::xml::Element;
 /// - the cancellation of a member's monitor that its stop ends anyway: if a tentative assignment
 ///   gives it no node, its actions are left unchanged (rules/placement §13.4 step 4d, §11.4).
 pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
-    let rows = begun(rows);
+    let rows = runnable_rows(rows);
     let mut behind: BTreeMap<&str, &str> = BTreeMap::new();
     let ids_in = |element: &'_ Element| -> Vec<String> {
         element
@@ -45,14 +45,16 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
         clone.is_some_and(|one| one.descendants().skip(1).any(|e| e.id() == Some(rsc)))
     };
     let is_of_instances = |rsc: &str, input: &str| {
-        let first = parts(input).map(|(first, _)| first).unwrap_or_default();
+        let first = resource_and_task(input)
+            .map(|(first, _)| first)
+            .unwrap_or_default();
         let mut pairs = apart.iter();
         pairs.any(|[one, two]| inner(one, first) && inner(two, rsc))
     };
-    let never_cleared = never_cleared(&rows);
-    let idle = idle_starts(&rows);
+    let never_cleared = unscheduled_clear_inputs(&rows);
+    let idle = unused_start_events(&rows);
     let needless = |action: &str| idle.contains(action);
-    let is_new = |rsc: &str, task: &str, input: &str| match parts(input) {
+    let is_new = |rsc: &str, task: &str, input: &str| match resource_and_task(input) {
         Some((other, "stop")) if task == "start" => behind.get(rsc) == Some(&other),
         Some((other, "stop" | "stopped")) if task == "stop" => other == rsc && cloned.contains(rsc),
         Some((other, "start" | "running")) if task == "start" => {
@@ -61,10 +63,10 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
         _ => false,
     };
     let change = |row: String| {
-        let Some((action, mut inputs)) = split(&row) else {
+        let Some((action, mut inputs)) = split_row(&row) else {
             return Some(row);
         };
-        let rsc = of_action(action).unwrap_or_default();
+        let rsc = action_resource(action).unwrap_or_default();
         let base = rsc.split(':').next().unwrap_or(rsc);
         let ended = || {
             inputs
@@ -77,25 +79,25 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
             return None;
         }
         inputs.retain(|input| !needless(input) && !never_cleared.contains(*input));
-        if let Some((rsc, task)) = parts(action) {
+        if let Some((rsc, task)) = resource_and_task(action) {
             inputs.retain(|input| !is_new(rsc, task, input) && !is_of_instances(rsc, input));
         }
-        Some(join(action, &inputs))
+        Some(join_row(action, &inputs))
     };
     rows.into_iter().filter_map(change).collect()
 }
 
 /// Keeps the rows that can eventually start because all their inputs are scheduled. Inputs that
 /// clear failures are never waited for.
-fn begun(mut rows: Vec<String>) -> Vec<String> {
+fn runnable_rows(mut rows: Vec<String>) -> Vec<String> {
     loop {
         let before = rows.len();
         let done: BTreeSet<String> = rows
             .iter()
-            .filter_map(|row| Some(split(row)?.0.to_owned()))
+            .filter_map(|row| Some(split_row(row)?.0.to_owned()))
             .collect();
-        let comes = |input: &str| done.contains(input) || clears(input);
-        rows.retain(|row| split(row).is_none_or(|(_, inputs)| inputs.into_iter().all(comes)));
+        let comes = |input: &str| done.contains(input) || is_clear_failure(input);
+        rows.retain(|row| split_row(row).is_none_or(|(_, inputs)| inputs.into_iter().all(comes)));
         if rows.len() == before {
             return rows;
         }
@@ -103,7 +105,7 @@ fn begun(mut rows: Vec<String>) -> Vec<String> {
 }
 
 /// Whether an action clears failures.
-fn clears(action: &str) -> bool {
+fn is_clear_failure(action: &str) -> bool {
     action.contains("_clear_failcount_0 ")
 }
 
@@ -130,23 +132,26 @@ fn serialized_clones(cib: &Element) -> Vec<[&str; 2]> {
 }
 
 /// Returns the inputs that clear failures but have no row of their own.
-fn never_cleared(rows: &[String]) -> BTreeSet<String> {
-    let done: BTreeSet<&str> = rows.iter().filter_map(|row| Some(split(row)?.0)).collect();
-    let inputs = rows.iter().filter_map(|row| split(row));
+fn unscheduled_clear_inputs(rows: &[String]) -> BTreeSet<String> {
+    let done: BTreeSet<&str> = rows
+        .iter()
+        .filter_map(|row| Some(split_row(row)?.0))
+        .collect();
+    let inputs = rows.iter().filter_map(|row| split_row(row));
     inputs
         .flat_map(|(_, inputs)| inputs)
-        .filter(|input| clears(input) && !done.contains(input))
+        .filter(|input| is_clear_failure(input) && !done.contains(input))
         .map(str::to_owned)
         .collect()
 }
 
 /// Returns the `start` pseudo-events that no action waits for, even indirectly, and their unused
 /// notifications.
-fn idle_starts(rows: &[String]) -> BTreeSet<String> {
+fn unused_start_events(rows: &[String]) -> BTreeSet<String> {
     let mut idle: BTreeSet<String> = BTreeSet::new();
     loop {
         let before = idle.len();
-        let live = rows.iter().filter_map(|row| split(row));
+        let live = rows.iter().filter_map(|row| split_row(row));
         let live: Vec<_> = live.filter(|(action, _)| !idle.contains(*action)).collect();
         let waited_for: BTreeSet<&str> = live
             .iter()
@@ -179,14 +184,14 @@ fn idle_starts(rows: &[String]) -> BTreeSet<String> {
 }
 
 /// Returns an action's resource (without instance number) and task.
-fn parts(identity: &str) -> Option<(&str, &str)> {
+fn resource_and_task(identity: &str) -> Option<(&str, &str)> {
     let key = identity.split_whitespace().nth(1)?.strip_suffix("_0")?;
     let (rsc, task) = key.rsplit_once('_')?;
     Some((rsc.split(':').next().unwrap_or(rsc), task))
 }
 
 /// Extracts the resource from `rsc_op r-1_start_0 start on n1 via -`.
-pub(super) fn of_action(action: &str) -> Option<&str> {
+pub(super) fn action_resource(action: &str) -> Option<&str> {
     let key = action.split(' ').nth(1)?;
     let told = ["_pre_notify", "_post_notify", "_confirmed-"];
     let told = told.iter().find_map(|word| key.split_once(word));
@@ -202,7 +207,7 @@ pub(super) fn of_action(action: &str) -> Option<&str> {
 }
 
 /// Splits a row into the action and its inputs.
-pub(super) fn split(row: &str) -> Option<(&str, Vec<&str>)> {
+pub(super) fn split_row(row: &str) -> Option<(&str, Vec<&str>)> {
     let (action, inputs) = row.split_once(" <- [")?;
     let inputs = inputs
         .trim_end_matches(']')
@@ -211,16 +216,16 @@ pub(super) fn split(row: &str) -> Option<(&str, Vec<&str>)> {
     Some((action, inputs.collect()))
 }
 
-pub(super) fn join(action: &str, inputs: &[&str]) -> String {
+pub(super) fn join_row(action: &str, inputs: &[&str]) -> String {
     format!("{action} <- [{}]", inputs.join("; "))
 }
 
 /// Removes probes from the inputs of all rows.
 pub(super) fn without_probes(rows: &[String]) -> Vec<String> {
     let bare = |row: &String| {
-        let (action, mut inputs) = split(row)?;
+        let (action, mut inputs) = split_row(row)?;
         inputs.retain(|input| !input.contains("_monitor_0 "));
-        Some(join(action, &inputs))
+        Some(join_row(action, &inputs))
     };
     rows.iter()
         .map(|row| bare(row).unwrap_or_else(|| row.clone()))
@@ -241,7 +246,7 @@ mod tests {
     fn extracts_resource_from_action_key() {
         for key in ["db_start_0", "db_migrate_to_0", "db_clear_failcount_0"] {
             let row = format!("crm_event {key} x on n1 via -");
-            assert_eq!(of_action(&row), Some("db"), "{row}");
+            assert_eq!(action_resource(&row), Some("db"), "{row}");
         }
     }
 

@@ -3,105 +3,105 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::{Case, Tops, of_summary};
+use super::case::{ComparisonCase, TopLevelIds, summary_line_resource};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::xml::Element;
 
 /// A known scheduling change between Pacemaker 2.1 and 3.0.
-pub(super) struct Explained {
+pub(super) struct KnownChange {
     pub(super) what: &'static str,
     pub(super) spec: &'static str,
     /// Returns the resources that it may affect in a case.
-    pub(super) touches: fn(&Case<'_>) -> Tops,
+    pub(super) touches: fn(&ComparisonCase<'_>) -> TopLevelIds,
 }
 
 /// All known changes. One applies only if it affects some resource.
-pub(super) const EXPLAINED: [Explained; 13] = [
-    Explained {
+pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
+    KnownChange {
         what: "colocation preferences are merged differently for negative scores, along chains, and \
              in groups and clones",
         spec: "rules/placement §10.5.1, §13.4, §22",
-        touches: colocated,
+        touches: complex_colocations,
     },
-    Explained {
+    KnownChange {
         what: "a group member that cannot stop blocks the start of the preceding member",
         spec: "rules/actions §9.2 rule 7, §14.4, §20",
-        touches: held_groups,
+        touches: blocked_groups,
     },
-    Explained {
+    KnownChange {
         what: "a clone instance does not start while its probes are unrunnable",
         spec: "rules/actions §7.2 (a) 1",
         touches: clones_that_wait_for_probes,
     },
-    Explained {
+    KnownChange {
         what: "a Serialize ordering no longer hides a second ordering of the same pair",
         spec: "rules/actions §1.4, §10.1",
         touches: serialized_twice,
     },
-    Explained {
+    KnownChange {
         what: "an expired failure does not determine the role, and does not restart a monitor \
              without a digest",
         spec: "rules/input §22.3, §22.4",
-        touches: expired,
+        touches: with_expiring_failures,
     },
-    Explained {
+    KnownChange {
         what: "a clone instance stays, or its members stop, when its preferred nodes are reserved \
              for other instances",
         spec: "rules/placement §13.4 step 4",
-        touches: stays,
+        touches: clones_only_pacemaker_moves,
     },
-    Explained {
+    KnownChange {
         what: "an unmanaged resource active on an offline node also counts as active for its group \
              and clone",
         spec: "rules/input §26 step 3",
         touches: unmanaged_on_lost_nodes,
     },
-    Explained {
+    KnownChange {
         what: "a surplus unmanaged instance does not occupy a slot of its clone",
         spec: "rules/placement §13.4, assign-instance step 2",
-        touches: unmanaged_and_too_many,
+        touches: unmanaged_surplus_instances,
     },
-    Explained {
+    KnownChange {
         what: "an unmanaged resource is not started, and no action waits for its start",
         spec: "rules/actions §3.4, §8.10",
         touches: unmanaged_and_running,
     },
-    Explained {
+    KnownChange {
         what: "a pending probe is not treated as a definition change",
         spec: "our own rule, rules/input §28.5",
-        touches: probed_now,
+        touches: with_pending_probe,
     },
-    Explained {
+    KnownChange {
         what: "clones with clone-node-max above 1 are globally unique by default",
         spec: "rules/input §11.3",
-        touches: several_to_a_node,
+        touches: multi_instance_per_node_clones,
     },
-    Explained {
+    KnownChange {
         what: "with two transient attribute sets, the last one determines the fail count and \
              failure time",
         spec: "rules/input §4.2, §8.3",
-        touches: counted_twice,
+        touches: conflicting_fail_counts,
     },
-    Explained {
+    KnownChange {
         what: "fail counts are per operation; 2.1 looks for other attribute names if the feature \
              set is below 3.0.13",
         spec: "rules/input §25.1",
-        touches: counted_by_operation,
+        touches: per_operation_fail_counts,
     },
 ];
 
 /// Returns the resources in colocations that are negative, share a resource with another one, or
 /// involve anything but two top-level primitives. All other colocations must give the same result.
-fn colocated(case: &Case<'_>) -> Tops {
+fn complex_colocations(case: &ComparisonCase<'_>) -> TopLevelIds {
     let simple = |id: &str| {
         let rsc = case.facts.rsc_by_id(id).map(|rsc| &case.facts.rscs[rsc]);
         rsc.is_some_and(|rsc| rsc.is_primitive() && rsc.parent.is_none())
     };
     let all = || case.cib.descendants().filter(|e| e.is("rsc_colocation"));
     let differs = |one: &&Element| {
-        let tops = case.named_in(one);
+        let tops = case.referenced_by(one);
         let alone = all()
-            .filter(|other| !case.named_in(other).is_disjoint(&tops))
+            .filter(|other| !case.referenced_by(other).is_disjoint(&tops))
             .count()
             == 1;
         let repels = one.get("score").is_some_and(|score| score.starts_with('-'));
@@ -109,12 +109,12 @@ fn colocated(case: &Case<'_>) -> Tops {
     };
     all()
         .filter(differs)
-        .flat_map(|one| case.named_in(one))
+        .flat_map(|one| case.referenced_by(one))
         .collect()
 }
 
 /// Returns the groups in which our summary reports a blocked or unrunnable action.
-fn held_groups(case: &Case<'_>) -> Tops {
+fn blocked_groups(case: &ComparisonCase<'_>) -> TopLevelIds {
     let words = ["blocked", "unrunnable", "unmigrateable"];
     let held = case
         .ours
@@ -122,8 +122,8 @@ fn held_groups(case: &Case<'_>) -> Tops {
         .iter()
         .filter(|line| words.iter().any(|word| line.contains(word)));
     let tops = held
-        .filter_map(|line| of_summary(line))
-        .filter_map(|rsc| case.top(rsc));
+        .filter_map(|line| summary_line_resource(line))
+        .filter_map(|rsc| case.top_level_of(rsc));
     let has_group = |top: &&str| {
         let element = case.cib.descendants().find(|e| e.id() == Some(*top));
         element.is_some_and(|e| e.descendants().any(|inner| inner.is("group")))
@@ -132,7 +132,7 @@ fn held_groups(case: &Case<'_>) -> Tops {
 }
 
 /// Returns the clones with an inactive instance while a node is joining and cannot be probed yet.
-fn clones_that_wait_for_probes(case: &Case<'_>) -> Tops {
+fn clones_that_wait_for_probes(case: &ComparisonCase<'_>) -> TopLevelIds {
     let joining = case
         .facts
         .nodes
@@ -144,11 +144,11 @@ fn clones_that_wait_for_probes(case: &Case<'_>) -> Tops {
         instances.any(|instance| rscs[*instance].active.is_empty())
     };
     let clones = case.clones().filter(|_| joining).filter(waits);
-    clones.filter_map(|rsc| case.top_named(rsc)).collect()
+    clones.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
 /// Returns the resources with a pending probe.
-fn probed_now(case: &Case<'_>) -> Tops {
+fn with_pending_probe(case: &ComparisonCase<'_>) -> TopLevelIds {
     let under_way = |row: &Element| {
         row.get("operation") == Some("monitor")
             && row.get("interval") == Some("0")
@@ -157,21 +157,21 @@ fn probed_now(case: &Case<'_>) -> Tops {
     let entries = case.cib.descendants().filter(|e| e.is("lrm_resource"));
     let probed = entries.filter(|entry| entry.children().any(under_way));
     let ids = probed.filter_map(Element::id);
-    ids.filter_map(|id| case.top(id))
+    ids.filter_map(|id| case.top_level_of(id))
         .map(str::to_owned)
         .collect()
 }
 
 /// Returns the active unmanaged resources. If they are failed or multiply active, 2.1 schedules a
 /// start.
-fn unmanaged_and_running(case: &Case<'_>) -> Tops {
+fn unmanaged_and_running(case: &ComparisonCase<'_>) -> TopLevelIds {
     let rscs = &case.facts.rscs;
     let left = |rsc: &RscIdx| !rscs[*rsc].flags.managed && !rscs[*rsc].active.is_empty();
     let left = rscs.indexes().filter(left);
-    left.filter_map(|rsc| case.top_named(rsc)).collect()
+    left.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
-fn serialized_twice(case: &Case<'_>) -> Tops {
+fn serialized_twice(case: &ComparisonCase<'_>) -> TopLevelIds {
     let orders = || case.cib.descendants().filter(|e| e.is("rsc_order"));
     let twice = orders().filter(|one| {
         let same = |other: &&Element| {
@@ -179,18 +179,18 @@ fn serialized_twice(case: &Case<'_>) -> Tops {
         };
         one.get("kind") == Some("Serialize") && orders().filter(same).count() > 1
     });
-    twice.flat_map(|one| case.named_in(one)).collect()
+    twice.flat_map(|one| case.referenced_by(one)).collect()
 }
 
 /// Returns the resources that were found promoted, failed as promoted or failed a recurring
 /// monitor, if a failure-timeout is configured.
-fn expired(case: &Case<'_>) -> Tops {
+fn with_expiring_failures(case: &ComparisonCase<'_>) -> TopLevelIds {
     if !case
         .cib
         .descendants()
         .any(|e| e.get("name") == Some("failure-timeout"))
     {
-        return Tops::new();
+        return TopLevelIds::new();
     }
     let entries = case.cib.descendants().filter(|e| e.is("lrm_resource"));
     let failed = entries.filter(|entry| {
@@ -201,17 +201,17 @@ fn expired(case: &Case<'_>) -> Tops {
         })
     });
     let ids = failed.filter_map(Element::id);
-    ids.filter_map(|id| case.top(id))
+    ids.filter_map(|id| case.top_level_of(id))
         .map(str::to_owned)
         .collect()
 }
 
 /// Returns the clones of which Pacemaker moves an instance and Systole does not. If no instance can
 /// run, this shows only in which instance probes a node.
-fn stays(case: &Case<'_>) -> Tops {
-    let clones: Tops = case
+fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
+    let clones: TopLevelIds = case
         .clones()
-        .filter_map(|rsc| case.top_named(rsc))
+        .filter_map(|rsc| case.top_level_id(rsc))
         .collect();
     let goes = |line: &&String| line.contains(" -> ") && !case.ours.summary.contains(line);
     let gone = case.theirs.summary.iter().filter(goes);
@@ -228,37 +228,37 @@ fn stays(case: &Case<'_>) -> Tops {
         let mut others = here.difference(&there);
         others.any(|(other, at)| at == node && base(other) == base(rsc))
     });
-    let rscs = gone.filter_map(|line| of_summary(line));
+    let rscs = gone.filter_map(|line| summary_line_resource(line));
     let rscs = rscs.chain(by_another.map(|(rsc, _)| rsc.as_str()));
-    let tops = rscs.filter_map(|rsc| case.top(rsc));
+    let tops = rscs.filter_map(|rsc| case.top_level_of(rsc));
     tops.filter(|top| clones.contains(*top))
         .map(str::to_owned)
         .collect()
 }
 
-fn unmanaged_on_lost_nodes(case: &Case<'_>) -> Tops {
+fn unmanaged_on_lost_nodes(case: &ComparisonCase<'_>) -> TopLevelIds {
     let lost = |node: &NodeIdx| !case.facts.nodes[*node].online;
     let there = |rsc: &RscIdx| {
         let it = &case.facts.rscs[*rsc];
         it.is_primitive() && it.parent.is_some() && !it.flags.managed && it.active.iter().any(lost)
     };
     let all = case.facts.rscs.indexes().filter(there);
-    all.filter_map(|rsc| case.top_named(rsc)).collect()
+    all.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
 /// Returns the clones with surplus instances that are active and unmanaged.
-fn unmanaged_and_too_many(case: &Case<'_>) -> Tops {
+fn unmanaged_surplus_instances(case: &ComparisonCase<'_>) -> TopLevelIds {
     let there = |rsc: &RscIdx| {
         let it = &case.facts.rscs[*rsc];
         let runs = it.is_primitive() && !it.active.is_empty();
         runs && it.parent.is_some() && it.flags.removed && !it.flags.managed
     };
     let all = case.facts.rscs.indexes().filter(there);
-    all.filter_map(|rsc| case.top_named(rsc)).collect()
+    all.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
 /// Returns the clones that allow several instances per node and do not set globally-unique.
-fn several_to_a_node(case: &Case<'_>) -> Tops {
+fn multi_instance_per_node_clones(case: &ComparisonCase<'_>) -> TopLevelIds {
     let says = |one: &Element, name: &str, is: fn(&str) -> bool| {
         let mut pairs = one.descendants().filter(|pair| pair.is("nvpair"));
         pairs.any(|pair| pair.get("name") == Some(name) && pair.get("value").is_some_and(is))
@@ -271,20 +271,20 @@ fn several_to_a_node(case: &Case<'_>) -> Tops {
     let clones = case.cib.descendants().filter(several);
     clones
         .filter_map(Element::id)
-        .filter_map(|id| case.top(id))
+        .filter_map(|id| case.top_level_of(id))
         .map(str::to_owned)
         .collect()
 }
 
 /// Returns the resources whose failure attributes differ between two sets of one node; 2.1 uses the
 /// first set.
-fn counted_twice(case: &Case<'_>) -> Tops {
+fn conflicting_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
     let failures = |name: &str| {
         let kinds = ["fail-count-", "last-failure-"];
         let counted = kinds.iter().find_map(|kind| name.strip_prefix(kind));
         counted.and_then(|counted| Some(counted.split_once('#')?.0.to_owned()))
     };
-    let mut rscs = Tops::new();
+    let mut rscs = TopLevelIds::new();
     let all = case.cib.descendants();
     for attributes in all.filter(|e| e.is("transient_attributes")) {
         let mut said: BTreeMap<&str, &str> = BTreeMap::new();
@@ -299,22 +299,22 @@ fn counted_twice(case: &Case<'_>) -> Tops {
             }
         }
     }
-    let tops = rscs.iter().filter_map(|rsc| case.top(rsc));
+    let tops = rscs.iter().filter_map(|rsc| case.top_level_of(rsc));
     tops.map(str::to_owned).collect()
 }
 
 /// Returns the resources with per-operation fail counts, if the CIB's feature set is too old for
 /// 2.1 to read them.
-fn counted_by_operation(case: &Case<'_>) -> Tops {
+fn per_operation_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
     let set = case.cib.get("crm_feature_set").unwrap_or_default();
     let numbers: Vec<u32> = set.split('.').map_while(|it| it.parse().ok()).collect();
     if numbers >= vec![3, 0, 13] {
-        return Tops::new();
+        return TopLevelIds::new();
     }
     let pairs = case.cib.descendants().filter(|e| e.is("nvpair"));
     let names = pairs.filter_map(|pair| pair.get("name")?.strip_prefix("fail-count-"));
     names
-        .filter_map(|name| case.top(name.split_once('#')?.0))
+        .filter_map(|name| case.top_level_of(name.split_once('#')?.0))
         .map(str::to_owned)
         .collect()
 }

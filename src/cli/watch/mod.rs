@@ -13,10 +13,16 @@ mod legacy_options;
 mod observed;
 mod tracker;
 
-pub use case::Case;
-pub use decision::Answer;
+pub use case::ComparisonCase;
 pub(crate) use decision::Difference;
+pub use decision::SchedulerResult;
 pub use graph_rows::rows;
 pub use legacy_options::in_older_words;
-pub(crate) use observed::Seen;
-pub(crate) use tracker::{Memory, News};
+pub(crate) use observed::PlacementObserver;
+pub(crate) use tracker::{DifferenceChanges, DifferenceTracker};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ComparisonCase as Case;
+#[doc(hidden)]
+pub use self::SchedulerResult as Answer;

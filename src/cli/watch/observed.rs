@@ -10,48 +10,54 @@
 
 use std::collections::BTreeMap;
 
-use crate::{analysis::forecast::Standing, terms::Role};
+use crate::{analysis::forecast::PlacementMap, terms::Role};
 
 use super::decision::Difference;
 
 /// The last observed placement and the current differences.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
-    before: Option<(Standing, Standing)>,
+pub(crate) struct PlacementObserver {
+    before: Option<(PlacementMap, PlacementMap)>,
     differ: BTreeMap<(String, String), Difference>,
 }
 
-impl Seen {
+impl PlacementObserver {
     /// Compares the actual placement (`now`) with ours (`wanted`). Returns the current differences.
-    pub(crate) fn next(&mut self, now: Standing, wanted: Standing) -> Vec<Difference> {
+    pub(crate) fn observe(&mut self, now: PlacementMap, wanted: PlacementMap) -> Vec<Difference> {
         if let Some((before, ours)) = self.before.take() {
             for (rsc, nodes) in &now {
                 for (node, role) in nodes {
-                    let was = at(&before, rsc, node);
-                    if was != Some(*role) && at(&ours, rsc, node) != Some(*role) {
-                        self.name(
+                    let was = role_on_node(&before, rsc, node);
+                    if was != Some(*role) && role_on_node(&ours, rsc, node) != Some(*role) {
+                        self.record_difference(
                             rsc,
                             node,
-                            format!("{} on {node}", word(Some(*role))),
-                            at(&ours, rsc, node),
+                            format!("{} on {node}", role_label(Some(*role))),
+                            role_on_node(&ours, rsc, node),
                         );
                     }
                 }
             }
             for (rsc, nodes) in &before {
                 for (node, role) in nodes {
-                    let stays = at(&ours, rsc, node) == Some(*role);
+                    let stays = role_on_node(&ours, rsc, node) == Some(*role);
                     // A stop is expected for a resource that we would move, but not for one that we
                     // would leave in place.
-                    if stays && at(&now, rsc, node).is_none() {
-                        self.name(rsc, node, format!("{} on {node}", word(None)), Some(*role));
+                    if stays && role_on_node(&now, rsc, node).is_none() {
+                        self.record_difference(
+                            rsc,
+                            node,
+                            format!("{} on {node}", role_label(None)),
+                            Some(*role),
+                        );
                     }
                 }
             }
         }
         // A difference is resolved once the actual state matches our current decision.
-        self.differ
-            .retain(|(rsc, node), _| at(&now, rsc, node) != at(&wanted, rsc, node));
+        self.differ.retain(|(rsc, node), _| {
+            role_on_node(&now, rsc, node) != role_on_node(&wanted, rsc, node)
+        });
         self.before = Some((now, wanted));
         let mut found: BTreeMap<String, Difference> = BTreeMap::new();
         for it in self.differ.values() {
@@ -66,22 +72,22 @@ impl Seen {
         found.into_values().collect()
     }
 
-    fn name(&mut self, rsc: &str, node: &str, theirs: String, ours: Option<Role>) {
+    fn record_difference(&mut self, rsc: &str, node: &str, theirs: String, ours: Option<Role>) {
         let difference = Difference {
             about: rsc.to_owned(),
             theirs: vec![theirs],
-            ours: vec![format!("{} on {node}", word(ours))],
+            ours: vec![format!("{} on {node}", role_label(ours))],
         };
         self.differ
             .insert((rsc.to_owned(), node.to_owned()), difference);
     }
 }
 
-fn at(standing: &Standing, rsc: &str, node: &str) -> Option<Role> {
+fn role_on_node(standing: &PlacementMap, rsc: &str, node: &str) -> Option<Role> {
     standing.get(rsc)?.get(node).copied()
 }
 
-fn word(role: Option<Role>) -> String {
+fn role_label(role: Option<Role>) -> String {
     role.map_or_else(|| "Stopped".to_owned(), |role| role.to_string())
 }
 
@@ -89,8 +95,8 @@ fn word(role: Option<Role>) -> String {
 mod tests {
     use super::*;
 
-    fn standing(of: &[(&str, &str)]) -> Standing {
-        let mut standing = Standing::new();
+    fn standing(of: &[(&str, &str)]) -> PlacementMap {
+        let mut standing = PlacementMap::new();
         standing.insert("vip".to_owned(), BTreeMap::new());
         for (rsc, node) in of {
             let nodes = standing.entry((*rsc).to_owned()).or_default();
@@ -101,41 +107,41 @@ mod tests {
 
     #[test]
     fn reports_different_placement_while_it_lasts() {
-        let mut seen = Seen::default();
+        let mut seen = PlacementObserver::default();
         let on = |node| standing(&[("vip", node)]);
         let nowhere = || standing(&[]);
-        assert!(seen.next(on("n1"), on("n2")).is_empty());
+        assert!(seen.observe(on("n1"), on("n2")).is_empty());
         assert!(
-            seen.next(nowhere(), on("n2")).is_empty(),
+            seen.observe(nowhere(), on("n2")).is_empty(),
             "it is on its way"
         );
-        let found = seen.next(on("n3"), on("n2"));
+        let found = seen.observe(on("n3"), on("n2"));
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].theirs, ["Started on n3"]);
         assert_eq!(found[0].ours, ["Stopped on n3"]);
-        assert_eq!(seen.next(on("n3"), on("n2")), found, "it is still so");
+        assert_eq!(seen.observe(on("n3"), on("n2")), found, "it is still so");
         assert!(
-            seen.next(on("n3"), on("n3")).is_empty(),
+            seen.observe(on("n3"), on("n3")).is_empty(),
             "we would have it there now"
         );
     }
 
     #[test]
     fn matching_placement_is_not_a_difference() {
-        let mut seen = Seen::default();
+        let mut seen = PlacementObserver::default();
         let on = |node| standing(&[("vip", node)]);
         for (now, wanted) in [("n1", "n2"), ("n2", "n2"), ("n2", "n2")] {
-            assert!(seen.next(on(now), on(wanted)).is_empty());
+            assert!(seen.observe(on(now), on(wanted)).is_empty());
         }
     }
 
     #[test]
     fn reports_unexpected_stop() {
-        let mut seen = Seen::default();
+        let mut seen = PlacementObserver::default();
         let on = standing(&[("vip", "n1")]);
-        assert!(seen.next(on.clone(), on.clone()).is_empty());
-        let found = seen.next(standing(&[]), on.clone());
+        assert!(seen.observe(on.clone(), on.clone()).is_empty());
+        let found = seen.observe(standing(&[]), on.clone());
         assert_eq!(found[0].theirs, ["Stopped on n1"]);
-        assert!(seen.next(on.clone(), on).is_empty(), "it is back");
+        assert!(seen.observe(on.clone(), on).is_empty(), "it is back");
     }
 }

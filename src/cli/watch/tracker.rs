@@ -3,27 +3,27 @@
 
 use std::collections::BTreeMap;
 
-use super::decision::{Difference, names};
+use super::decision::{Difference, differing_names};
 
 /// The current differences.
 #[derive(Debug, Default)]
-pub(crate) struct Memory {
+pub(crate) struct DifferenceTracker {
     known: BTreeMap<String, Difference>,
 }
 
 /// The changes since the last comparison.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct DifferenceChanges {
     /// New or changed differences.
     pub(crate) new: Vec<Difference>,
     /// Names whose differences are resolved.
     pub(crate) gone: Vec<String>,
 }
 
-impl Memory {
+impl DifferenceTracker {
     /// Stores the current differences and returns what changed.
-    pub(crate) fn learn(&mut self, now: Vec<Difference>) -> News {
-        let there = names(&now);
+    pub(crate) fn update(&mut self, now: Vec<Difference>) -> DifferenceChanges {
+        let there = differing_names(&now);
         let gone = self
             .known
             .keys()
@@ -32,7 +32,7 @@ impl Memory {
         let is_new = |it: &&Difference| self.known.get(&it.about) != Some(it);
         let new = now.iter().filter(is_new).cloned().collect();
         self.known = now.into_iter().map(|it| (it.about.clone(), it)).collect();
-        News { new, gone }
+        DifferenceChanges { new, gone }
     }
 
     /// Returns the number of current differences.
@@ -55,17 +55,17 @@ mod tests {
 
     #[test]
     fn reports_difference_when_it_appears_and_resolves() {
-        let mut memory = Memory::default();
-        let first = memory.learn(vec![about("a", "1"), about("b", "1")]);
+        let mut memory = DifferenceTracker::default();
+        let first = memory.update(vec![about("a", "1"), about("b", "1")]);
         assert_eq!((first.new.len(), first.gone.len()), (2, 0));
         assert_eq!(
-            memory.learn(vec![about("a", "1"), about("b", "1")]),
-            News::default()
+            memory.update(vec![about("a", "1"), about("b", "1")]),
+            DifferenceChanges::default()
         );
-        let other = memory.learn(vec![about("b", "2")]);
+        let other = memory.update(vec![about("b", "2")]);
         assert_eq!(other.new, [about("b", "2")]);
         assert_eq!(other.gone, ["a"]);
         assert_eq!(memory.count(), 1);
-        assert_eq!(memory.learn(Vec::new()).gone, ["b"]);
+        assert_eq!(memory.update(Vec::new()).gone, ["b"]);
     }
 }

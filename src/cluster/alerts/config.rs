@@ -7,15 +7,15 @@
 use std::path::PathBuf;
 
 use crate::cib::Cib;
-use crate::policy::SetsAt;
+use crate::policy::SetEvaluator;
 use crate::terms::{span, text};
 use crate::xml::Element;
 
-use super::types::{Moment, What};
+use super::types::{AlertKind, Moment};
 
 /// One recipient of an alert, with the settings needed to invoke the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Receiver {
+pub struct AlertRecipient {
     /// Alert ID and recipient ID.
     pub id: String,
     /// Path of the alert agent.
@@ -23,7 +23,7 @@ pub struct Receiver {
     /// Agent-specific recipient value, such as an address or file.
     pub recipient: Option<String>,
     /// Event filter.
-    pub select: Select,
+    pub select: AlertFilter,
     /// Agent timeout, after which it is killed.
     pub timeout_ms: u64,
     /// Format of the timestamp passed to the agent.
@@ -34,7 +34,7 @@ pub struct Receiver {
 
 /// Event filter of an alert.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Select {
+pub struct AlertFilter {
     nodes: bool,
     fencing: bool,
     resources: bool,
@@ -42,14 +42,14 @@ pub struct Select {
     attributes: Option<Vec<String>>,
 }
 
-impl Select {
+impl AlertFilter {
     /// Whether the filter matches the event.
-    pub fn wants(&self, what: &What) -> bool {
+    pub fn wants(&self, what: &AlertKind) -> bool {
         match what {
-            What::Node { .. } => self.nodes,
-            What::Fencing { .. } => self.fencing,
-            What::Resource { .. } => self.resources,
-            What::Attribute { name, .. } => self
+            AlertKind::Node { .. } => self.nodes,
+            AlertKind::Fencing { .. } => self.fencing,
+            AlertKind::Resource { .. } => self.resources,
+            AlertKind::Attribute { name, .. } => self
                 .attributes
                 .as_ref()
                 .is_some_and(|names| names.is_empty() || names.contains(name)),
@@ -80,23 +80,23 @@ impl Select {
     }
 }
 
-const TIMEOUT_MS: u64 = 30_000;
-const TIMESTAMP: &str = "%H:%M:%S.%06N";
+const DEFAULT_TIMEOUT_MS: u64 = 30_000;
+const DEFAULT_TIMESTAMP_FORMAT: &str = "%H:%M:%S.%06N";
 
 #[derive(Clone)]
-struct Meta {
+struct AlertMeta {
     enabled: bool,
     timeout_ms: u64,
     timestamp_format: String,
 }
 
-impl Meta {
+impl AlertMeta {
     /// Overrides `self` with the meta attributes of `element`.
-    fn with(&self, element: &Element, sets: &SetsAt) -> Self {
+    fn overridden_by(&self, element: &Element, sets: &SetEvaluator) -> Self {
         let said = sets.values(element, "meta_attributes");
         let timeout = said.get("timeout").map(|text| {
             let given = span::parse_ms(text).ok().filter(|ms| *ms > 0);
-            given.unwrap_or(TIMEOUT_MS)
+            given.unwrap_or(DEFAULT_TIMEOUT_MS)
         });
         let enabled = said.get("enabled").and_then(text::boolean);
         let format = said.get("timestamp-format");
@@ -109,7 +109,7 @@ impl Meta {
 }
 
 /// Merges the first instance attribute set into `env`, replacing existing values.
-fn parameters(of: &Element, sets: &SetsAt, env: &mut Vec<(String, String)>) {
+fn merge_parameters(of: &Element, sets: &SetEvaluator, env: &mut Vec<(String, String)>) {
     for (name, value) in sets.first(of, "instance_attributes") {
         env.retain(|(known, _)| *known != name);
         env.push((name, value));
@@ -117,44 +117,44 @@ fn parameters(of: &Element, sets: &SetsAt, env: &mut Vec<(String, String)>) {
 }
 
 /// Returns the receivers enabled at time `at`.
-pub fn receivers(cib: &Cib, at: &Moment) -> Vec<Receiver> {
+pub fn receivers(cib: &Cib, at: &Moment) -> Vec<AlertRecipient> {
     let Some(alerts) = cib.section("alerts") else {
         return Vec::new();
     };
-    let sets = SetsAt::new(
+    let sets = SetEvaluator::new(
         cib.configuration(),
         at.timestamp().as_second(),
         at.offset().seconds(),
     );
-    let usual = Meta {
+    let usual = AlertMeta {
         enabled: true,
-        timeout_ms: TIMEOUT_MS,
-        timestamp_format: TIMESTAMP.into(),
+        timeout_ms: DEFAULT_TIMEOUT_MS,
+        timestamp_format: DEFAULT_TIMESTAMP_FORMAT.into(),
     };
     let mut found = Vec::new();
     for alert in alerts.children_named("alert") {
-        let meta = usual.with(alert, &sets);
+        let meta = usual.overridden_by(alert, &sets);
         if let (Some(id), Some(path), true) = (alert.id(), alert.get("path"), meta.enabled) {
-            of_alert(alert, (id, path), &meta, &sets, &mut found);
+            collect_recipients(alert, (id, path), &meta, &sets, &mut found);
         }
     }
     found
 }
 
-fn of_alert(
+fn collect_recipients(
     alert: &Element,
     (id, path): (&str, &str),
-    meta: &Meta,
-    sets: &SetsAt,
-    found: &mut Vec<Receiver>,
+    meta: &AlertMeta,
+    sets: &SetEvaluator,
+    found: &mut Vec<AlertRecipient>,
 ) {
     let mut env = Vec::new();
-    parameters(alert, sets, &mut env);
-    let common = Receiver {
+    merge_parameters(alert, sets, &mut env);
+    let common = AlertRecipient {
         id: id.to_owned(),
         path: path.into(),
         recipient: None,
-        select: Select::read(alert),
+        select: AlertFilter::read(alert),
         timeout_ms: meta.timeout_ms,
         timestamp_format: meta.timestamp_format.clone(),
         env,
@@ -164,13 +164,13 @@ fn of_alert(
         return;
     }
     for recipient in alert.children_named("recipient") {
-        let meta = meta.with(recipient, sets);
+        let meta = meta.overridden_by(recipient, sets);
         if !meta.enabled {
             continue;
         }
         let mut env = common.env.clone();
-        parameters(recipient, sets, &mut env);
-        found.push(Receiver {
+        merge_parameters(recipient, sets, &mut env);
+        found.push(AlertRecipient {
             id: format!("{id}/{}", recipient.id().unwrap_or_default()),
             recipient: recipient.get("value").map(str::to_owned),
             timeout_ms: meta.timeout_ms,

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cib::Cib;
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 
-use super::machine::Machine;
-use super::types::{Call, Effect, Event, Happened};
+use super::machine::AlertDispatcher;
+use super::types::{AlertCall, AlertEvent, Effect, Event};
 
 /// Configuration of the alert driver.
 #[derive(Debug, Clone, Default)]
@@ -37,12 +37,12 @@ pub struct User {
 }
 
 /// Event queue capacity. Events are dropped when it is full, so alerts never block the sender.
-const QUEUE: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 
 /// Grace period at shutdown, added to the longest agent timeout. // rules/cluster §17.2
-const PATIENCE: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-enum Ask {
+enum AlertControl {
     Configured(Cib),
     Finish(oneshot::Sender<()>),
 }
@@ -51,14 +51,14 @@ enum Ask {
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    asks: mpsc::UnboundedSender<Ask>,
+    asks: mpsc::UnboundedSender<AlertControl>,
 }
 
-impl std::fmt::Debug for Ask {
+impl std::fmt::Debug for AlertControl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Ask::Configured(_) => "Configured",
-            Ask::Finish(_) => "Finish",
+            AlertControl::Configured(_) => "Configured",
+            AlertControl::Finish(_) => "Finish",
         })
     }
 }
@@ -67,11 +67,11 @@ impl Handle {
     /// Updates the alert configuration.
     pub fn configured(&self, cib: Cib) {
         // A closed channel means that the daemon is shutting down.
-        let _ = self.asks.send(Ask::Configured(cib));
+        let _ = self.asks.send(AlertControl::Configured(cib));
     }
 
     /// Queues an event for alerting.
-    pub fn happened(&self, event: Happened) {
+    pub fn happened(&self, event: AlertEvent) {
         if let Err(mpsc::error::TrySendError::Full(_)) =
             self.events.try_send(Event::Happened(event))
         {
@@ -82,7 +82,7 @@ impl Handle {
     /// Waits for running and queued calls. Kills agents that outlast the longest timeout.
     pub async fn finish(&self) {
         let (done, finished) = oneshot::channel();
-        let _ = self.asks.send(Ask::Finish(done));
+        let _ = self.asks.send(AlertControl::Finish(done));
         let _ = finished.await;
     }
 }
@@ -98,10 +98,10 @@ pub fn start(config: Config) -> Handle {
         }
         process::kill_leftovers(register);
     }
-    let (events, inbox) = mpsc::channel(QUEUE);
+    let (events, inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (asks, asked) = mpsc::unbounded_channel();
-    let shell = Shell {
-        machine: Machine::default(),
+    let shell = AlertDriver {
+        machine: AlertDispatcher::default(),
         config: Arc::new(config),
         ends: mpsc::unbounded_channel(),
         stop: watch::Sender::new(false),
@@ -111,26 +111,26 @@ pub fn start(config: Config) -> Handle {
     Handle { events, asks }
 }
 
-struct Shell {
-    machine: Machine,
+struct AlertDriver {
+    machine: AlertDispatcher,
     config: Arc<Config>,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     stop: watch::Sender<bool>,
     finishing: Option<oneshot::Sender<()>>,
 }
 
-impl Shell {
+impl AlertDriver {
     async fn run(
         mut self,
         mut inbox: mpsc::Receiver<Event>,
-        mut asked: mpsc::UnboundedReceiver<Ask>,
+        mut asked: mpsc::UnboundedReceiver<AlertControl>,
     ) {
         loop {
             let event = tokio::select! {
                 biased;
                 Some(ask) = asked.recv() => match ask {
-                    Ask::Configured(cib) => Event::Configured(cib),
-                    Ask::Finish(done) => {
+                    AlertControl::Configured(cib) => Event::Configured(cib),
+                    AlertControl::Finish(done) => {
                         while let Ok(event) = inbox.try_recv() {
                             self.handle(event);
                         }
@@ -145,7 +145,7 @@ impl Shell {
                 },
             };
             self.handle(event);
-            self.finished();
+            self.notify_if_drained();
         }
     }
 
@@ -162,7 +162,7 @@ impl Shell {
         }
     }
 
-    fn start_agent(&self, call: Call) {
+    fn start_agent(&self, call: AlertCall) {
         let (config, ends) = (Arc::clone(&self.config), self.ends.0.clone());
         let mut stop = self.stop.subscribe();
         tokio::spawn(async move {
@@ -179,17 +179,17 @@ impl Shell {
     }
 
     fn finish(&mut self, done: oneshot::Sender<()>) {
-        let limit = Duration::from_millis(self.machine.longest_timeout_ms()) + PATIENCE;
+        let limit = Duration::from_millis(self.machine.longest_timeout_ms()) + SHUTDOWN_GRACE;
         let stop = self.stop.clone();
         tokio::spawn(async move {
             tokio::time::sleep(limit).await;
             stop.send_replace(true);
         });
         self.finishing = Some(done);
-        self.finished();
+        self.notify_if_drained();
     }
 
-    fn finished(&mut self) {
+    fn notify_if_drained(&mut self) {
         if self.machine.is_idle()
             && let Some(done) = self.finishing.take()
         {
@@ -199,24 +199,27 @@ impl Shell {
 }
 
 /// Runs one agent to completion. Failures are only logged. // rules/cluster §17.2
-async fn call_agent(config: &Config, call: Call, stop: impl Future<Output = ()>) {
-    let ended = process::run(spec(config, &call), stop).await;
+async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output = ()>) {
+    let ended = process::run(process_spec(config, &call), stop).await;
     let why = match ended.how {
-        How::Exited(0) => return,
-        How::Exited(code) => format!("exit status {code}"),
-        How::Signaled(signal) => process::signal_text(signal),
-        How::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
-        How::Stopped => "it was stopped".into(),
-        How::CannotExec(_, why) => why,
+        ProcessExit::Exited(0) => return,
+        ProcessExit::Exited(code) => format!("exit status {code}"),
+        ProcessExit::Signaled(signal) => process::signal_text(signal),
+        ProcessExit::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
+        ProcessExit::Stopped => "it was stopped".into(),
+        ProcessExit::CannotExec(_, why) => why,
     };
     let (receiver, path) = (&call.receiver, call.path.display());
     let said = ended.stderr.text();
     tracing::warn!("alert {receiver}: {path}: {why}: {}", said.trim());
 }
 
-fn spec(config: &Config, call: &Call) -> Spec {
-    let mut spec = Spec::new(&call.path).timeout(Duration::from_millis(call.timeout_ms));
-    let user = config.user.as_ref().filter(|_| !is_own(config, &call.path));
+fn process_spec(config: &Config, call: &AlertCall) -> ProcessSpec {
+    let mut spec = ProcessSpec::new(&call.path).timeout(Duration::from_millis(call.timeout_ms));
+    let user = config
+        .user
+        .as_ref()
+        .filter(|_| !is_bundled_agent(config, &call.path));
     spec.run_as = user.map(|user| user.ids);
     spec = spec.env("HOME", "/");
     for (name, value) in &config.env {
@@ -234,14 +237,14 @@ fn spec(config: &Config, call: &Call) -> Spec {
 }
 
 /// Whether `path` is directly inside the bundled agent directory (no path traversal).
-fn is_own(config: &Config, path: &Path) -> bool {
+fn is_bundled_agent(config: &Config, path: &Path) -> bool {
     path.parent() == Some(config.own.as_path())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::alerts::{Moment, What};
+    use crate::alerts::{AlertKind, Moment};
     use crate::cib::Cib;
     use crate::xml::Limits;
 
@@ -271,10 +274,10 @@ mod tests {
         });
         alerts.configured(Cib::parse(&cib, &Limits::STORED).unwrap());
         for desc in ["ok", "hang", "not running"] {
-            alerts.happened(Happened {
+            alerts.happened(AlertEvent {
                 at: Moment::now(),
                 node: "n1".into(),
-                what: What::Resource {
+                what: AlertKind::Resource {
                     rsc: "r".into(),
                     task: "start".into(),
                     interval_ms: 0,
@@ -309,13 +312,13 @@ mod tests {
             ("/var/agents/alert/../../tmp/tell", Some((1, 2))),
             ("/var/agents/alert/alert_file", None),
         ] {
-            let call = Call {
+            let call = AlertCall {
                 receiver: "a".into(),
                 path: path.into(),
                 env: Vec::new(),
                 timeout_ms: 1,
             };
-            assert_eq!(spec(&config, &call).run_as, expected, "{path}");
+            assert_eq!(process_spec(&config, &call).run_as, expected, "{path}");
         }
     }
 }

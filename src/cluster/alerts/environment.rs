@@ -1,11 +1,15 @@
 //! Environment variables passed to alert agents. // rules/cluster §17.3
 
-use super::config::Receiver;
-use super::types::{Happened, Moment, What};
+use super::config::AlertRecipient;
+use super::types::{AlertEvent, AlertKind, Moment};
 
 /// Builds the environment of one call. Parameters come first so that they cannot override event
 /// variables.
-pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(String, String)> {
+pub(super) fn build_environment(
+    receiver: &AlertRecipient,
+    event: &AlertEvent,
+    sequence: u64,
+) -> Vec<(String, String)> {
     let micros = event.at.timestamp().as_microsecond();
     let mut told = vec![
         ("kind", event.what.kind().to_owned()),
@@ -14,7 +18,7 @@ pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(S
         ("node_sequence", sequence.to_string()),
         (
             "timestamp",
-            timestamp(&event.at, &receiver.timestamp_format),
+            format_timestamp(&event.at, &receiver.timestamp_format),
         ),
         ("timestamp_epoch", micros.div_euclid(1_000_000).to_string()),
         (
@@ -26,16 +30,16 @@ pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(S
         told.push(("recipient", recipient.clone()));
     }
     match &event.what {
-        What::Node { id, state } => {
+        AlertKind::Node { id, state } => {
             told.push(("nodeid", id.to_string()));
             told.push(("desc", (*state).to_owned()));
         }
-        What::Fencing { task, desc, rc } => {
+        AlertKind::Fencing { task, desc, rc } => {
             told.push(("task", task.clone()));
             told.push(("desc", desc.clone()));
             told.push(("rc", rc.to_string()));
         }
-        What::Resource {
+        AlertKind::Resource {
             rsc,
             task,
             interval_ms,
@@ -54,7 +58,7 @@ pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(S
             told.push(("exec_time", exec_ms.to_string()));
             told.push(("desc", desc.clone()));
         }
-        What::Attribute { id, name, value } => {
+        AlertKind::Attribute { id, name, value } => {
             told.push(("nodeid", id.to_string()));
             told.push(("attribute_name", name.clone()));
             told.push(("attribute_value", value.clone()));
@@ -68,7 +72,7 @@ pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(S
 
 /// Formats a timestamp like `date`. `%N` is the fractional second; its width gives the number of
 /// digits.
-pub(super) fn timestamp(at: &Moment, format: &str) -> String {
+pub(super) fn format_timestamp(at: &Moment, format: &str) -> String {
     let nanos = format!("{:09}", at.subsec_nanosecond());
     let mut plain = String::new();
     let mut rest = format;

@@ -5,25 +5,25 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::config::receivers;
 use super::environment;
-use super::types::{Call, Effect, Event, Happened};
+use super::types::{AlertCall, AlertEvent, Effect, Event};
 use crate::cib::Cib;
 
 /// Maximum queued calls per receiver. On overflow the oldest is dropped, since the newest reflect
 /// the current state.
-const QUEUE: usize = 200;
+const MAX_QUEUED_CALLS: usize = 200;
 
 /// Alert dispatcher of one node.
 #[derive(Debug, Default)]
-pub struct Machine {
+pub struct AlertDispatcher {
     cib: Option<Cib>,
     /// Receivers with a running agent, and their queued calls.
-    running: BTreeMap<String, VecDeque<Call>>,
+    running: BTreeMap<String, VecDeque<AlertCall>>,
     /// Longest call timeout of each running receiver.
     timeouts: BTreeMap<String, u64>,
     sequence: u64,
 }
 
-impl Machine {
+impl AlertDispatcher {
     /// Returns the longest timeout of all running and queued calls.
     pub fn longest_timeout_ms(&self) -> u64 {
         self.timeouts.values().copied().max().unwrap_or(0)
@@ -38,7 +38,7 @@ impl Machine {
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Configured(cib) => self.cib = Some(cib),
-            Event::Happened(event) => self.happened(&event, effects),
+            Event::Happened(event) => self.on_alert_event(&event, effects),
             Event::Ended(receiver) => {
                 let Some(waiting) = self.running.get_mut(&receiver) else {
                     return;
@@ -54,15 +54,15 @@ impl Machine {
         }
     }
 
-    fn happened(&mut self, event: &Happened, effects: &mut Vec<Effect>) {
+    fn on_alert_event(&mut self, event: &AlertEvent, effects: &mut Vec<Effect>) {
         let Some(cib) = &self.cib else { return };
         let receivers = receivers(cib, &event.at).into_iter();
         for receiver in receivers.filter(|receiver| receiver.select.wants(&event.what)) {
             self.sequence += 1;
-            let call = Call {
+            let call = AlertCall {
                 receiver: receiver.id.clone(),
                 path: receiver.path.clone(),
-                env: environment::of(&receiver, event, self.sequence),
+                env: environment::build_environment(&receiver, event, self.sequence),
                 timeout_ms: receiver.timeout_ms,
             };
             let longest = self.timeouts.entry(receiver.id.clone()).or_default();
@@ -72,7 +72,7 @@ impl Machine {
                 effects.push(Effect::Run(call));
                 continue;
             };
-            if waiting.len() == QUEUE {
+            if waiting.len() == MAX_QUEUED_CALLS {
                 waiting.pop_front();
                 effects.push(Effect::Dropped(receiver.id.clone()));
             }

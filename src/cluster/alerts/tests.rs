@@ -1,7 +1,7 @@
 //! Tests of the alert state machine.
 
 use super::*;
-use crate::alerts::{What, receivers};
+use crate::alerts::{AlertKind, receivers};
 use crate::cib::Cib;
 use crate::xml::Limits;
 
@@ -20,22 +20,22 @@ const CIB: &str = r#"<cib><configuration><alerts>
     <recipient id="two" value="x"><meta_attributes id="o"><nvpair id="o1" name="enabled" value="true"/></meta_attributes></recipient></alert>
 </alerts></configuration></cib>"#;
 
-fn machine() -> Machine {
-    let mut machine = Machine::default();
+fn machine() -> AlertDispatcher {
+    let mut machine = AlertDispatcher::default();
     let cib = Cib::parse(CIB, &Limits::STORED).unwrap();
     machine.step(Event::Configured(cib), &mut Vec::new());
     machine
 }
 
-fn happened(what: What) -> Event {
-    Event::Happened(Happened {
+fn happened(what: AlertKind) -> Event {
+    Event::Happened(AlertEvent {
         at: "2024-05-06T07:08:09.012345678[UTC]".parse().unwrap(),
         node: "n1".into(),
         what,
     })
 }
 
-fn step(machine: &mut Machine, event: Event) -> Vec<Effect> {
+fn step(machine: &mut AlertDispatcher, event: Event) -> Vec<Effect> {
     let mut effects = Vec::new();
     machine.step(event, &mut effects);
     effects
@@ -51,15 +51,15 @@ fn called(effects: &[Effect]) -> Vec<&str> {
         .collect()
 }
 
-fn node() -> What {
-    What::Node {
+fn node() -> AlertKind {
+    AlertKind::Node {
         id: 7,
         state: "lost",
     }
 }
 
-fn attribute(name: &str) -> What {
-    What::Attribute {
+fn attribute(name: &str) -> AlertKind {
+    AlertKind::Attribute {
         id: 7,
         name: name.into(),
         value: "5".into(),
@@ -69,7 +69,7 @@ fn attribute(name: &str) -> What {
 // rules/cluster §17.1
 #[test]
 fn receivers_get_only_selected_events() {
-    let fencing = What::Fencing {
+    let fencing = AlertKind::Fencing {
         task: "reboot".into(),
         desc: "done".into(),
         rc: 0,
@@ -156,7 +156,7 @@ fn rules_are_evaluated_at_event_time() {
 fn calls_are_serialized_and_overflow_drops_oldest() {
     let mut machine = machine();
     step(&mut machine, happened(attribute("ping")));
-    for _ in 0..QUEUE {
+    for _ in 0..MAX_QUEUED_CALLS {
         assert_eq!(step(&mut machine, happened(attribute("ping"))), []);
     }
     let full = step(&mut machine, happened(attribute("ping")));
@@ -170,7 +170,7 @@ fn calls_are_serialized_and_overflow_drops_oldest() {
         let named = |(name, _): &&(String, String)| name == "CRM_alert_node_sequence";
         sequences.push(call.env.iter().find(named).unwrap().1.clone());
     }
-    let expected: Vec<String> = (3..=QUEUE + 2).map(|n| n.to_string()).collect();
+    let expected: Vec<String> = (3..=MAX_QUEUED_CALLS + 2).map(|n| n.to_string()).collect();
     assert_eq!(sequences, expected);
     // The receiver is idle, so the next call runs immediately.
     assert_eq!(called(&step(&mut machine, happened(node()))).len(), 2);

@@ -10,18 +10,18 @@ pub type Moment = jiff::Zoned;
 
 /// A cluster event that may trigger alerts.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Happened {
+pub struct AlertEvent {
     /// Time of the event.
     pub at: Moment,
     /// Node of the event; for fencing, the target.
     pub node: NodeName,
     /// Event details.
-    pub what: What,
+    pub what: AlertKind,
 }
 
 /// Kind and details of an event. // rules/cluster §17.2
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum AlertKind {
     /// A node joined or left.
     Node {
         /// Node ID; 0 for remote nodes.
@@ -68,21 +68,21 @@ pub enum What {
     },
 }
 
-impl What {
+impl AlertKind {
     /// Returns the value of `CRM_alert_kind`.
     pub fn kind(&self) -> &'static str {
         match self {
-            What::Node { .. } => "node",
-            What::Fencing { .. } => "fencing",
-            What::Resource { .. } => "resource",
-            What::Attribute { .. } => "attribute",
+            AlertKind::Node { .. } => "node",
+            AlertKind::Fencing { .. } => "fencing",
+            AlertKind::Resource { .. } => "resource",
+            AlertKind::Attribute { .. } => "attribute",
         }
     }
 }
 
 /// One run of an alert agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Call {
+pub struct AlertCall {
     /// Alert ID and recipient ID. Calls to the same receiver run sequentially.
     pub receiver: String,
     /// Path of the alert agent.
@@ -99,7 +99,7 @@ pub enum Event {
     /// The configuration changed.
     Configured(Cib),
     /// A cluster event occurred.
-    Happened(Happened),
+    Happened(AlertEvent),
     /// This receiver's running call completed.
     Ended(String),
 }
@@ -108,7 +108,7 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Run an agent; completion is reported as [`Event::Ended`].
-    Run(Call),
+    Run(AlertCall),
     /// This receiver's queue overflowed and its oldest call was dropped.
     Dropped(String),
 }

@@ -11,15 +11,15 @@ use crate::clock::{self, Mono};
 use crate::counts;
 use crate::terms::{FEATURE_SET, NodeId, NodeName};
 
-use super::machine::{Machine, Now};
-use super::types::{Answer, Effect, Event, Request, Ticket};
+use super::machine::{AttributeManager, CurrentTime};
+use super::types::{AttributeResponse, Effect, Event, Request, Ticket};
 
 /// Event queue capacity. Senders wait when it is full.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
 enum Input {
     Event(Event),
-    Ask(Request, oneshot::Sender<Answer>),
+    Ask(Request, oneshot::Sender<AttributeResponse>),
 }
 
 /// Handle to the attribute manager, which exits when all handles are dropped.
@@ -44,7 +44,7 @@ impl Handle {
     }
 
     /// Submits a client request. Returns `None` if the daemon is shutting down.
-    pub async fn ask(&self, request: Request) -> Option<Answer> {
+    pub async fn ask(&self, request: Request) -> Option<AttributeResponse> {
         let (answer, answered) = oneshot::channel();
         self.inputs.send(Input::Ask(request, answer)).await.ok()?;
         answered.await.ok()
@@ -55,26 +55,27 @@ impl Handle {
 /// the loop and the daemon cannot deadlock; it holds at most one message per node and one write per
 /// attribute.
 pub fn start(me: NodeId, name: NodeName) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
-    let (inputs, inbox) = mpsc::channel(QUEUE);
+    let (inputs, inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
-    let machine = Machine::new(me, name, now()).announcing(attribute::FEATURE_SET, FEATURE_SET);
+    let machine =
+        AttributeManager::new(me, name, now()).announcing(attribute::FEATURE_SET, FEATURE_SET);
     tokio::spawn(run(machine, inbox, out));
     (Handle { inputs }, outbox)
 }
 
-fn now() -> Now {
-    Now {
+fn now() -> CurrentTime {
+    CurrentTime {
         mono: Mono::now(),
         wall_ms: u64::try_from(clock::wall_ms()).unwrap_or(0),
     }
 }
 
 async fn run(
-    mut machine: Machine,
+    mut machine: AttributeManager,
     mut inbox: mpsc::Receiver<Input>,
     out: mpsc::UnboundedSender<Effect>,
 ) {
-    let mut tools: BTreeMap<Ticket, oneshot::Sender<Answer>> = BTreeMap::new();
+    let mut tools: BTreeMap<Ticket, oneshot::Sender<AttributeResponse>> = BTreeMap::new();
     let mut last: Ticket = 0;
     loop {
         let wake = machine.next_wake().map(|at| at.wait_from(Mono::now()));

@@ -16,20 +16,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::Cib;
 use crate::cib::status::attribute;
-use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::clock::Mono;
 use crate::terms::{NodeId, NodeName};
 
 use super::types::{
-    Answer, Cell, Effect, Event, Kind, Message, Refusal, Request, Stamp, Ticket, Wait, Which,
-    WriteId,
+    AckMode, AttributeCell, AttributeRejection, AttributeResponse, AttributeSelector,
+    AttributeSettings, Effect, Event, LogicalTimestamp, Message, Request, Ticket, WriteId,
 };
-use super::value::{computed, same};
-use super::writer::{Seen, Writer};
+use super::value::{compute_value, values_equal};
+use super::writer::{CibAttributeCache, Writer};
 
 /// Current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Now {
+pub struct CurrentTime {
     /// Monotonic time, for dampening and timeouts.
     pub mono: Mono,
     /// Milliseconds since 1970, for stamps.
@@ -39,13 +39,13 @@ pub struct Now {
 /// State of one attribute.
 #[derive(Debug, Default)]
 pub(super) struct Attribute {
-    pub(super) kind: Kind,
-    pub(super) values: BTreeMap<NodeName, (Option<String>, Stamp)>,
+    pub(super) kind: AttributeSettings,
+    pub(super) values: BTreeMap<NodeName, (Option<String>, LogicalTimestamp)>,
     /// Earliest time of the next CIB write.
     pub(super) due: Option<Mono>,
 }
 
-/// Attribute name and node of a value. Without a node, refers only to the attribute's `Kind`.
+/// Attribute name and node of a value. Without a node, refers only to the attribute's `AttributeSettings`.
 pub(super) type Key = (String, Option<NodeName>);
 
 /// Updates not yet sent to a peer.
@@ -67,16 +67,16 @@ impl Outbox {
 
 /// A client request awaiting its response.
 #[derive(Debug)]
-struct Waiting {
+struct PendingClientRequest {
     ticket: Ticket,
     keys: Vec<Key>,
-    wait: Wait,
+    wait: AckMode,
     until: Mono,
 }
 
 /// The attribute manager.
 #[derive(Debug)]
-pub struct Machine {
+pub struct AttributeManager {
     pub(super) me: NodeId,
     name: NodeName,
     born: u64,
@@ -91,28 +91,28 @@ pub struct Machine {
     outboxes: BTreeMap<NodeId, Outbox>,
     /// Incarnation and last fencing time of each remote node.
     remotes: BTreeMap<NodeName, (String, String)>,
-    waiting: Vec<Waiting>,
+    waiting: Vec<PendingClientRequest>,
     /// Attributes that this node sets on itself once it has joined.
     own: Vec<(String, String)>,
     /// Direct CIB writes in flight, with the waiting client and the attribute name.
     direct: BTreeMap<WriteId, (Ticket, String)>,
     pub(super) cib: Cib,
-    pub(super) seen: Seen,
+    pub(super) seen: CibAttributeCache,
     pub(super) writer: Writer,
 }
 
 /// Interval between send attempts to a peer, in milliseconds.
-const AGAIN_MS: u64 = 500;
+const RESEND_INTERVAL_MS: u64 = 500;
 
 /// Maximum wait before responding to a client, even if the CIB write is pending, in milliseconds.
-const PATIENCE_MS: u64 = 10_000;
+const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 
 /// Maximum cells per message; the rest go in the next one.
-const MOST_CELLS: usize = 2_000;
+const MAX_CELLS_PER_MESSAGE: usize = 2_000;
 
-impl Machine {
+impl AttributeManager {
     /// Creates an empty attribute manager.
-    pub fn new(me: NodeId, name: NodeName, now: Now) -> Self {
+    pub fn new(me: NodeId, name: NodeName, now: CurrentTime) -> Self {
         Self {
             me,
             name: name.clone(),
@@ -129,7 +129,7 @@ impl Machine {
             own: Vec::new(),
             direct: BTreeMap::new(),
             cib: Cib::empty(),
-            seen: Seen::default(),
+            seen: CibAttributeCache::default(),
             writer: Writer::default(),
         }
     }
@@ -154,42 +154,44 @@ impl Machine {
     }
 
     /// Handles one event.
-    pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    pub fn step(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
         self.clock = self.clock.max(now.wall_ms);
         match event {
-            Event::Asked(ticket, request) => self.asked(now, ticket, request, effects),
-            Event::Told(from, message) => self.told(now, from, message),
-            Event::Sent(to, arrived) => self.sent(now, to, arrived),
+            Event::Asked(ticket, request) => self.on_request(now, ticket, request, effects),
+            Event::Told(from, message) => self.on_peer_message(now, from, message),
+            Event::Sent(to, arrived) => self.on_sent(now, to, arrived),
             Event::Cib(cib) => {
                 self.cib = cib;
-                self.seen.look(&self.cib);
-                self.review_remotes(now);
-                self.review_online();
-                self.announce(now);
+                self.seen.refresh(&self.cib);
+                self.reconcile_remote_nodes(now);
+                self.reconcile_online_nodes();
+                self.publish_own_attributes(now);
             }
             Event::Restore(cib) => self.restore(now, &cib),
             Event::Members { nodes, witnesses } => {
                 self.members = nodes;
                 self.witnesses = witnesses;
                 self.members.insert(self.me, self.name.clone());
-                self.review_online();
+                self.reconcile_online_nodes();
             }
             Event::Writer(writes) => {
                 if writes && !self.writer.writes {
                     // Skip the remaining dampening of changes that waited for the previous writer.
-                    self.all_due();
+                    self.clear_dampening_timers();
                 }
                 self.writer.writes = writes;
             }
             Event::Written(id, result) => match self.direct.remove(&id) {
                 Some((ticket, name)) => {
                     let answer = match result {
-                        Ok(()) => Answer::Done,
-                        Err(why) => Answer::Refused(Refusal::Unwritten { name, why }),
+                        Ok(()) => AttributeResponse::Done,
+                        Err(why) => {
+                            AttributeResponse::Refused(AttributeRejection::Unwritten { name, why })
+                        }
                     };
                     effects.push(Effect::Answer(ticket, answer));
                 }
-                None => self.written(now.mono, id, result, effects),
+                None => self.on_written(now.mono, id, result, effects),
             },
             Event::Tick => {}
         }
@@ -198,21 +200,21 @@ impl Machine {
         }
         self.write(now.mono, effects);
         self.send(now.mono, effects);
-        self.answer_waiting(now.mono, effects);
+        self.respond_to_pending(now.mono, effects);
     }
 
-    pub(super) fn all_due(&mut self) {
+    pub(super) fn clear_dampening_timers(&mut self) {
         for attribute in self.attributes.values_mut() {
             attribute.due = None;
         }
     }
 
-    fn stamp(&mut self) -> Stamp {
+    fn next_stamp(&mut self) -> LogicalTimestamp {
         self.clock += 1;
-        Stamp(self.clock, self.me)
+        LogicalTimestamp(self.clock, self.me)
     }
 
-    fn announce(&mut self, now: Now) {
+    fn publish_own_attributes(&mut self, now: CurrentTime) {
         if self.own.is_empty() {
             return;
         }
@@ -223,17 +225,17 @@ impl Machine {
         }
         let host = self.name.clone();
         for (name, value) in std::mem::take(&mut self.own) {
-            self.begin(&name, Kind::default());
-            let stamp = self.stamp();
-            self.change(now, &name, &host, Some(value), stamp);
+            self.ensure_attribute(&name, AttributeSettings::default());
+            let stamp = self.next_stamp();
+            self.change_value(now, &name, &host, Some(value), stamp);
         }
     }
 
-    /// Restores this node's values after a reload. Their `Kind` has no stamp, so the dampening
+    /// Restores this node's values after a reload. Their `AttributeSettings` has no stamp, so the dampening
     /// known to peers wins.
-    fn restore(&mut self, now: Now, cib: &Cib) {
-        let mut before = Seen::default();
-        before.look(cib);
+    fn restore(&mut self, now: CurrentTime, cib: &Cib) {
+        let mut before = CibAttributeCache::default();
+        before.refresh(cib);
         let host = self.name.clone();
         let is_counted =
             |name: &str| name.starts_with("fail-count-") || name.starts_with("last-failure-");
@@ -245,42 +247,48 @@ impl Machine {
         for name in before.names().filter(is_own).collect::<BTreeSet<_>>() {
             if let Some(value) = before.get(name, &host) {
                 self.attributes.entry(name.to_owned()).or_default();
-                let stamp = self.stamp();
-                self.change(now, name, &host, Some(value.to_owned()), stamp);
+                let stamp = self.next_stamp();
+                self.change_value(now, name, &host, Some(value.to_owned()), stamp);
             }
         }
     }
 
     // Requests.
 
-    fn asked(&mut self, now: Now, ticket: Ticket, request: Request, effects: &mut Vec<Effect>) {
+    fn on_request(
+        &mut self,
+        now: CurrentTime,
+        ticket: Ticket,
+        request: Request,
+        effects: &mut Vec<Effect>,
+    ) {
         let answer = match request {
             Request::Query { name, node, all } => self.query(&name, node, all),
             Request::Refresh => {
-                self.all_due();
+                self.clear_dampening_timers();
                 for outbox in self.outboxes.values_mut() {
                     outbox.refresh = true;
                 }
-                Answer::Done
+                AttributeResponse::Done
             }
             Request::Forget { node } => {
                 let names = self.names_of(&node);
-                let stamp = self.stamp();
+                let stamp = self.next_stamp();
                 for name in names {
-                    self.change(now, &name, &node, None, stamp);
+                    self.change_value(now, &name, &node, None, stamp);
                 }
-                Answer::Done
+                AttributeResponse::Done
             }
             Request::Dampen {
                 which,
                 dampening_ms,
-            } => match self.existing(&which) {
-                Err(refusal) => Answer::Refused(refusal),
+            } => match self.matching_names(&which) {
+                Err(refusal) => AttributeResponse::Refused(refusal),
                 Ok(names) => {
                     for name in names {
-                        self.dampen(&name, dampening_ms);
+                        self.set_dampening(&name, dampening_ms);
                     }
-                    Answer::Done
+                    AttributeResponse::Done
                 }
             },
             update @ Request::Update { .. } => {
@@ -290,9 +298,9 @@ impl Machine {
         effects.push(Effect::Answer(ticket, answer));
     }
 
-    fn query(&self, name: &str, node: Option<NodeName>, all: bool) -> Answer {
+    fn query(&self, name: &str, node: Option<NodeName>, all: bool) -> AttributeResponse {
         let known = self.attributes.get(name);
-        let host = self.host(node);
+        let host = self.resolve_host(node);
         let hosts: BTreeSet<&NodeName> = known
             .into_iter()
             .flat_map(|a| a.values.keys())
@@ -310,12 +318,18 @@ impl Machine {
             .filter_map(|host| Some((host.clone(), value(host)?)))
             .collect();
         if values.is_empty() {
-            return Answer::Refused(Refusal::Unknown(name.into()));
+            return AttributeResponse::Refused(AttributeRejection::Unknown(name.into()));
         }
-        Answer::Values(values)
+        AttributeResponse::Values(values)
     }
 
-    fn update(&mut self, now: Now, ticket: Ticket, request: Request, effects: &mut Vec<Effect>) {
+    fn update(
+        &mut self,
+        now: CurrentTime,
+        ticket: Ticket,
+        request: Request,
+        effects: &mut Vec<Effect>,
+    ) {
         let Request::Update {
             which,
             node,
@@ -329,22 +343,22 @@ impl Machine {
         else {
             return;
         };
-        let host = self.host(node);
-        let Some(place) = self.place(&host) else {
-            let refused = Answer::Refused(Refusal::UnknownNode(host));
+        let host = self.resolve_host(node);
+        let Some(place) = self.cib_location(&host) else {
+            let refused = AttributeResponse::Refused(AttributeRejection::UnknownNode(host));
             return effects.push(Effect::Answer(ticket, refused));
         };
-        let names = match (&which, self.existing(&which)) {
+        let names = match (&which, self.matching_names(&which)) {
             (_, Ok(names)) => names,
-            (Which::Name(name), Err(_)) => vec![name.clone()],
-            (Which::Pattern(_), Err(refusal)) => {
-                return effects.push(Effect::Answer(ticket, Answer::Refused(refusal)));
+            (AttributeSelector::Name(name), Err(_)) => vec![name.clone()],
+            (AttributeSelector::Pattern(_), Err(refusal)) => {
+                return effects.push(Effect::Answer(ticket, AttributeResponse::Refused(refusal)));
             }
         };
         let mut keys = Vec::new();
         let mut commands = Vec::new();
         for name in &names {
-            if !private && !self.is_held(name, &place) {
+            if !private && !self.is_held_in_memory(name, &place) {
                 let mut command = attribute::set(&place, set_id.as_deref(), name, value.as_deref());
                 // `value++` is evaluated when the write is applied.
                 command.flags.score = true;
@@ -352,23 +366,23 @@ impl Machine {
                 commands.push(command);
                 continue;
             }
-            let new = Kind {
+            let new = AttributeSettings {
                 private,
                 dampening_ms: dampening_ms.unwrap_or(0),
                 set_id: set_id.clone(),
-                stamp: Stamp::default(),
+                stamp: LogicalTimestamp::default(),
             };
-            self.begin(name, new);
+            self.ensure_attribute(name, new);
             if let (true, Some(ms)) = (both, dampening_ms) {
-                self.dampen(name, ms);
+                self.set_dampening(name, ms);
             }
             let old = self.value_of(name, &host);
-            let new = value.as_deref().map(|v| computed(v, old.as_deref()));
+            let new = value.as_deref().map(|v| compute_value(v, old.as_deref()));
             let known = self.attributes.get(name.as_str());
             let held = known.is_some_and(|a| a.values.contains_key(&host));
-            if !held || !same(old.as_deref(), new.as_deref()) {
-                let stamp = self.stamp();
-                self.change(now, name, &host, new, stamp);
+            if !held || !values_equal(old.as_deref(), new.as_deref()) {
+                let stamp = self.next_stamp();
+                self.change_value(now, name, &host, new, stamp);
             }
             keys.push((name.clone(), Some(host.clone())));
         }
@@ -379,45 +393,48 @@ impl Machine {
             let command = crate::cib::Command::transaction(commands);
             return effects.push(Effect::Write(id, command));
         }
-        if wait == Wait::Local {
-            return effects.push(Effect::Answer(ticket, Answer::Done));
+        if wait == AckMode::Local {
+            return effects.push(Effect::Answer(ticket, AttributeResponse::Done));
         }
-        self.waiting.push(Waiting {
+        self.waiting.push(PendingClientRequest {
             ticket,
             keys,
             wait,
-            until: now.mono.plus(PATIENCE_MS),
+            until: now.mono.plus(RESPONSE_TIMEOUT_MS),
         });
     }
 
     /// Whether the value is held in memory. Fail counts are not (executors update them directly in
     /// the CIB), nor are values of offline nodes.
-    fn is_held(&self, name: &str, place: &Place) -> bool {
+    fn is_held_in_memory(&self, name: &str, place: &NodeIdentity) -> bool {
         if name.starts_with("fail-count-") || name.starts_with("last-failure-") {
             return false;
         }
-        let member = self.member(&place.name);
+        let member = self.member_id(&place.name);
         member.is_none_or(|id| self.online.contains(&id))
     }
 
     /// Resolves the target node to its canonical name.
-    fn host(&self, node: Option<NodeName>) -> NodeName {
+    fn resolve_host(&self, node: Option<NodeName>) -> NodeName {
         let Some(node) = node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost")) else {
             return self.name.clone();
         };
-        let known = self.members.values().find(|m| alike(m, &node));
+        let known = self.members.values().find(|m| is_same_node(m, &node));
         known.cloned().unwrap_or(node)
     }
 
-    fn member(&self, host: &NodeName) -> Option<NodeId> {
-        let found = self.members.iter().find(|(_, name)| alike(name, host));
+    fn member_id(&self, host: &NodeName) -> Option<NodeId> {
+        let found = self
+            .members
+            .iter()
+            .find(|(_, name)| is_same_node(name, host));
         found.map(|(id, _)| *id)
     }
 
     /// Returns the CIB location of a node's values, or `None` for an unknown node.
-    pub(super) fn place(&self, host: &NodeName) -> Option<Place> {
-        if let Some(id) = self.member(host) {
-            return Some(Place::new(id, host.clone()));
+    pub(super) fn cib_location(&self, host: &NodeName) -> Option<NodeIdentity> {
+        if let Some(id) = self.member_id(host) {
+            return Some(NodeIdentity::new(id, host.clone()));
         }
         let root = self.cib.root();
         let known = |e: &crate::xml::Element| match e.tag() {
@@ -428,25 +445,26 @@ impl Machine {
             }
             _ => false,
         };
-        root.descendants().any(known).then(|| Place {
+        root.descendants().any(known).then(|| NodeIdentity {
             id: host.to_string(),
             name: host.clone(),
             remote: true,
         })
     }
 
-    fn existing(&self, which: &Which) -> Result<Vec<String>, Refusal> {
+    fn matching_names(&self, which: &AttributeSelector) -> Result<Vec<String>, AttributeRejection> {
         let names = self.attributes.keys();
         match which {
-            Which::Name(name) => match self.attributes.contains_key(name) {
+            AttributeSelector::Name(name) => match self.attributes.contains_key(name) {
                 true => Ok(vec![name.clone()]),
-                false => Err(Refusal::Unknown(name.clone())),
+                false => Err(AttributeRejection::Unknown(name.clone())),
             },
-            Which::Pattern(pattern) => {
-                let regex = regex::Regex::new(pattern).map_err(|e| Refusal::Pattern {
-                    pattern: pattern.clone(),
-                    why: e.to_string(),
-                })?;
+            AttributeSelector::Pattern(pattern) => {
+                let regex =
+                    regex::Regex::new(pattern).map_err(|e| AttributeRejection::Pattern {
+                        pattern: pattern.clone(),
+                        why: e.to_string(),
+                    })?;
                 let names: BTreeSet<&str> =
                     names.map(String::as_str).chain(self.seen.names()).collect();
                 let fits = names.into_iter().filter(|name| regex.is_match(name));
@@ -473,11 +491,11 @@ impl Machine {
 
     // Changes.
 
-    fn begin(&mut self, name: &str, mut kind: Kind) {
+    fn ensure_attribute(&mut self, name: &str, mut kind: AttributeSettings) {
         if self.attributes.contains_key(name) {
             return;
         }
-        kind.stamp = self.stamp();
+        kind.stamp = self.next_stamp();
         let attribute = Attribute {
             kind,
             ..Attribute::default()
@@ -486,8 +504,8 @@ impl Machine {
     }
 
     /// Changes the dampening, which also flushes pending values. // rules/cluster §15.3
-    fn dampen(&mut self, name: &str, dampening_ms: u64) {
-        let stamp = self.stamp();
+    fn set_dampening(&mut self, name: &str, dampening_ms: u64) {
+        let stamp = self.next_stamp();
         let Some(attribute) = self.attributes.get_mut(name) else {
             return;
         };
@@ -497,22 +515,29 @@ impl Machine {
         attribute.kind.dampening_ms = dampening_ms;
         attribute.kind.stamp = stamp;
         attribute.due = None;
-        self.tell_all((name.to_owned(), None));
+        self.queue_for_peers((name.to_owned(), None));
     }
 
-    fn change(
+    fn change_value(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         name: &str,
         host: &NodeName,
         value: Option<String>,
-        stamp: Stamp,
+        stamp: LogicalTimestamp,
     ) {
-        self.put(now, name, host, value, stamp);
-        self.tell_all((name.to_owned(), Some(host.clone())));
+        self.store_value(now, name, host, value, stamp);
+        self.queue_for_peers((name.to_owned(), Some(host.clone())));
     }
 
-    fn put(&mut self, now: Now, name: &str, host: &NodeName, value: Option<String>, stamp: Stamp) {
+    fn store_value(
+        &mut self,
+        now: CurrentTime,
+        name: &str,
+        host: &NodeName,
+        value: Option<String>,
+        stamp: LogicalTimestamp,
+    ) {
         let Some(attribute) = self.attributes.get_mut(name) else {
             return;
         };
@@ -523,7 +548,7 @@ impl Machine {
 
     // Replication between nodes.
 
-    fn tell_all(&mut self, key: Key) {
+    fn queue_for_peers(&mut self, key: Key) {
         for outbox in self.outboxes.values_mut() {
             outbox.keys.insert(key.clone());
         }
@@ -537,14 +562,14 @@ impl Machine {
             let told = attribute
                 .values
                 .keys()
-                .filter(|host| **host == self.name || self.member(host).is_none());
+                .filter(|host| **host == self.name || self.member_id(host).is_none());
             keys.extend(told.map(|host| (name.clone(), Some(host.clone()))));
         }
         keys
     }
 
     /// Syncs with nodes that joined and drops the values of nodes that left. // rules/cluster §15.5
-    fn review_online(&mut self) {
+    fn reconcile_online_nodes(&mut self) {
         let active: BTreeSet<String> = NodeState::all(&self.cib)
             .into_iter()
             .filter(|state| !state.remote && state.is_active())
@@ -576,7 +601,7 @@ impl Machine {
 
     /// Clears the values of remote nodes that were fenced or have a new incarnation. They have no
     /// attribute manager, so the writer does this for them. // rules/cluster §15.5
-    fn review_remotes(&mut self, now: Now) {
+    fn reconcile_remote_nodes(&mut self, now: CurrentTime) {
         let states = self.cib.status().into_iter();
         let states = states.flat_map(|status| status.children_named("node_state"));
         let lives: BTreeMap<NodeName, (String, String)> = states
@@ -604,9 +629,9 @@ impl Machine {
             return;
         }
         for host in ended {
-            let stamp = self.stamp();
+            let stamp = self.next_stamp();
             for name in self.names_of(&host) {
-                self.change(now, &name, &host, None, stamp);
+                self.change_value(now, &name, &host, None, stamp);
             }
         }
     }
@@ -617,7 +642,7 @@ impl Machine {
         }
     }
 
-    fn told(&mut self, now: Now, from: NodeId, message: Message) {
+    fn on_peer_message(&mut self, now: CurrentTime, from: NodeId, message: Message) {
         // First message from a new incarnation: drop the values of the previous one.
         let before = self.lives.insert(from, message.born);
         if before.is_some_and(|born| born != message.born)
@@ -631,14 +656,14 @@ impl Machine {
             self.outboxes.entry(from).or_default().keys.extend(keys);
         }
         if message.refresh {
-            self.all_due();
+            self.clear_dampening_timers();
         }
         for cell in message.cells {
             self.merge(now, cell);
         }
     }
 
-    fn merge(&mut self, now: Now, cell: Cell) {
+    fn merge(&mut self, now: CurrentTime, cell: AttributeCell) {
         self.clock = self.clock.max(cell.stamp.0).max(cell.kind.stamp.0);
         let attribute = self.attributes.entry(cell.name.clone()).or_default();
         if cell.kind.stamp > attribute.kind.stamp {
@@ -652,20 +677,20 @@ impl Machine {
         if known.is_none_or(|(_, stamp)| *stamp < cell.stamp) {
             let changed = known.is_none_or(|(value, _)| *value != cell.value);
             if changed {
-                self.put(now, &cell.name, &host, cell.value, cell.stamp);
+                self.store_value(now, &cell.name, &host, cell.value, cell.stamp);
             } else {
                 attribute.values.insert(host, (cell.value, cell.stamp));
             }
         }
     }
 
-    fn cell(&self, (name, host): &Key) -> Option<Cell> {
+    fn cell(&self, (name, host): &Key) -> Option<AttributeCell> {
         let attribute = self.attributes.get(name)?;
         let (value, stamp) = match host {
             Some(host) => attribute.values.get(host)?.clone(),
-            None => (None, Stamp::default()),
+            None => (None, LogicalTimestamp::default()),
         };
-        Some(Cell {
+        Some(AttributeCell {
             name: name.clone(),
             kind: attribute.kind.clone(),
             host: host.clone(),
@@ -681,7 +706,12 @@ impl Machine {
             if outbox.sending.is_some() || outbox.is_empty() || rests {
                 continue;
             }
-            let keys: Vec<Key> = outbox.keys.iter().take(MOST_CELLS).cloned().collect();
+            let keys: Vec<Key> = outbox
+                .keys
+                .iter()
+                .take(MAX_CELLS_PER_MESSAGE)
+                .cloned()
+                .collect();
             for key in &keys {
                 outbox.keys.remove(key);
             }
@@ -698,7 +728,7 @@ impl Machine {
         self.outboxes = outboxes;
     }
 
-    fn sent(&mut self, now: Now, to: NodeId, arrived: bool) {
+    fn on_sent(&mut self, now: CurrentTime, to: NodeId, arrived: bool) {
         let Some(outbox) = self.outboxes.get_mut(&to) else {
             return;
         };
@@ -712,21 +742,21 @@ impl Machine {
         outbox.refresh |= message.refresh;
         let keys = message.cells.into_iter().map(|c| (c.name, c.host));
         outbox.keys.extend(keys);
-        outbox.again = Some(now.mono.plus(AGAIN_MS));
+        outbox.again = Some(now.mono.plus(RESEND_INTERVAL_MS));
     }
 
     // Waiting clients.
 
-    fn answer_waiting(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn respond_to_pending(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let waiting = std::mem::take(&mut self.waiting);
         for one in waiting {
             let done = one.keys.iter().all(|key| match one.wait {
-                Wait::Local => true,
-                Wait::Written => self.is_settled(key, now),
-                Wait::Cluster => self.is_told(key),
+                AckMode::Local => true,
+                AckMode::Written => self.is_settled(key, now),
+                AckMode::Cluster => self.is_replicated(key),
             });
             if done || one.until <= now {
-                effects.push(Effect::Answer(one.ticket, Answer::Done));
+                effects.push(Effect::Answer(one.ticket, AttributeResponse::Done));
             } else {
                 self.waiting.push(one);
             }
@@ -744,10 +774,10 @@ impl Machine {
         attribute.kind.private
             || attribute.kind.dampening_ms > 0
             || attribute.due.is_some_and(|due| due > now)
-            || same(self.seen.get(name, host), value.as_deref())
+            || values_equal(self.seen.get(name, host), value.as_deref())
     }
 
-    fn is_told(&self, key: &Key) -> bool {
+    fn is_replicated(&self, key: &Key) -> bool {
         self.outboxes.values().all(|outbox| {
             let under_way = outbox.sending.iter().flat_map(|m| &m.cells);
             !outbox.keys.contains(key)
@@ -758,7 +788,7 @@ impl Machine {
     }
 }
 
-fn alike(a: &NodeName, b: &NodeName) -> bool {
+fn is_same_node(a: &NodeName, b: &NodeName) -> bool {
     a.as_str().eq_ignore_ascii_case(b.as_str())
 }
 

@@ -1,17 +1,17 @@
 //! Tests of the attribute state machine.
 
 use super::*;
-use crate::cib::status::node_state::Membership;
+use crate::cib::status::node_state::MembershipUpdate;
 use crate::cib::{Command, apply};
 
 struct Node {
-    machine: Machine,
+    machine: AttributeManager,
     effects: Vec<Effect>,
     ms: u64,
 }
 
-fn at(ms: u64) -> Now {
-    Now {
+fn at(ms: u64) -> CurrentTime {
+    CurrentTime {
         mono: Mono(ms),
         wall_ms: 1_000_000 + ms,
     }
@@ -25,7 +25,7 @@ impl Node {
     fn new(id: u32) -> Self {
         let name = NodeName::from(format!("n{id}"));
         let mut node = Self {
-            machine: Machine::new(NodeId(id), name, at(0)),
+            machine: AttributeManager::new(NodeId(id), name, at(0)),
             effects: Vec::new(),
             ms: 0,
         };
@@ -65,8 +65,8 @@ impl Node {
             all: false,
         };
         match self.step(Event::Asked(9, request)).as_slice() {
-            [Effect::Answer(9, Answer::Values(values))] => Some(values[0].1.clone()),
-            [Effect::Answer(9, Answer::Refused(Refusal::Unknown(_)))] => None,
+            [Effect::Answer(9, AttributeResponse::Values(values))] => Some(values[0].1.clone()),
+            [Effect::Answer(9, AttributeResponse::Refused(AttributeRejection::Unknown(_)))] => None,
             other => panic!("{other:?}"),
         }
     }
@@ -74,14 +74,14 @@ impl Node {
 
 fn update(name: &str, value: Option<&str>) -> Request {
     Request::Update {
-        which: Which::Name(name.into()),
+        which: AttributeSelector::Name(name.into()),
         node: None,
         value: value.map(str::to_owned),
         dampening_ms: None,
         both: false,
         set_id: None,
         private: false,
-        wait: Wait::Written,
+        wait: AckMode::Written,
     }
 }
 
@@ -116,8 +116,8 @@ fn message(effects: &[Effect]) -> Message {
 
 fn cib(online: &[u32]) -> Cib {
     online.iter().fold(Cib::empty(), |cib, id| {
-        let place = Place::new(id, format!("n{id}"));
-        apply(&cib, &Membership::joined(5).command(&place, 5)).cib
+        let place = NodeIdentity::new(id, format!("n{id}"));
+        apply(&cib, &MembershipUpdate::joined(5).command(&place, 5)).cib
     })
 }
 
@@ -132,7 +132,7 @@ fn update_is_acknowledged_after_write() {
     assert_eq!(attribute::get(&cib, "1", "a"), Some("1"));
     assert!(cib.root().find_id("status-1-a").is_some());
     let ended = node.step(Event::Written(*id, Ok(())));
-    let changed = crate::attributes::Changed {
+    let changed = crate::attributes::AttributeChange {
         host: "n1".into(),
         id: "1".into(),
         name: "a".into(),
@@ -142,11 +142,14 @@ fn update_is_acknowledged_after_write() {
         ended,
         [
             Effect::Changed(vec![changed]),
-            Effect::Answer(1, Answer::Done)
+            Effect::Answer(1, AttributeResponse::Done)
         ]
     );
     // An unchanged value is not written again.
-    assert_eq!(node.set("a", Some("1")), [Effect::Answer(1, Answer::Done)]);
+    assert_eq!(
+        node.set("a", Some("1")),
+        [Effect::Answer(1, AttributeResponse::Done)]
+    );
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn only_writer_writes_and_new_writer_flushes_all() {
 fn dampening_waits_for_further_changes() {
     let mut node = Node::writer(1);
     let damp = |value| with(update("a", Some(value)), Some(5_000), false, false);
-    let done = [Effect::Answer(1, Answer::Done)];
+    let done = [Effect::Answer(1, AttributeResponse::Done)];
     assert_eq!(node.step(Event::Asked(1, damp("1"))), done);
     assert_eq!(node.tick(4_000), []);
     assert_eq!(node.step(Event::Asked(1, damp("2"))), done);
@@ -179,7 +182,7 @@ fn dampening_change_or_refresh_writes_immediately() {
     for event in [
         Request::Refresh,
         Request::Dampen {
-            which: Which::Name("a".into()),
+            which: AttributeSelector::Name("a".into()),
             dampening_ms: 7_000,
         },
         with(update("a", Some("2")), Some(0), true, false),
@@ -191,10 +194,10 @@ fn dampening_change_or_refresh_writes_immediately() {
         assert_eq!(writes(&effects).len(), 1, "{event:?}");
     }
     let unknown = Request::Dampen {
-        which: Which::Name("x".into()),
+        which: AttributeSelector::Name("x".into()),
         dampening_ms: 1,
     };
-    let refused = Answer::Refused(Refusal::Unknown("x".into()));
+    let refused = AttributeResponse::Refused(AttributeRejection::Unknown("x".into()));
     assert_eq!(
         Node::writer(1).step(Event::Asked(1, unknown)),
         [Effect::Answer(1, refused)]
@@ -220,12 +223,12 @@ fn private_value_is_replicated_but_not_written() {
 
 #[test]
 fn newer_change_wins_regardless_of_arrival_order() {
-    let cell = |value: &str, stamp| Cell {
+    let cell = |value: &str, stamp| AttributeCell {
         name: "a".into(),
-        kind: Kind::default(),
+        kind: AttributeSettings::default(),
         host: Some("n2".into()),
         value: Some(value.into()),
-        stamp: Stamp(stamp, NodeId(2)),
+        stamp: LogicalTimestamp(stamp, NodeId(2)),
     };
     let (old, new) = (cell("old", 5), cell("new", 6));
     for cells in [vec![old.clone(), new.clone()], vec![new, old]] {
@@ -248,7 +251,7 @@ fn undelivered_message_is_resent() {
     assert!(message(&node.step(Event::Cib(cib(&[1, 2])))).want);
     assert_eq!(node.set("a", Some("1")), []);
     assert_eq!(node.step(Event::Sent(NodeId(2), false)), []);
-    let again = message(&node.tick(AGAIN_MS));
+    let again = message(&node.tick(RESEND_INTERVAL_MS));
     assert!(again.want);
     assert_eq!(again.cells[0].value.as_deref(), Some("1"));
 }
@@ -260,11 +263,11 @@ fn client_can_wait_for_all_nodes() {
     node.step(Event::Sent(NodeId(2), true));
     let mut request = update("a", Some("1"));
     if let Request::Update { wait, .. } = &mut request {
-        *wait = Wait::Cluster;
+        *wait = AckMode::Cluster;
     }
     let effects = node.step(Event::Asked(3, request));
     assert!(matches!(effects.as_slice(), [Effect::Send(NodeId(2), _)]));
-    let done = [Effect::Answer(3, Answer::Done)];
+    let done = [Effect::Answer(3, AttributeResponse::Done)];
     assert_eq!(node.step(Event::Sent(NodeId(2), true)), done);
 }
 
@@ -340,7 +343,7 @@ fn increments_use_old_value_and_patterns_match_existing_names() {
     assert_eq!(node.query("other", "n1").as_deref(), Some("4"));
     let mut request = update("", Some("value+=2"));
     if let Request::Update { which, .. } = &mut request {
-        *which = Which::Pattern("^ping-".into());
+        *which = AttributeSelector::Pattern("^ping-".into());
     }
     node.step(Event::Asked(1, request));
     for (name, value) in [("ping-a", "5"), ("ping-b", "5"), ("other", "4")] {
@@ -362,7 +365,7 @@ fn fail_counts_are_updated_directly_in_cib() {
         assert_eq!(value, Some(expected));
     }
     let done = node.step(Event::Written(written[0].0, Ok(())));
-    assert_eq!(done, [Effect::Answer(1, Answer::Done)]);
+    assert_eq!(done, [Effect::Answer(1, AttributeResponse::Done)]);
     node.step(Event::Cib(cib));
     assert_eq!(
         node.query("fail-count-r#start_0", "n1").as_deref(),
@@ -376,7 +379,7 @@ fn rejects_unknown_node() {
     if let Request::Update { node, .. } = &mut request {
         *node = Some("nobody".into());
     }
-    let refused = Answer::Refused(Refusal::UnknownNode("nobody".into()));
+    let refused = AttributeResponse::Refused(AttributeRejection::UnknownNode("nobody".into()));
     assert_eq!(
         Node::writer(1).step(Event::Asked(1, request)),
         [Effect::Answer(1, refused)]
@@ -388,7 +391,7 @@ fn node_publishes_feature_set_after_joining() {
     let mut node = Node::writer(1);
     node.machine = std::mem::replace(
         &mut node.machine,
-        Machine::new(NodeId(1), "n1".into(), at(0)),
+        AttributeManager::new(NodeId(1), "n1".into(), at(0)),
     )
     .announcing("#feature-set", "3.20.5");
     assert_eq!(writes(&node.step(Event::Cib(cib(&[2])))), []);

@@ -10,7 +10,7 @@ use crate::terms::{NodeId, NodeName};
 
 /// Selects the attributes of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Which {
+pub enum AttributeSelector {
     /// The attribute with this name.
     Name(String),
     /// All known attributes whose names match this regular expression.
@@ -19,7 +19,7 @@ pub enum Which {
 
 /// When an update is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Wait {
+pub enum AckMode {
     /// Once it is in the CIB, or immediately if no prompt write is expected.
     #[default]
     Written,
@@ -35,7 +35,7 @@ pub enum Request {
     /// Set or delete a value.
     Update {
         /// Attributes to update.
-        which: Which,
+        which: AttributeSelector,
         /// Target node; the local node if `None`.
         node: Option<NodeName>,
         /// New value or increment; `None` deletes the value.
@@ -49,12 +49,12 @@ pub enum Request {
         /// For a new attribute: never write it to the CIB.
         private: bool,
         /// When to acknowledge the update.
-        wait: Wait,
+        wait: AckMode,
     },
     /// Change the dampening of an existing attribute.
     Dampen {
         /// Attributes to change.
-        which: Which,
+        which: AttributeSelector,
         /// New dampening delay.
         dampening_ms: u64,
     },
@@ -78,18 +78,18 @@ pub enum Request {
 
 /// Response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum AttributeResponse {
     /// The request succeeded.
     Done,
     /// Values by node. A deleted value is empty.
     Values(Vec<(NodeName, String)>),
     /// The request was rejected.
-    Refused(Refusal),
+    Refused(AttributeRejection),
 }
 
 /// Reason for rejecting a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
+pub enum AttributeRejection {
     /// There is no such attribute.
     #[error("Attribute {0} does not exist")]
     Unknown(String),
@@ -116,11 +116,11 @@ pub enum Refusal {
 
 /// Logical timestamp that totally orders the changes of a value; greater is newer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-pub struct Stamp(pub u64, pub NodeId);
+pub struct LogicalTimestamp(pub u64, pub NodeId);
 
 /// Settings of an attribute, shared by all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Kind {
+pub struct AttributeSettings {
     /// Whether the attribute is kept out of the CIB.
     pub private: bool,
     /// Delay before a change is written, to absorb further changes.
@@ -128,22 +128,22 @@ pub struct Kind {
     /// ID of the attribute set in the CIB.
     pub set_id: Option<String>,
     /// Stamp of the last change to these settings.
-    pub stamp: Stamp,
+    pub stamp: LogicalTimestamp,
 }
 
 /// The value of one attribute of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cell {
+pub struct AttributeCell {
     /// Attribute name.
     pub name: String,
     /// Attribute settings.
-    pub kind: Kind,
+    pub kind: AttributeSettings,
     /// Node that the value belongs to; `None` if only the settings are sent.
     pub host: Option<NodeName>,
     /// The value; `None` if deleted.
     pub value: Option<String>,
     /// Stamp of the last change.
-    pub stamp: Stamp,
+    pub stamp: LogicalTimestamp,
 }
 
 /// Message between the attribute managers of two nodes.
@@ -156,7 +156,7 @@ pub struct Message {
     /// Requests that dampened values be written now.
     pub refresh: bool,
     /// Changed values.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<AttributeCell>,
 }
 
 /// ID of a pending client request.
@@ -195,7 +195,7 @@ pub enum Event {
 
 /// A value that was written to the CIB, reported for alerts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changed {
+pub struct AttributeChange {
     /// Node that the value belongs to.
     pub host: NodeName,
     /// Node ID, or the name of a remote node.
@@ -214,7 +214,7 @@ pub enum Effect {
     /// Write to the CIB; the result is reported as [`Event::Written`].
     Write(WriteId, Command),
     /// Respond to a client.
-    Answer(Ticket, Answer),
+    Answer(Ticket, AttributeResponse),
     /// These values were written to the CIB.
-    Changed(Vec<Changed>),
+    Changed(Vec<AttributeChange>),
 }

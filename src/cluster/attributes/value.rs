@@ -3,7 +3,7 @@
 use crate::terms::Score;
 
 /// Computes the new value. An invalid score counts as 0, and sums saturate at infinity.
-pub(super) fn computed(asked: &str, old: Option<&str>) -> String {
+pub(super) fn compute_value(asked: &str, old: Option<&str>) -> String {
     let Some(change) = asked.strip_prefix("value") else {
         return asked.to_owned();
     };
@@ -17,7 +17,7 @@ pub(super) fn computed(asked: &str, old: Option<&str>) -> String {
 }
 
 /// Whether two values are equal, ignoring case. // rules/cluster §15.3
-pub(super) fn same(a: Option<&str>, b: Option<&str>) -> bool {
+pub(super) fn values_equal(a: Option<&str>, b: Option<&str>) -> bool {
     match (a, b) {
         (Some(a), Some(b)) => a.eq_ignore_ascii_case(b),
         (None, None) => true,
@@ -42,7 +42,7 @@ mod tests {
             ("value+7", Some("5"), "value+7"),
         ];
         for (asked, old, new) in rows {
-            assert_eq!(computed(asked, old), new, "{asked} of {old:?}");
+            assert_eq!(compute_value(asked, old), new, "{asked} of {old:?}");
         }
     }
 }

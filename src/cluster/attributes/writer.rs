@@ -9,24 +9,24 @@ use crate::clock::Mono;
 use crate::terms::NodeName;
 use crate::xml::Element;
 
-use super::machine::Machine;
-use super::types::{Changed, Effect, WriteId};
-use super::value::same;
+use super::machine::AttributeManager;
+use super::types::{AttributeChange, Effect, WriteId};
+use super::value::values_equal;
 
 /// Cache of the transient attributes in the CIB, by node. Unchanged elements are not parsed again.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
-    nodes: BTreeMap<NodeName, Node>,
+pub(super) struct CibAttributeCache {
+    nodes: BTreeMap<NodeName, CachedNode>,
 }
 
 #[derive(Debug, Default)]
-struct Node {
+struct CachedNode {
     element: Option<Element>,
     values: BTreeMap<String, String>,
 }
 
-impl Seen {
-    pub(super) fn look(&mut self, cib: &Cib) {
+impl CibAttributeCache {
+    pub(super) fn refresh(&mut self, cib: &Cib) {
         let mut before = std::mem::take(&mut self.nodes);
         let states = cib.status().into_iter().flat_map(Element::children);
         for state in states.filter(|e| e.is("node_state")) {
@@ -39,7 +39,7 @@ impl Seen {
                 element.is_some_and(|e| e.ptr_eq(state))
             });
             self.nodes
-                .insert(name, known.unwrap_or_else(|| Node::read(state)));
+                .insert(name, known.unwrap_or_else(|| CachedNode::read(state)));
         }
     }
 
@@ -61,7 +61,7 @@ impl Seen {
     }
 
     /// Records a committed write ahead of the CIB update that contains it.
-    fn put(&mut self, name: &str, host: &NodeName, value: Option<&String>) {
+    fn record_write(&mut self, name: &str, host: &NodeName, value: Option<&String>) {
         let node = self.nodes.entry(host.clone()).or_default();
         match value {
             Some(value) => drop(node.values.insert(name.to_owned(), value.clone())),
@@ -70,7 +70,7 @@ impl Seen {
     }
 }
 
-impl Node {
+impl CachedNode {
     fn read(state: &Element) -> Self {
         let sets = state
             .children_named("transient_attributes")
@@ -86,10 +86,10 @@ impl Node {
 
 /// A write in flight.
 #[derive(Debug)]
-struct Flight {
+struct InFlightWrite {
     id: WriteId,
     name: String,
-    values: Vec<Changed>,
+    values: Vec<AttributeChange>,
     until: Mono,
 }
 
@@ -99,7 +99,7 @@ pub(super) struct Writer {
     /// Whether this node is the writer.
     pub(super) writes: bool,
     last: WriteId,
-    flights: Vec<Flight>,
+    flights: Vec<InFlightWrite>,
 }
 
 impl Writer {
@@ -114,12 +114,12 @@ impl Writer {
 }
 
 /// Timeout after which an unfinished write is retried, in milliseconds.
-const FLIGHT_MS: u64 = 120_000;
+const WRITE_TIMEOUT_MS: u64 = 120_000;
 
 /// Minimum delay before retrying a failed write, in milliseconds.
-const AGAIN_MS: u64 = 2_000;
+const RETRY_DELAY_MS: u64 = 2_000;
 
-impl Machine {
+impl AttributeManager {
     /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.writer.flights.retain(|flight| flight.until > now);
@@ -136,16 +136,16 @@ impl Machine {
             let mut commands: Vec<Command> = Vec::new();
             let mut values = Vec::new();
             for (host, (value, _)) in &attribute.values {
-                if same(self.seen.get(name, host), value.as_deref()) {
+                if values_equal(self.seen.get(name, host), value.as_deref()) {
                     continue;
                 }
                 // The node's ID is not known yet; retry later.
-                let Some(place) = self.place(host) else {
+                let Some(place) = self.cib_location(host) else {
                     continue;
                 };
                 let set_id = attribute.kind.set_id.as_deref();
                 commands.push(attribute::set(&place, set_id, name, value.as_deref()));
-                values.push(Changed {
+                values.push(AttributeChange {
                     host: host.clone(),
                     id: place.id,
                     name: name.clone(),
@@ -158,17 +158,17 @@ impl Machine {
         }
         for (name, values, commands) in flights {
             let id = self.writer.next_id();
-            self.writer.flights.push(Flight {
+            self.writer.flights.push(InFlightWrite {
                 id,
                 name,
                 values,
-                until: now.plus(FLIGHT_MS),
+                until: now.plus(WRITE_TIMEOUT_MS),
             });
             effects.push(Effect::Write(id, Command::transaction(commands)));
         }
     }
 
-    pub(super) fn written(
+    pub(super) fn on_written(
         &mut self,
         now: Mono,
         id: WriteId,
@@ -182,13 +182,14 @@ impl Machine {
         match result {
             Ok(()) => {
                 for one in &flight.values {
-                    self.seen.put(&one.name, &one.host, one.value.as_ref());
+                    self.seen
+                        .record_write(&one.name, &one.host, one.value.as_ref());
                 }
                 effects.push(Effect::Changed(flight.values));
             }
             Err(_) => {
                 if let Some(attribute) = self.attributes.get_mut(&flight.name) {
-                    let wait = attribute.kind.dampening_ms.max(AGAIN_MS);
+                    let wait = attribute.kind.dampening_ms.max(RETRY_DELAY_MS);
                     attribute.due = Some(now.plus(wait));
                 }
             }

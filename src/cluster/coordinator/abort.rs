@@ -27,7 +27,7 @@ impl Abort {
     /// Aborts all pending actions and reruns the policy engine.
     pub fn restart(text: &'static str) -> Self {
         Self {
-            priority: crate::coordinator::walk::ALL,
+            priority: crate::coordinator::walk::ABORT_ALL_PRIORITY,
             completion: Completion::Restart,
             text,
         }

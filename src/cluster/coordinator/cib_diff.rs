@@ -8,7 +8,7 @@ use crate::xml::Element;
 
 /// One difference between two CIBs.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Seen {
+pub(super) enum CibChange {
     /// A change below `/cib/configuration`.
     Configuration,
     /// A change below `/cib/status/tickets`.
@@ -20,14 +20,14 @@ pub(super) enum Seen {
     /// The history of a node, or of one resource on it, was removed.
     HistoryGone { node: String },
     /// One history entry was removed.
-    OpGone { node: String, entry: Entry },
+    OpGone { node: String, entry: OpHistoryEntry },
     /// An operation completed or became pending.
-    Op { node: String, entry: Entry },
+    Op { node: String, entry: OpHistoryEntry },
 }
 
 /// A parsed history entry. // rules/cluster §13
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Entry {
+pub(super) struct OpHistoryEntry {
     pub(super) op: OpKey,
     pub(super) call_id: i64,
     pub(super) key: TransitionKey,
@@ -39,8 +39,8 @@ pub(super) struct Entry {
 
 /// Parses a history entry if it is pending. Other entries are not parsed, because there may be a
 /// million.
-pub(super) fn read_pending(rsc: &str, op: &Element) -> Option<Entry> {
-    (status_of(op) == Some(ExecStatus::Pending)).then(|| Entry::read(rsc, op))?
+pub(super) fn read_pending(rsc: &str, op: &Element) -> Option<OpHistoryEntry> {
+    (status_of(op) == Some(ExecStatus::Pending)).then(|| OpHistoryEntry::read(rsc, op))?
 }
 
 fn status_of(op: &Element) -> Option<ExecStatus> {
@@ -48,7 +48,7 @@ fn status_of(op: &Element) -> Option<ExecStatus> {
     ExecStatus::from_code(code)
 }
 
-impl Entry {
+impl OpHistoryEntry {
     fn read(rsc: &str, op: &Element) -> Option<Self> {
         let number = |name| op.get(name).and_then(|v| v.parse::<i64>().ok());
         let interval_ms = number("interval").and_then(|v| v.try_into().ok());
@@ -88,7 +88,7 @@ fn compare_transient(
     was: Option<&Element>,
     is: &Element,
     configuration: Option<&Element>,
-    seen: &mut Vec<Seen>,
+    seen: &mut Vec<CibChange>,
 ) {
     let transient = |e: &Element| e.child("transient_attributes").cloned();
     let (mut old, mut new) = (was.and_then(transient), transient(is));
@@ -103,19 +103,22 @@ fn compare_transient(
     // by the join, and it has no effect unless a rule refers to it.
     let asks = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
     if !configuration.is_some_and(|c| c.descendants().any(asks)) {
-        (old, new) = (old.and_then(deciding), new.and_then(deciding));
+        (old, new) = (
+            old.and_then(without_feature_set),
+            new.and_then(without_feature_set),
+        );
     }
     let node = id.to_owned();
     match (old, new) {
-        (Some(old), Some(new)) if old != new => seen.push(Seen::Transient { node }),
-        (None, Some(_)) => seen.push(Seen::Transient { node }),
-        (Some(_), None) => seen.push(Seen::TransientGone { node }),
+        (Some(old), Some(new)) if old != new => seen.push(CibChange::Transient { node }),
+        (None, Some(_)) => seen.push(CibChange::Transient { node }),
+        (Some(_), None) => seen.push(CibChange::TransientGone { node }),
         _ => {}
     }
 }
 
 /// Returns the attributes without the feature set, or `None` if it was the only one.
-fn deciding(mut attributes: Element) -> Option<Element> {
+fn without_feature_set(mut attributes: Element) -> Option<Element> {
     let is_version = |e: &Element| e.get("name") == Some(FEATURE_SET);
     if !attributes.descendants().any(is_version) {
         return Some(attributes);
@@ -128,13 +131,13 @@ fn deciding(mut attributes: Element) -> Option<Element> {
 }
 
 /// All differences, in document order of the newer document.
-pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<Seen> {
+pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<CibChange> {
     let mut seen = Vec::new();
     if let (Some(b), Some(a)) = (before.configuration(), after.configuration())
         && !b.ptr_eq(a)
         && b != a
     {
-        seen.push(Seen::Configuration);
+        seen.push(CibChange::Configuration);
     }
     let (Some(old), Some(new)) = (before.status(), after.status()) else {
         return seen;
@@ -143,9 +146,9 @@ pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<Seen> {
         return seen;
     }
     if old.child("tickets") != new.child("tickets") {
-        seen.push(Seen::Tickets);
+        seen.push(CibChange::Tickets);
     }
-    let mut older = Older::new(Some(old), "node_state");
+    let mut older = OldChildren::new(Some(old), "node_state");
     for state in new.children().filter(|e| e.tag() == "node_state") {
         let Some(id) = state.id() else { continue };
         let was = older.find(state);
@@ -154,8 +157,8 @@ pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<Seen> {
         }
         compare_node(id, was, state, after.configuration(), &mut seen);
     }
-    for id in older.gone().filter_map(Element::id) {
-        seen.push(Seen::HistoryGone {
+    for id in older.removed().filter_map(Element::id) {
+        seen.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
     }
@@ -167,19 +170,19 @@ fn compare_node(
     was: Option<&Element>,
     is: &Element,
     configuration: Option<&Element>,
-    seen: &mut Vec<Seen>,
+    seen: &mut Vec<CibChange>,
 ) {
     compare_transient(id, was, is, configuration, seen);
     let old = was.and_then(resources_of);
     let Some(new) = resources_of(is) else {
         if old.is_some() {
-            seen.push(Seen::HistoryGone {
+            seen.push(CibChange::HistoryGone {
                 node: id.to_owned(),
             });
         }
         return;
     };
-    let mut older = Older::new(old, "lrm_resource");
+    let mut older = OldChildren::new(old, "lrm_resource");
     for rsc in new.children().filter(|e| e.tag() == "lrm_resource") {
         let Some(name) = rsc.id() else { continue };
         let was = older.find(rsc);
@@ -187,8 +190,8 @@ fn compare_node(
             compare_resource(id, name, was, rsc, seen);
         }
     }
-    for _ in older.gone().filter_map(Element::id) {
-        seen.push(Seen::HistoryGone {
+    for _ in older.removed().filter_map(Element::id) {
+        seen.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
     }
@@ -199,30 +202,30 @@ fn compare_resource(
     rsc: &str,
     was: Option<&Element>,
     is: &Element,
-    seen: &mut Vec<Seen>,
+    seen: &mut Vec<CibChange>,
 ) {
-    let mut older = Older::new(was, "lrm_rsc_op");
+    let mut older = OldChildren::new(was, "lrm_rsc_op");
     for op in is.children().filter(|e| e.tag() == "lrm_rsc_op") {
         if op.id().is_none() || older.find(op).is_some_and(|w| w == op) {
             continue;
         }
-        if let Some(entry) = Entry::read(rsc, op) {
-            let same = |s: &Seen| matches!(s, Seen::Op { entry: e, .. } if *e == entry);
+        if let Some(entry) = OpHistoryEntry::read(rsc, op) {
+            let same = |s: &CibChange| matches!(s, CibChange::Op { entry: e, .. } if *e == entry);
             // A failure is recorded in two entries, RSC_last_0 and RSC_last_failure_0, but is one
             // event.
             if !seen.iter().any(same) {
-                seen.push(Seen::Op {
+                seen.push(CibChange::Op {
                     node: node.to_owned(),
                     entry,
                 });
             }
         }
     }
-    for gone in older.gone() {
+    for gone in older.removed() {
         if gone.id().is_some()
-            && let Some(entry) = Entry::read(rsc, gone)
+            && let Some(entry) = OpHistoryEntry::read(rsc, gone)
         {
-            seen.push(Seen::OpGone {
+            seen.push(CibChange::OpGone {
                 node: node.to_owned(),
                 entry,
             });
@@ -238,13 +241,13 @@ pub(super) fn resources_of(state: &Element) -> Option<&Element> {
 /// Lookup in the children of the older element. A change mostly preserves their order, so each
 /// search starts after the previous match. One new result among a thousand resources then costs a
 /// thousand steps, not a million.
-struct Older<'a> {
+struct OldChildren<'a> {
     children: Vec<&'a Element>,
     found: Vec<bool>,
     next: usize,
 }
 
-impl<'a> Older<'a> {
+impl<'a> OldChildren<'a> {
     fn new(parent: Option<&'a Element>, tag: &str) -> Self {
         let children: Vec<&Element> = parent
             .into_iter()
@@ -271,7 +274,7 @@ impl<'a> Older<'a> {
     }
 
     /// Returns the children that have no newer version.
-    fn gone(&self) -> impl Iterator<Item = &'a Element> {
+    fn removed(&self) -> impl Iterator<Item = &'a Element> {
         let all = self.children.iter().zip(&self.found);
         all.filter(|(_, found)| !**found).map(|(e, _)| *e)
     }
@@ -281,13 +284,17 @@ impl<'a> Older<'a> {
 mod tests {
     use super::*;
     use crate::cib::status::attribute;
-    use crate::cib::status::node_state::{Membership, Place};
+    use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
     use crate::cib::{Op, Target, apply};
 
     #[test]
     fn feature_set_change_is_ignored_unless_a_rule_uses_it() {
-        let place = Place::new("1", "n1");
-        let joined = apply(&Cib::empty(), &Membership::joined(5).command(&place, 5)).cib;
+        let place = NodeIdentity::new("1", "n1");
+        let joined = apply(
+            &Cib::empty(),
+            &MembershipUpdate::joined(5).command(&place, 5),
+        )
+        .cib;
         let set = |cib: &Cib, name: &str| {
             apply(cib, &attribute::set(&place, None, name, Some("3.20.5"))).cib
         };
@@ -295,7 +302,7 @@ mod tests {
         assert_ne!(joined, known);
         assert_eq!(compare(&joined, &known), []);
         let other = set(&known, "pingd");
-        let news = [Seen::Transient { node: "1".into() }];
+        let news = [CibChange::Transient { node: "1".into() }];
         assert_eq!(compare(&known, &other), news);
 
         let rule = r##"<rsc_location id="l" rsc="a"><rule id="r" score="1">
@@ -337,11 +344,11 @@ mod tests {
             (&["d", "b", "a"], &["d", "b", "a"], &["c"]),
             (&[], &[], &["a", "b", "c", "d"]),
         ] {
-            let mut older = Older::new(Some(&old), "lrm_resource");
+            let mut older = OldChildren::new(Some(&old), "lrm_resource");
             let new = list(new);
             let found = new.children().filter_map(|e| older.find(e)).collect();
             assert_eq!(ids(found), known);
-            assert_eq!(ids(older.gone().collect()), gone);
+            assert_eq!(ids(older.removed().collect()), gone);
         }
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::machine::{Machine, Settings};
-use super::types::{Effect, Event, Picture};
+use super::machine::{CoordinatorMachine, Settings};
+use super::types::{CoordinatorStatus, Effect, Event};
 use crate::cib::Cib;
 use crate::clock::{Mono, wall_s};
 use crate::counts;
@@ -22,7 +22,7 @@ pub type Planner = Arc<dyn Fn(&Cib, i64) -> Graph + Send + Sync>;
 #[derive(Clone)]
 pub struct Handle {
     events: mpsc::UnboundedSender<Event>,
-    picture: Arc<Mutex<Picture>>,
+    picture: Arc<Mutex<CoordinatorStatus>>,
     progress: Arc<Progress>,
 }
 
@@ -36,7 +36,7 @@ struct Progress {
 
 /// Stack size of the planner thread: the policy engine recurses along colocation chains. Only
 /// touched pages use memory.
-const PLANNER_STACK: usize = 16 << 20;
+const PLANNER_STACK_SIZE: usize = 16 << 20;
 
 impl Handle {
     /// Sends an event to the coordinator. The queue length is bounded by the coordinator's own
@@ -48,18 +48,18 @@ impl Handle {
 
     /// How many events the coordinator has handled.
     #[doc(hidden)]
-    pub fn steps(&self) -> u64 {
+    pub fn events_handled(&self) -> u64 {
         self.progress.steps.load(Ordering::Relaxed)
     }
 
     /// The number of the plan that is being computed.
     #[doc(hidden)]
-    pub fn planning(&self) -> Option<u64> {
+    pub fn plan_in_progress(&self) -> Option<u64> {
         Some(self.progress.planning.load(Ordering::Relaxed)).filter(|plan| *plan != 0)
     }
 
     /// Returns the coordinator's status.
-    pub fn picture(&self) -> Picture {
+    pub fn picture(&self) -> CoordinatorStatus {
         self.picture.lock().expect("no panic while held").clone()
     }
 }
@@ -68,7 +68,7 @@ impl Handle {
 pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (events, mut events_in) = mpsc::unbounded_channel();
     let (effects_out, effects) = mpsc::unbounded_channel();
-    let picture = Arc::new(Mutex::new(Picture::default()));
+    let picture = Arc::new(Mutex::new(CoordinatorStatus::default()));
     let handle = Handle {
         events: events.clone(),
         picture: Arc::clone(&picture),
@@ -77,7 +77,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
     let progress = Arc::clone(&handle.progress);
     let plans = start_planner(planner, events, Arc::clone(&progress));
     tokio::spawn(async move {
-        let mut machine = Machine::new(settings);
+        let mut machine = CoordinatorMachine::new(settings);
         let mut effects = Vec::new();
         loop {
             let wake = machine.wake_at(Mono::now());
@@ -87,7 +87,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                     Some(event) => event,
                     None => return,
                 },
-                () = until(wake) => Event::Tick,
+                () = sleep_until_deadline(wake) => Event::Tick,
             };
             machine.step(Mono::now(), wall_s(), event, &mut effects);
             for effect in effects.drain(..) {
@@ -124,7 +124,7 @@ fn start_planner(
 ) -> std::sync::mpsc::Sender<(u64, Cib, i64)> {
     let (plans, requests) = std::sync::mpsc::channel::<(u64, Cib, i64)>();
     let thread = std::thread::Builder::new().name("policy".into());
-    let spawned = thread.stack_size(PLANNER_STACK).spawn(move || {
+    let spawned = thread.stack_size(PLANNER_STACK_SIZE).spawn(move || {
         for (plan, cib, transition) in requests {
             progress.planning.store(plan, Ordering::Relaxed);
             let event = match catch_unwind(AssertUnwindSafe(|| planner(&cib, transition))) {
@@ -151,7 +151,7 @@ fn start_planner(
     plans
 }
 
-async fn until(at: Option<Mono>) {
+async fn sleep_until_deadline(at: Option<Mono>) {
     match at {
         Some(at) => tokio::time::sleep(at.wait_from(Mono::now())).await,
         None => std::future::pending().await,

@@ -16,21 +16,21 @@
 //! the current CIB, because a frozen node does not read the CIB. It is stored in the `node_state`
 //! for the next leader.
 
-use crate::cib::config::members::{self, LeftOut};
+use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
-use crate::cib::status::node_state::{CONNECTION, PROBE_ALL, Place};
+use crate::cib::status::node_state::{CONNECTION, NodeIdentity, PROBE_ALL};
 use crate::cib::{Cib, Command};
 use crate::graph::Action;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{Disks, NodeId, NodeName, Pledge};
+use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName};
 use crate::xml::Element;
 
 use super::minority;
-use super::types::Peer;
+use super::types::PeerLiveness;
 
 /// The desired membership state of a node's `node_state`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum DesiredMembership {
     /// Online, with this incarnation.
     Here(u64),
     /// Offline.
@@ -41,7 +41,7 @@ pub(super) enum Wanted {
 
 /// How the loss of a node is proven in this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proof {
+pub(super) enum LossProof {
     /// The policy engine schedules fencing.
     Fencing,
     /// The node stops its resources when its lease expires.
@@ -51,25 +51,25 @@ pub(super) enum Proof {
 }
 
 /// The proof and the fencing delegate recorded when a node's own watchdog reset it.
-pub(super) const WATCHDOG: &str = "watchdog";
+pub(super) const WATCHDOG_DELEGATE: &str = "watchdog";
 
 /// The fencing delegate recorded when an operator confirmed the loss.
-pub(crate) const OPERATOR: &str = "a human";
+pub(crate) const OPERATOR_DELEGATE: &str = "a human";
 
 /// Returns how node loss is proven under the given cluster options.
-pub(super) fn proof(fencing_enabled: bool, no_quorum_policy: &str) -> Proof {
+pub(super) fn cluster_loss_proof(fencing_enabled: bool, no_quorum_policy: &str) -> LossProof {
     if fencing_enabled {
-        return Proof::Fencing;
+        return LossProof::Fencing;
     }
     match no_quorum_policy {
-        "ignore" | "freeze" => Proof::Nothing,
-        _ => Proof::Lease,
+        "ignore" | "freeze" => LossProof::Nothing,
+        _ => LossProof::Lease,
     }
 }
 
 /// Returns the lease-expiry policy recorded in a `node_state`.
-pub(super) fn pledged(state: &Element) -> Option<Pledge> {
-    Some(Pledge {
+pub(super) fn recorded_expiry_policy(state: &Element) -> Option<LeaseExpiryPolicy> {
+    Some(LeaseExpiryPolicy {
         lets_go: state.get("lets-go")? != "false",
         watchdog_ms: state.get("watchdog-ms")?.parse().ok()?,
         disks: obeyed(state).map_or(Disks::NONE, |(_, disks)| disks),
@@ -91,7 +91,7 @@ pub(super) fn is_unfenced(state: &Element) -> bool {
 }
 
 /// Name of the attribute that lists the shared disks on which a node watches its SBD slot.
-const DISKS: &str = "sbd-disks";
+const SBD_DISKS_ATTRIBUTE: &str = "sbd-disks";
 
 /// Returns a node's incarnation and the shared disks on which that incarnation watches its SBD
 /// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
@@ -99,7 +99,7 @@ const DISKS: &str = "sbd-disks";
 pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
     let life = state.get("incarnation")?;
     let (of, disks) = state
-        .get(DISKS)
+        .get(SBD_DISKS_ATTRIBUTE)
         .unwrap_or_default()
         .split_once(':')
         .unwrap_or_default();
@@ -112,42 +112,55 @@ pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
 
 /// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise
 /// to stop its resources.
-pub(super) fn proof_of(proof: Proof, pledge: Option<Pledge>) -> Proof {
+pub(super) fn node_loss_proof(proof: LossProof, pledge: Option<LeaseExpiryPolicy>) -> LossProof {
     match proof {
-        Proof::Lease if pledge.is_some_and(|pledge| !pledge.lets_go) => Proof::Nothing,
+        LossProof::Lease if pledge.is_some_and(|pledge| !pledge.lets_go) => LossProof::Nothing,
         proof => proof,
     }
 }
 
 /// Returns the desired membership state of a peer.
-pub(super) fn wanted(peer: Peer, state: Option<&Element>, proof: Proof, late: bool) -> Wanted {
+pub(super) fn desired_membership(
+    peer: PeerLiveness,
+    state: Option<&Element>,
+    proof: LossProof,
+    late: bool,
+) -> DesiredMembership {
     let left_cleanly = state.is_none_or(|s| s.get("expected") == Some("down"));
     match peer {
-        Peer::Alive { incarnation } => {
+        PeerLiveness::Alive { incarnation } => {
             let dead = state.and_then(|s| s.get("fenced-incarnation"));
             // This incarnation has been fenced; these are delayed heartbeats.
             if dead == Some(incarnation.to_string().as_str()) && !seeded(Bug::CondemnForgotten) {
-                Wanted::Undecided
+                DesiredMembership::Undecided
             } else {
-                Wanted::Here(incarnation)
+                DesiredMembership::Here(incarnation)
             }
         }
-        Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired if left_cleanly => Wanted::Gone,
-        Peer::Suspect { .. } => Wanted::Undecided,
-        Peer::Silent { heard } if heard || late => match proof {
-            Proof::Fencing => Wanted::Gone,
-            Proof::Lease | Proof::Nothing => Wanted::Undecided,
+        PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. } | PeerLiveness::Expired
+            if left_cleanly =>
+        {
+            DesiredMembership::Gone
+        }
+        PeerLiveness::Suspect { .. } => DesiredMembership::Undecided,
+        PeerLiveness::Silent { heard } if heard || late => match proof {
+            LossProof::Fencing => DesiredMembership::Gone,
+            LossProof::Lease | LossProof::Nothing => DesiredMembership::Undecided,
         },
-        Peer::Silent { .. } => Wanted::Undecided,
-        Peer::Expired => match proof {
-            Proof::Fencing | Proof::Lease => Wanted::Gone,
-            Proof::Nothing => Wanted::Undecided,
+        PeerLiveness::Silent { .. } => DesiredMembership::Undecided,
+        PeerLiveness::Expired => match proof {
+            LossProof::Fencing | LossProof::Lease => DesiredMembership::Gone,
+            LossProof::Nothing => DesiredMembership::Undecided,
         },
     }
 }
 
 /// Whether the `node_state` already matches the desired state.
-pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pledge>) -> bool {
+pub(super) fn matches_desired(
+    wanted: DesiredMembership,
+    state: Option<&Element>,
+    pledge: Option<LeaseExpiryPolicy>,
+) -> bool {
     let here = |s: &Element| {
         ["in_ccm", "crmd"]
             .iter()
@@ -155,14 +168,14 @@ pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pled
             && s.get("join") == Some("member")
     };
     match wanted {
-        Wanted::Undecided => true,
-        Wanted::Here(incarnation) => state.is_some_and(|s| {
+        DesiredMembership::Undecided => true,
+        DesiredMembership::Here(incarnation) => state.is_some_and(|s| {
             here(s)
                 && s.get("incarnation") == Some(incarnation.to_string().as_str())
-                && (s.get("expected") != Some("down") || asks_to_leave(s))
-                && (pledge.is_none() || pledge == pledged(s))
+                && (s.get("expected") != Some("down") || has_requested_shutdown(s))
+                && (pledge.is_none() || pledge == recorded_expiry_policy(s))
         }),
-        Wanted::Gone => state.is_none_or(|s| {
+        DesiredMembership::Gone => state.is_none_or(|s| {
             !s.get("in_ccm").is_some_and(is_set) && !s.get("crmd").is_some_and(is_set)
         }),
     }
@@ -170,7 +183,7 @@ pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pled
 
 /// Whether this incarnation has requested a shutdown. The shutdown order for the previous
 /// incarnation may be recorded after this one has joined.
-pub(super) fn asks_to_leave(state: &Element) -> bool {
+pub(super) fn has_requested_shutdown(state: &Element) -> bool {
     let transient = state.children_named("transient_attributes");
     let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
     let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
@@ -184,12 +197,12 @@ fn is_set(value: &str) -> bool {
 }
 
 /// Returns the commands that bring the `node_state` to the desired state.
-pub(super) fn write(
+pub(super) fn membership_commands(
     cib: &Cib,
     id: NodeId,
     name: &NodeName,
-    wanted: Wanted,
-    (pledge, proven): (Option<Pledge>, Option<&str>),
+    wanted: DesiredMembership,
+    (pledge, proven): (Option<LeaseExpiryPolicy>, Option<&str>),
     keeps_attributes: bool,
     now_s: i64,
 ) -> Option<Vec<Command>> {
@@ -199,16 +212,16 @@ pub(super) fn write(
         .with("crm-debug-origin", "coordinator");
     let mut commands = Vec::new();
     match wanted {
-        Wanted::Undecided => return None,
-        Wanted::Gone => {
-            minority::gone(&mut state);
+        DesiredMembership::Undecided => return None,
+        DesiredMembership::Gone => {
+            minority::mark_offline(&mut state);
             if let Some(proven) = proven {
                 state.set("proof", proven);
             }
         }
-        Wanted::Here(incarnation) => {
+        DesiredMembership::Here(incarnation) => {
             let now = now_s.to_string();
-            if !is_so(wanted, state_of(cib, id), None) {
+            if !matches_desired(wanted, state_of(cib, id), None) {
                 for (name, value) in [
                     ("in_ccm", now.as_str()),
                     ("crmd", now.as_str()),
@@ -222,9 +235,13 @@ pub(super) fn write(
             if let Some(pledge) = pledge {
                 state.set("lets-go", &pledge.lets_go.to_string());
                 state.set("watchdog-ms", &pledge.watchdog_ms.to_string());
-                let is_known = state_of(cib, id).is_some_and(|s| s.get(DISKS).is_some());
+                let is_known =
+                    state_of(cib, id).is_some_and(|s| s.get(SBD_DISKS_ATTRIBUTE).is_some());
                 if is_known || !pledge.disks.is_empty() {
-                    state.set(DISKS, &format!("{incarnation}:{}", pledge.disks));
+                    state.set(
+                        SBD_DISKS_ATTRIBUTE,
+                        &format!("{incarnation}:{}", pledge.disks),
+                    );
                 }
             }
             let known = state_of(cib, id).and_then(|s| s.get("incarnation"));
@@ -232,9 +249,9 @@ pub(super) fn write(
                 // New daemon incarnation: the node must be probed again, even if startup probes are
                 // disabled, and also after fencing, which may have been a manual confirmation.
                 let id = id.to_string();
-                commands.push(forget_part(&id, "lrm"));
+                commands.push(erase_status_element(&id, "lrm"));
                 if !keeps_attributes {
-                    commands.push(forget_part(&id, "transient_attributes"));
+                    commands.push(erase_status_element(&id, "transient_attributes"));
                 }
                 if known.is_some() {
                     state.set(PROBE_ALL, "true");
@@ -248,27 +265,31 @@ pub(super) fn write(
 
 /// Returns the `node_state` write for a member whose daemon has never run. It is recorded as
 /// cleanly shut down.
-pub(super) fn never_up(id: NodeId, name: &NodeName) -> Command {
+pub(super) fn never_started_command(id: NodeId, name: &NodeName) -> Command {
     let mut state = Element::new("node_state")
         .with("id", id.to_string())
         .with("uname", name.as_str())
         .with("crm-debug-origin", "coordinator")
         .with("expected", "down");
-    minority::gone(&mut state);
+    minority::mark_offline(&mut state);
     Command::modify("status", state).or_create()
 }
 
 /// Returns the write that makes a member visible to the policy engine, or `None` if `<nodes>`
 /// already does. Conflicts with the elements of other nodes are left to the operator.
-pub(super) fn node_entry(nodes: Option<&Element>, id: NodeId, name: &NodeName) -> Option<Command> {
+pub(super) fn node_entry_command(
+    nodes: Option<&Element>,
+    id: NodeId,
+    name: &NodeName,
+) -> Option<Command> {
     let id = id.to_string();
     let node = Element::new("node")
         .with("id", &id)
         .with("uname", name.as_str());
     let node = match members::left_out(nodes, &id, name.as_str())? {
-        LeftOut::Missing | LeftOut::Renamed(_) => node,
-        LeftOut::Type(_) => node.with("type", "member"),
-        LeftOut::Behind(..) | LeftOut::Twice(_) => return None,
+        ExclusionReason::Missing | ExclusionReason::Renamed(_) => node,
+        ExclusionReason::Type(_) => node.with("type", "member"),
+        ExclusionReason::Behind(..) | ExclusionReason::Twice(_) => return None,
     };
     Some(Command::modify("nodes", node).or_create())
 }
@@ -283,19 +304,24 @@ pub(super) fn is_known_dead(state: &Element) -> bool {
 
 /// Returns the commands that record a node as fenced, and the fenced incarnation as its latest.
 /// // rules/cluster §12.1
-pub(super) fn fenced(id: &str, name: &NodeName, life: Option<u64>, by: &str) -> Vec<Command> {
+pub(super) fn fenced_commands(
+    id: &str,
+    name: &NodeName,
+    life: Option<u64>,
+    by: &str,
+) -> Vec<Command> {
     let mut state = Element::new("node_state")
         .with("id", id)
         .with("uname", name.as_str())
         .with("crm-debug-origin", "fencing")
         .with("expected", "down")
         .with("proof", by);
-    minority::gone(&mut state);
+    minority::mark_offline(&mut state);
     if let Some(life) = life {
         state.set("incarnation", &life.to_string());
         state.set("fenced-incarnation", &life.to_string());
     }
-    let mut commands: Vec<Command> = forget(id).collect();
+    let mut commands: Vec<Command> = erase_node_status(id).collect();
     if seeded(Bug::FencedKeepsHistory) {
         commands.clear();
     }
@@ -305,13 +331,13 @@ pub(super) fn fenced(id: &str, name: &NodeName, life: Option<u64>, by: &str) -> 
 
 /// Returns the commands that record when a node was unfenced and by which devices. The attributes
 /// last until the node leaves. // rules/cluster §12.1
-pub(super) fn unfenced(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
+pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
     let Some(node) = &action.node else {
         return Vec::new();
     };
-    let place = Place {
+    let place = NodeIdentity {
         remote,
-        ..Place::new(&node.uuid, node.name.clone())
+        ..NodeIdentity::new(&node.uuid, node.name.clone())
     };
     let since = Some(now_s.to_string());
     let digests = |name| action.meta(name).map(str::to_owned);
@@ -328,14 +354,14 @@ pub(super) fn unfenced(action: &Action, remote: bool, now_s: i64) -> Vec<Command
         .collect()
 }
 
-/// Like [`fenced`], for a remote node. It has no membership to end, but the policy engine checks
+/// Like [`fenced_commands`], for a remote node. It has no membership to end, but the policy engine checks
 /// this marker. Writes still pending on its connection host predate the fencing and must not be
 /// applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
-pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
-    let state = remote_down(name)
+pub(super) fn remote_fenced_commands(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
+    let state = remote_down_state(name)
         .with("node_fenced", now_s.to_string())
         .with("proof", by);
-    let mut commands = forgotten(name, state);
+    let mut commands = reset_state_commands(name, state);
     commands.push(super::ownership::release_all(name.as_str()));
     commands
 }
@@ -343,11 +369,11 @@ pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Comman
 /// Returns the commands that mark a guest node as down. Stopping its container counts as fencing in
 /// the graph, with no action to execute. Its resources must not appear active while the container
 /// stays stopped.
-pub(super) fn guest_gone(name: &NodeName) -> Vec<Command> {
-    forgotten(name, remote_down(name))
+pub(super) fn guest_down_commands(name: &NodeName) -> Vec<Command> {
+    reset_state_commands(name, remote_down_state(name))
 }
 
-fn remote_down(name: &NodeName) -> Element {
+fn remote_down_state(name: &NodeName) -> Element {
     Element::new("node_state")
         .with("id", name.as_str())
         .with("uname", name.as_str())
@@ -359,8 +385,8 @@ fn remote_down(name: &NodeName) -> Element {
         .with(CONNECTION, "")
 }
 
-fn forgotten(name: &NodeName, state: Element) -> Vec<Command> {
-    let mut commands: Vec<Command> = forget(name.as_str()).collect();
+fn reset_state_commands(name: &NodeName, state: Element) -> Vec<Command> {
+    let mut commands: Vec<Command> = erase_node_status(name.as_str()).collect();
     commands.push(Command::modify("status", state).or_create());
     commands
 }
@@ -372,13 +398,13 @@ pub(super) fn is_remote(cib: &Cib, name: &NodeName) -> bool {
 
 /// Removes a node's resource history and transient attributes. Both elements carry the node's id,
 /// so targeting the `status` section is enough and avoids searching the whole document.
-fn forget(id: &str) -> impl Iterator<Item = Command> {
+fn erase_node_status(id: &str) -> impl Iterator<Item = Command> {
     ["lrm", "transient_attributes"]
         .into_iter()
-        .map(move |part| forget_part(id, part))
+        .map(move |part| erase_status_element(id, part))
 }
 
-fn forget_part(id: &str, part: &str) -> Command {
+fn erase_status_element(id: &str, part: &str) -> Command {
     Command::delete("status", Element::new(part).with("id", id))
 }
 

@@ -1,23 +1,26 @@
 //! The coordinator state machine. It runs one transition at a time: plan, execute, and replan after
-//! a change. Every event ends in [`Machine::drive`], which re-evaluates the whole state and emits
+//! a change. Every event ends in [`CoordinatorMachine::drive`], which re-evaluates the whole state and emits
 //! the effects that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::abort::{Abort, Completion};
-use super::cib_diff::{self, Entry, Seen};
-use super::join::{self, Proof, Wanted};
+use super::cib_diff::{self, CibChange, OpHistoryEntry};
+use super::join::{self, DesiredMembership, LossProof};
 use super::remote;
-use super::types::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
-use super::walk::{Limits, Walk};
+use super::types::{
+    ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,
+    NodeLevelAction, PeerLiveness, Startup, WriteId,
+};
+use super::walk::{ConcurrencyLimits, GraphExecution};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{
-    FenceAction, NodeId, NodeName, OpKey, Pledge, RscId, Term, TransitionKey, Verb,
+    FenceAction, LeaseExpiryPolicy, NodeId, NodeName, OpKey, RscId, Term, TransitionKey, Verb,
 };
 
 mod backoff;
@@ -31,10 +34,10 @@ mod release;
 mod results;
 mod startup;
 
-use backoff::{Asked, Repeats};
-use ownership_check::Gate;
+use backoff::{PlanReason, RepeatTracker};
+use ownership_check::OwnershipCheck;
 #[doc(hidden)]
-pub use startup::BOOT;
+pub use startup::BOOT_ID_ATTRIBUTE;
 
 /// Delay before replanning after a policy engine panic, so that another node can take over.
 const PLAN_RETRY_MS: u64 = 5_000;
@@ -54,31 +57,31 @@ pub struct Settings {
 
 /// The coordinator of one node. It is idle while it has no authority.
 #[derive(Debug)]
-pub struct Machine {
+pub struct CoordinatorMachine {
     settings: Settings,
     started: Option<Mono>,
-    authority: Authority,
+    authority: CommandAuthority,
     uuid: String,
     reigns: u32,
     cib: Cib,
     members: BTreeMap<NodeId, NodeName>,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, PeerLiveness>,
     /// The latest incarnation seen of each node, which may not be in the CIB yet.
     lives: BTreeMap<NodeId, u64>,
     /// The fenced incarnation of each node, which may not be in the CIB yet.
     ended: BTreeMap<NodeId, u64>,
     /// The lease-expiry policy that each node reported.
-    pledges: BTreeMap<NodeId, Pledge>,
+    pledges: BTreeMap<NodeId, LeaseExpiryPolicy>,
     state: State,
     /// The reason for a pending policy engine run, if any.
-    want_plan: Option<Asked>,
+    want_plan: Option<PlanReason>,
     /// The reason for the last policy engine run.
-    asked_because: Asked,
-    repeats: Repeats,
+    asked_because: PlanReason,
+    repeats: RepeatTracker,
     next_plan: u64,
     next_transition: i64,
     next_write: u64,
-    writes: BTreeMap<WriteId, Purpose>,
+    writes: BTreeMap<WriteId, WritePurpose>,
     recheck_at: Option<Mono>,
     /// End of the `transition-delay` period during which further changes are batched.
     gathers_until: Option<Mono>,
@@ -120,21 +123,21 @@ enum State {
 struct Transition {
     number: i64,
     began: Mono,
-    walk: Walk,
+    walk: GraphExecution,
     abort: Option<Abort>,
     /// This node's own shutdown, deferred until all other actions are done.
     leave_last: Option<TransitionKey>,
     /// Nodes that are taken down by actions of this graph that have already started.
     downed: Vec<String>,
     /// The incarnation that each started fencing action targets.
-    shots: BTreeMap<ActionId, Shot>,
+    shots: BTreeMap<ActionId, FencingTarget>,
 }
 
 /// The incarnation that a fencing action targets. Fencing ends every incarnation seen before it was
 /// requested, so a node that restarted and became unresponsive before its new incarnation was
 /// recorded is fenced only once.
 #[derive(Debug, Clone, Copy, Default)]
-struct Shot {
+struct FencingTarget {
     /// The latest incarnation seen.
     life: Option<u64>,
     /// The incarnation recorded in the `node_state`.
@@ -143,7 +146,7 @@ struct Shot {
 
 /// The purpose of a CIB write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Purpose {
+enum WritePurpose {
     /// Updates a `node_state` to match the failure detector.
     Membership(NodeId),
     /// Removes a node's expired ownership entries.
@@ -158,13 +161,13 @@ enum Purpose {
     Other,
 }
 
-impl Machine {
+impl CoordinatorMachine {
     /// Creates a coordinator without authority.
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
             started: None,
-            authority: Authority::None,
+            authority: CommandAuthority::None,
             uuid: String::new(),
             reigns: 0,
             cib: Cib::empty(),
@@ -175,8 +178,8 @@ impl Machine {
             pledges: BTreeMap::new(),
             state: State::Idle,
             want_plan: None,
-            asked_because: Asked::News,
-            repeats: Repeats::default(),
+            asked_because: PlanReason::News,
+            repeats: RepeatTracker::default(),
             next_plan: 1,
             next_transition: 0,
             next_write: 1,
@@ -213,7 +216,7 @@ impl Machine {
                 self.lives.retain(|id, _| self.members.contains_key(id));
                 self.ended.retain(|id, _| self.members.contains_key(id));
                 self.ensure_nodes(effects);
-                self.welcome(&known, effects);
+                self.record_new_members(&known, effects);
             }
             Event::Peer(id, peer) => {
                 self.announced.remove(&id);
@@ -236,14 +239,14 @@ impl Machine {
             Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
             Event::Written { id, result } => self.on_written(id, result, effects),
             Event::Fenced { key, result } => self.on_fenced(now, &key, result, effects),
-            Event::FencedOutside { target, by } => self.on_fenced_outside(&target, &by, effects),
+            Event::FencedOutside { target, by } => self.on_external_fencing(&target, &by, effects),
             Event::Done(key) => {
-                if let Some(id) = self.ours(&key) {
+                if let Some(id) = self.current_action_id(&key) {
                     self.confirm(id);
                 }
             }
-            Event::NotDone { key, why } => self.on_not_done(&key, &why, effects),
-            Event::Missed => self.on_missed(effects),
+            Event::NotDone { key, why } => self.on_not_executed(&key, &why, effects),
+            Event::Missed => self.on_missed_changes(effects),
             Event::Tick => {}
         }
         self.drive(now, effects);
@@ -252,7 +255,7 @@ impl Machine {
 
     /// Returns the deadline for the next [`Event::Tick`].
     pub fn wake_at(&self, now: Mono) -> Option<Mono> {
-        if self.authority == Authority::None {
+        if self.authority == CommandAuthority::None {
             return None;
         }
         let deadline = match &self.state {
@@ -260,8 +263,8 @@ impl Machine {
             _ => None,
         };
         let late = self
-            .grace_ends()
-            .filter(|end| *end > now && self.someone_is_late());
+            .startup_grace_deadline()
+            .filter(|end| *end > now && self.has_unseen_member());
         let gathers = self.gathers_until.filter(|end| *end > now);
         [deadline, self.recheck_at, gathers, late]
             .into_iter()
@@ -270,29 +273,29 @@ impl Machine {
     }
 
     /// Returns the coordinator's status.
-    pub fn picture(&self) -> Picture {
+    pub fn picture(&self) -> CoordinatorStatus {
         let in_flight = match &self.state {
             State::Walking(t) => t.walk.in_flight().map(Action::told).collect(),
             _ => Vec::new(),
         };
-        Picture {
+        CoordinatorStatus {
             busy: !matches!(self.state, State::Idle) || self.want_plan.is_some(),
             transition: self.next_transition,
             recheck_at: self.recheck_at,
             in_flight,
-            in_vain: self.repeats.in_vain().to_vec(),
+            in_vain: self.repeats.repeating_actions().to_vec(),
             plan_failure: self.plan_failure.clone(),
         }
     }
 
     fn term(&self) -> Term {
         match self.authority {
-            Authority::None => Term(0),
-            Authority::Leader(term) | Authority::Alone(term) => term,
+            CommandAuthority::None => Term(0),
+            CommandAuthority::Leader(term) | CommandAuthority::Alone(term) => term,
         }
     }
 
-    fn on_authority(&mut self, authority: Authority, cib: Cib, effects: &mut Vec<Effect>) {
+    fn on_authority(&mut self, authority: CommandAuthority, cib: Cib, effects: &mut Vec<Effect>) {
         self.cib = cib;
         effects.push(Effect::Heard);
         if authority == self.authority {
@@ -308,9 +311,9 @@ impl Machine {
         self.recheck_at = None;
         self.gathers_until = None;
         self.fencing_failures.clear();
-        self.repeats.end();
+        self.repeats.reset();
         self.given_up.clear();
-        self.find_foreign();
+        self.scan_foreign_operations();
         // The failure detector reports all peers again under the new authority. A lease that
         // expired long ago proves nothing about the current one.
         self.peers.clear();
@@ -324,23 +327,23 @@ impl Machine {
         self.offered_handover = false;
         (self.plan_failure, self.hand_over_after) = (None, None);
         match authority {
-            Authority::None => {}
-            Authority::Leader(term) => {
+            CommandAuthority::None => {}
+            CommandAuthority::Leader(term) => {
                 effects.push(Effect::Say(format!("this node became DC in term {term}")));
-                self.lead(effects);
-                self.want(Asked::News);
+                self.write_initial_state(effects);
+                self.request_plan(PlanReason::News);
             }
-            Authority::Alone(_) => {
+            CommandAuthority::Alone(_) => {
                 effects.push(Effect::Say(
                     "quorum lost: applying no-quorum-policy locally".into(),
                 ));
-                self.want(Asked::News);
+                self.request_plan(PlanReason::News);
             }
         }
     }
 
     /// Requests a plan. Of several reasons, the most significant is kept.
-    fn want(&mut self, why: Asked) {
+    fn request_plan(&mut self, why: PlanReason) {
         self.want_plan = self.want_plan.max(Some(why));
     }
 
@@ -364,29 +367,29 @@ impl Machine {
                     none => *none = Some(abort),
                 }
             }
-            State::Idle | State::Planning(_) if restart => self.want(Asked::News),
+            State::Idle | State::Planning(_) if restart => self.request_plan(PlanReason::News),
             State::Idle | State::Planning(_) => {}
         }
     }
 
     /// Performs all work that is currently possible.
     fn drive(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if self.authority == Authority::None {
+        if self.authority == CommandAuthority::None {
             return;
         }
         self.ensure_quorum(effects);
-        self.review_members(now, effects);
+        self.reconcile_members(now, effects);
         self.ensure_watchdog_option(effects);
-        self.expire(now, effects);
+        self.fail_overdue_actions(now, effects);
         self.confirm_cancelled();
-        self.walk(now, effects);
+        self.advance_transition(now, effects);
         if matches!(self.state, State::Idle) && self.recheck_at.is_some_and(|at| at <= now) {
             self.recheck_at = None;
-            self.want(Asked::TimePassed);
+            self.request_plan(PlanReason::TimePassed);
         }
         if matches!(self.state, State::Idle)
             && self.may_plan(now)
-            && self.has_gathered(now)
+            && self.has_transition_delay_elapsed(now)
             && let Some(why) = self.want_plan.take()
         {
             let plan = self.next_plan;
@@ -405,17 +408,19 @@ impl Machine {
     /// The policy engine does not run while writes to its input are pending. // rules/cluster §9.1
     fn may_plan(&self, now: Mono) -> bool {
         match self.authority {
-            Authority::None => false,
-            Authority::Alone(_) => true,
-            Authority::Leader(_) => self.writes.is_empty() && self.everyone_is_judged(now),
+            CommandAuthority::None => false,
+            CommandAuthority::Alone(_) => true,
+            CommandAuthority::Leader(_) => {
+                self.writes.is_empty() && self.all_member_states_known(now)
+            }
         }
     }
 
     /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
     /// not wait.
-    fn has_gathered(&mut self, now: Mono) -> bool {
-        let delays = matches!(self.authority, Authority::Leader(_));
-        let news = delays && self.want_plan == Some(Asked::News);
+    fn has_transition_delay_elapsed(&mut self, now: Mono) -> bool {
+        let delays = matches!(self.authority, CommandAuthority::Leader(_));
+        let news = delays && self.want_plan == Some(PlanReason::News);
         let delay_ms = options::duration_ms(&self.cib, "transition-delay").filter(|_| news);
         let over = delay_ms.is_none_or(|ms| {
             let until = *self.gathers_until.get_or_insert(now.plus(ms));
@@ -437,7 +442,7 @@ impl Machine {
         self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
         // The first failure may be due to this node's cache, which the planner has dropped by now.
         match self.plan_failure.replace(why) {
-            None => self.want(Asked::News),
+            None => self.request_plan(PlanReason::News),
             Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
         }
         if self.hand_over_after.take_if(|at| *at <= now).is_some() {
@@ -457,20 +462,20 @@ impl Machine {
         }
         self.set_recheck(now, &graph);
         if graph.is_empty() {
-            self.repeats.end();
+            self.repeats.reset();
             self.probed_again.clear();
             effects.push(Effect::Settled {
                 transition: self.next_transition,
             });
             return;
         }
-        if let Some(wait_ms) = self.repeats.planned(&graph, self.asked_because) {
+        if let Some(wait_ms) = self.repeats.record_plan(&graph, self.asked_because) {
             let at = now.plus(wait_ms);
             self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
             effects.push(Effect::Say(format!(
                 "transition made no progress; retrying in {} s: {}",
                 wait_ms / 1000,
-                describe(&graph)
+                describe_graph(&graph)
             )));
             return;
         }
@@ -478,12 +483,12 @@ impl Machine {
         let number = self.next_transition;
         effects.push(Effect::Say(format!(
             "transition {number}: {}",
-            describe(&graph)
+            describe_graph(&graph)
         )));
         self.state = State::Walking(Box::new(Transition {
             number,
             began: now,
-            walk: Walk::new(graph),
+            walk: GraphExecution::new(graph),
             abort: None,
             leave_last: None,
             downed: Vec::new(),
@@ -492,15 +497,15 @@ impl Machine {
     }
 
     /// Starts all ready actions and ends the transition when none is in flight.
-    fn walk(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let (held, gated) = (self.held(), self.gated_cib());
+    fn advance_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        let (held, gated) = (self.held_resources(), self.ownership_cib());
         let State::Walking(t) = &mut self.state else {
             return;
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
-        let limits = Limits {
+        let limits = ConcurrencyLimits {
             // Stop budgets assume that independent resources stop in parallel.
-            exempts_stops: matches!(self.authority, Authority::Alone(_)),
+            exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
             batch: usize::try_from(t.walk.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {
                 Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
@@ -513,13 +518,13 @@ impl Machine {
         let cluster_delay = t.walk.graph.cluster_delay.ms;
         let fencing = t.walk.graph.fencing_timeout.ms;
         let deadline =
-            |action: &Action| now.plus(dispatch::patience(action, cluster_delay, fencing));
+            |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
         loop {
             let State::Walking(t) = &mut self.state else {
                 return;
             };
             let floor = t.abort.as_ref().map(|a| a.priority);
-            let gate = Gate {
+            let gate = OwnershipCheck {
                 cib: gated.as_ref(),
                 peers: &self.peers,
             };
@@ -527,7 +532,7 @@ impl Machine {
             let Some(action) = t.walk.begin_next(&limits, floor, &held, blocked, deadline) else {
                 break;
             };
-            self.begin(now, action, effects);
+            self.start_action(now, action, effects);
         }
         let State::Walking(t) = &mut self.state else {
             return;
@@ -536,19 +541,23 @@ impl Machine {
             return;
         }
         if t.abort.is_none() {
-            let gate = Gate {
+            let gate = OwnershipCheck {
                 cib: gated.as_ref(),
                 peers: &self.peers,
             };
-            if t.walk.waits_for(&held) || t.walk.ready_actions().any(|it| gate.delays(it)) {
+            if t.walk.waits_for(&held)
+                || t.walk
+                    .ready_actions()
+                    .any(|it| gate.is_blocked_until_expiry(it))
+            {
                 return;
             }
             self.report_blocked(effects);
         }
-        self.finish(now, effects);
+        self.finish_transition(now, effects);
     }
 
-    fn finish(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn finish_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let State::Walking(t) = std::mem::replace(&mut self.state, State::Idle) else {
             return;
         };
@@ -562,7 +571,7 @@ impl Machine {
         });
         let completion = t.abort.as_ref().map_or(Completion::Done, |a| a.completion);
         match completion {
-            Completion::Restart => self.want(Asked::News),
+            Completion::Restart => self.request_plan(PlanReason::News),
             Completion::Done | Completion::Stop => {
                 let how = if t.walk.is_complete() {
                     "complete"
@@ -571,18 +580,22 @@ impl Machine {
                 };
                 effects.push(Effect::Say(format!("transition {} {how}", t.number)));
                 if let Some(key) = t.leave_last {
-                    effects.push(Effect::Tell(self.settings.me, key, Deed::Shutdown));
-                } else if completion == Completion::Done && t.walk.did_something() {
+                    effects.push(Effect::Tell(
+                        self.settings.me,
+                        key,
+                        NodeLevelAction::Shutdown,
+                    ));
+                } else if completion == Completion::Done && t.walk.completed_real_action() {
                     // Replan until the graph is empty, which confirms that the desired state was
                     // reached.
-                    self.want(Asked::Complete);
+                    self.request_plan(PlanReason::Complete);
                 }
             }
         }
     }
 
     /// Returns the action id if the key belongs to the current transition.
-    fn ours(&self, key: &TransitionKey) -> Option<ActionId> {
+    fn current_action_id(&self, key: &TransitionKey) -> Option<ActionId> {
         let State::Walking(t) = &self.state else {
             return None;
         };
@@ -598,7 +611,7 @@ impl Machine {
         }
     }
 
-    fn write(&mut self, purpose: Purpose, command: Command, effects: &mut Vec<Effect>) {
+    fn write(&mut self, purpose: WritePurpose, command: Command, effects: &mut Vec<Effect>) {
         let id = WriteId(self.next_write);
         self.next_write += 1;
         self.writes.insert(id, purpose);
@@ -610,7 +623,7 @@ impl Machine {
             return;
         };
         match (purpose, result) {
-            (Purpose::Confirms(action, transition), Ok(())) => {
+            (WritePurpose::Confirms(action, transition), Ok(())) => {
                 if matches!(&self.state, State::Walking(t) if t.number == transition) {
                     self.confirm(action);
                 }
@@ -630,7 +643,7 @@ fn uuid_of(seed: u128, reign: u32) -> String {
 }
 
 /// Summarizes a graph for the log: "3 actions: web_stop_0 on h1, ...".
-fn describe(graph: &Graph) -> String {
+fn describe_graph(graph: &Graph) -> String {
     const SHOWN: usize = 6;
     let real: Vec<&Action> = graph
         .synapses

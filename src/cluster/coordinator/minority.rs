@@ -16,8 +16,8 @@ pub fn alone(cib: &Cib, me: NodeId) -> Cib {
                 continue;
             }
             match state.id() == Some(me.to_string().as_str()) {
-                true => there(state),
-                false => gone(state),
+                true => mark_online(state),
+                false => mark_offline(state),
             }
         }
     }
@@ -50,14 +50,14 @@ pub fn without(cib: &Cib, lost: NodeId) -> Cib {
         let states = status.children_mut();
         states
             .filter(|s| s.tag() == "node_state" && s.id() == Some(lost.as_str()))
-            .for_each(gone);
+            .for_each(mark_offline);
     }
     Cib::new(root)
 }
 
 /// Marks this node as online. The majority may have recorded it as lost before contact ended. The
 /// policy engine would then schedule nothing on it, but its resources must be stopped.
-fn there(state: &mut Element) {
+fn mark_online(state: &mut Element) {
     for name in ["in_ccm", "crmd"] {
         if matches!(state.get(name), None | Some("0" | "false" | "offline")) {
             state.set(name, "1");
@@ -69,7 +69,7 @@ fn there(state: &mut Element) {
 }
 
 /// Marks a node as offline.
-pub(super) fn gone(state: &mut Element) {
+pub(super) fn mark_offline(state: &mut Element) {
     for (name, value) in [("in_ccm", "0"), ("crmd", "0"), ("join", "down")] {
         state.set(name, value);
     }

@@ -27,10 +27,31 @@ pub use join::obeyed;
 #[doc(hidden)]
 pub use join::state_of;
 #[doc(hidden)]
-pub use machine::BOOT;
-pub use machine::{Machine, Settings};
+pub use machine::BOOT_ID_ATTRIBUTE;
+pub use machine::{CoordinatorMachine, Settings};
 pub use minority::{alone, stopping, without};
-pub(crate) use remote::remotes;
-pub use types::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, WriteId};
+pub(crate) use remote::remote_node_names;
+pub use types::{
+    ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,
+    NodeLevelAction, PeerLiveness, WriteId,
+};
 #[doc(hidden)]
-pub use types::{Lapse, Startup};
+pub use types::{Startup, TimeWithoutLease};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ActionCommand as Order;
+#[doc(hidden)]
+pub use self::CommandAuthority as Authority;
+#[doc(hidden)]
+pub use self::CoordinatorMachine as Machine;
+#[doc(hidden)]
+pub use self::CoordinatorStatus as Picture;
+#[doc(hidden)]
+pub use self::FencingFailureReason as Lost;
+#[doc(hidden)]
+pub use self::NodeLevelAction as Deed;
+#[doc(hidden)]
+pub use self::PeerLiveness as Peer;
+#[doc(hidden)]
+pub use self::TimeWithoutLease as Lapse;

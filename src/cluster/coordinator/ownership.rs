@@ -19,7 +19,7 @@ use crate::xml::{Element, xpath::literal};
 
 /// What a node does with a resource when its lease ends, from the strictest to the weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum OnLoss {
+pub enum LeaseExpiryAction {
     /// It stops the resource.
     Stop,
     /// It demotes the instance and leaves it running.
@@ -30,7 +30,7 @@ pub enum OnLoss {
     Ignore,
 }
 
-impl OnLoss {
+impl LeaseExpiryAction {
     const ALL: [Self; 4] = [Self::Stop, Self::Demote, Self::Keep, Self::Ignore];
 
     fn as_str(self) -> &'static str {
@@ -45,16 +45,16 @@ impl OnLoss {
 
 /// What a node has undertaken to do with one resource when its lease ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Undertaking {
+pub struct ExpiryCommitment {
     /// The action.
-    pub on_loss: OnLoss,
+    pub on_loss: LeaseExpiryAction,
     /// The action is complete this long after the end of the lease.
     pub budget_ms: u64,
     /// For an address that can move independently: its lease ends this long after the last renewal.
     pub short_lease_ms: Option<u64>,
 }
 
-impl Undertaking {
+impl ExpiryCommitment {
     /// The undertaking that satisfies both.
     pub fn strictest(self, other: Self) -> Self {
         let short = [self.short_lease_ms, other.short_lease_ms];
@@ -66,7 +66,7 @@ impl Undertaking {
     }
 
     /// Adds the undertaking to an `<owner>` element.
-    pub(crate) fn written_to(self, owner: Element) -> Element {
+    pub(crate) fn write_to(self, owner: Element) -> Element {
         let short = self.short_lease_ms.map(|ms| ms.to_string());
         owner
             .with("on-loss", self.on_loss.as_str())
@@ -77,89 +77,94 @@ impl Undertaking {
 
 /// One entry of the record: a resource may be active on a node.
 #[derive(Debug, Clone, Copy)]
-pub struct Owner<'a>(&'a Element);
+pub struct OwnershipEntry<'a>(&'a Element);
 
-impl<'a> Owner<'a> {
-    fn text(self, name: &str) -> &'a str {
+impl<'a> OwnershipEntry<'a> {
+    fn attribute(self, name: &str) -> &'a str {
         self.0.get(name).unwrap_or_default()
     }
 
     /// The resource, as the history names it.
     pub fn resource(self) -> &'a str {
-        self.text("resource")
+        self.attribute("resource")
     }
 
     /// The resource without its instance number.
-    pub fn base(self) -> &'a str {
+    pub fn base_resource(self) -> &'a str {
         let resource = self.resource();
         resource.split_once(':').map_or(resource, |(base, _)| base)
     }
 
     pub fn node_id(self) -> &'a str {
-        self.text("node-id")
+        self.attribute("node-id")
     }
 
     pub fn node(self) -> &'a str {
-        self.text("node")
+        self.attribute("node")
     }
 
     pub fn is_promoted(self) -> bool {
-        self.text("role") == PROMOTED
+        self.attribute("role") == PROMOTED
     }
 
     /// Whether an operation that activates the resource is pending.
     pub(crate) fn is_pending(self) -> bool {
-        !self.text("pending").is_empty()
+        !self.attribute("pending").is_empty()
     }
 
     pub(crate) fn stop_failed(self) -> bool {
-        self.text("stop-failed") == "true"
+        self.attribute("stop-failed") == "true"
     }
 
     /// Whether the node is a guest, whose resources end with its container.
     pub fn is_on_guest(self) -> bool {
-        self.text("guest") == "true"
+        self.attribute("guest") == "true"
     }
 
     /// None on remote nodes, and on the target of a migration that has not taken over yet.
-    pub fn undertaking(self) -> Option<Undertaking> {
+    pub fn commitment(self) -> Option<ExpiryCommitment> {
         let on_loss = self.0.get("on-loss")?;
-        Some(Undertaking {
-            on_loss: OnLoss::ALL.into_iter().find(|it| it.as_str() == on_loss)?,
-            budget_ms: self.text("budget-ms").parse().ok()?,
-            short_lease_ms: self.text("short-lease-ms").parse().ok(),
+        Some(ExpiryCommitment {
+            on_loss: LeaseExpiryAction::ALL
+                .into_iter()
+                .find(|it| it.as_str() == on_loss)?,
+            budget_ms: self.attribute("budget-ms").parse().ok()?,
+            short_lease_ms: self.attribute("short-lease-ms").parse().ok(),
         })
     }
 
     /// Whether the node is the target of a migration that it has not taken over yet.
     pub(crate) fn is_incoming(self) -> bool {
-        self.undertaking().is_none() && self.is_pending()
+        self.commitment().is_none() && self.is_pending()
     }
 
     /// Whether the migration target's guard stops its watchdog keepalives when the lease ends.
     pub fn resets_on_loss(self) -> bool {
-        self.is_incoming() && self.text("reset-for") == self.text("pending")
+        self.is_incoming() && self.attribute("reset-for") == self.attribute("pending")
     }
 
     /// Returns the write by which the migration target promises to reset when its lease ends.
-    pub(crate) fn promise_reset(self) -> Command {
-        update(key(self.node_id(), self.resource()).with("reset-for", self.text("pending")))
+    pub(crate) fn commit_to_reset_command(self) -> Command {
+        update(
+            identity_element(self.node_id(), self.resource())
+                .with("reset-for", self.attribute("pending")),
+        )
     }
 
     /// The undertaking, if it is still to be carried out and the cluster can rely on it.
-    pub fn open_undertaking(self) -> Option<Undertaking> {
-        self.undertaking().filter(|it| match it.on_loss {
-            OnLoss::Stop => !self.stop_failed(),
-            OnLoss::Demote => self.is_promoted(),
-            OnLoss::Keep | OnLoss::Ignore => false,
+    pub fn pending_commitment(self) -> Option<ExpiryCommitment> {
+        self.commitment().filter(|it| match it.on_loss {
+            LeaseExpiryAction::Stop => !self.stop_failed(),
+            LeaseExpiryAction::Demote => self.is_promoted(),
+            LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => false,
         })
     }
 
     /// The write that records the undertaking as carried out.
-    pub(super) fn fulfilled(self) -> Command {
-        match self.undertaking().map(|it| it.on_loss) {
-            Some(OnLoss::Demote) => {
-                merge(key(self.node_id(), self.resource()).with("role", STARTED))
+    pub(super) fn mark_fulfilled_command(self) -> Command {
+        match self.commitment().map(|it| it.on_loss) {
+            Some(LeaseExpiryAction::Demote) => {
+                merge(identity_element(self.node_id(), self.resource()).with("role", STARTED))
             }
             _ => release(self.node_id(), self.resource(), ""),
         }
@@ -184,33 +189,33 @@ pub(crate) fn is_unchanged(before: &Cib, after: &Cib) -> bool {
 }
 
 /// All entries.
-pub fn owners(cib: &Cib) -> impl Iterator<Item = Owner<'_>> {
+pub fn owners(cib: &Cib) -> impl Iterator<Item = OwnershipEntry<'_>> {
     section(cib)
         .into_iter()
         .flat_map(Element::children)
-        .map(Owner)
+        .map(OwnershipEntry)
 }
 
 /// The entries of one node.
-pub fn owners_on<'a>(cib: &'a Cib, node_id: &'a str) -> impl Iterator<Item = Owner<'a>> {
+pub fn owners_on<'a>(cib: &'a Cib, node_id: &'a str) -> impl Iterator<Item = OwnershipEntry<'a>> {
     owners(cib).filter(move |owner| owner.node_id() == node_id)
 }
 
 /// The entry of one resource on one node.
-pub fn find<'a>(cib: &'a Cib, node_id: &str, resource: &str) -> Option<Owner<'a>> {
+pub fn find<'a>(cib: &'a Cib, node_id: &str, resource: &str) -> Option<OwnershipEntry<'a>> {
     section(cib)?
-        .child_by_id("owner", &id(node_id, resource))
-        .map(Owner)
+        .child_by_id("owner", &entry_id(node_id, resource))
+        .map(OwnershipEntry)
 }
 
-fn id(node_id: &str, resource: &str) -> String {
+fn entry_id(node_id: &str, resource: &str) -> String {
     format!("{resource}@{node_id}")
 }
 
 /// An `<owner>` element that has only its identity.
-pub(crate) fn key(node_id: &str, resource: &str) -> Element {
+pub(crate) fn identity_element(node_id: &str, resource: &str) -> Element {
     Element::new("owner")
-        .with("id", id(node_id, resource))
+        .with("id", entry_id(node_id, resource))
         .with("resource", resource)
         .with("node-id", node_id)
 }
@@ -233,7 +238,7 @@ pub(crate) fn update(owner: Element) -> Command {
 
 /// Removes an entry if it meets `condition`, a list of XPath predicates.
 pub(crate) fn release(node_id: &str, resource: &str, condition: &str) -> Command {
-    let id = literal(&id(node_id, resource));
+    let id = literal(&entry_id(node_id, resource));
     Command::delete_xpath(&format!("/cib/status/ownership/owner[@id={id}]{condition}"))
 }
 
@@ -245,12 +250,21 @@ pub(super) fn release_all(node_id: &str) -> Command {
 
 /// Returns the releases that a watchdog proves: the node has carried out its undertakings, or was
 /// reset. The node keeps sending watchdog keepalives while only kept resources run.
-pub(crate) fn fulfilled_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
-    let is_bound = |owner: &Owner<'_>| {
-        let on_loss = owner.undertaking().map(|it| it.on_loss);
+pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
+    let is_bound = |owner: &OwnershipEntry<'_>| {
+        let on_loss = owner.commitment().map(|it| it.on_loss);
         let resets = owner.resets_on_loss() || owner.is_incoming() && seeded(Bug::ResetAssumed);
-        matches!(on_loss, Some(OnLoss::Stop | OnLoss::Demote)) || resets
+        matches!(
+            on_loss,
+            Some(LeaseExpiryAction::Stop | LeaseExpiryAction::Demote)
+        ) || resets
     };
     let bound = owners_on(cib, node_id).filter(is_bound);
-    bound.map(Owner::fulfilled).collect()
+    bound.map(OwnershipEntry::mark_fulfilled_command).collect()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ExpiryCommitment as Undertaking;
+#[doc(hidden)]
+pub use self::LeaseExpiryAction as OnLoss;

@@ -14,14 +14,14 @@ use crate::xml::Element;
 /// Returns a remote node on which the resource may be active although this action starts it
 /// elsewhere. By the time a start is dispatched, all stops ordered before it have completed and are
 /// in the history.
-pub(super) fn may_run_on(cib: &Cib, action: &Action) -> Option<NodeName> {
+pub(super) fn possibly_active_remote(cib: &Cib, action: &Action) -> Option<NodeName> {
     let (rsc, node) = (action.rsc.as_ref()?, action.node.as_ref()?);
     let starts = matches!(action.task, Task::Resource(Verb::Start | Verb::Promote));
     // A clone may run on several nodes, and its history does not identify the instance on each.
     if !starts || action.meta("clone").is_some() {
         return None;
     }
-    remotes(cib)
+    remote_node_names(cib)
         .filter(|remote| *remote != &*node.uuid)
         .find(|remote| {
             let mut all = history::of_node(cib, remote);
@@ -33,7 +33,7 @@ pub(super) fn may_run_on(cib: &Cib, action: &Action) -> Option<NodeName> {
 
 /// Returns the remote nodes that have their own connection resource. Guests are excluded: their
 /// resources stop with the guest, which is itself a resource.
-pub(crate) fn remotes(cib: &Cib) -> impl Iterator<Item = &str> {
+pub(crate) fn remote_node_names(cib: &Cib) -> impl Iterator<Item = &str> {
     let all = cib.section("resources").into_iter();
     let connection = |e: &&Element| {
         e.is("primitive")
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
-        let on = |op: &str, node: &str| may_run_on(&cib(op), &start_on(node));
+        let on = |op: &str, node: &str| possibly_active_remote(&cib(op), &start_on(node));
         let started = entry("start", 5, 0, 0);
         assert_eq!(on(&started, "1"), Some(NodeName::from("r")));
         assert_eq!(on(&started, "r"), None);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::graph::{Action, Graph};
-use crate::terms::{FenceAction, NodeId, NodeName, OpKey, Pledge, Term, TransitionKey};
+use crate::terms::{FenceAction, LeaseExpiryPolicy, NodeId, NodeName, OpKey, Term, TransitionKey};
 
 /// The authority under which this coordinator issues commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Authority {
+pub enum CommandAuthority {
     /// No authority: another node is the coordinator, or there is none.
     None,
     /// This node is the Raft leader in this term.
@@ -21,7 +21,7 @@ pub enum Authority {
 
 /// A node's state according to the failure detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Peer {
+pub enum PeerLiveness {
     /// The node is responding.
     Alive {
         /// The incarnation of its daemon.
@@ -52,7 +52,7 @@ pub struct Startup {
 
 /// For how long a node has provably gone without a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lapse {
+pub struct TimeWithoutLease {
     /// Milliseconds since its last renewal.
     pub unrenewed_ms: Option<u64>,
     /// Milliseconds since the end of its run lease; none while that is valid.
@@ -67,19 +67,19 @@ pub struct WriteId(pub u64);
 #[derive(Debug, Clone)]
 pub enum Event {
     /// The authority was gained or lost. The CIB is the latest one under that authority.
-    Authority(Authority, Cib),
+    Authority(CommandAuthority, Cib),
     /// The cluster members, by id and name, excluding vote-only nodes.
     Members(Vec<(NodeId, NodeName)>),
     /// A peer's state changed.
-    Peer(NodeId, Peer),
+    Peer(NodeId, PeerLiveness),
     /// A node reported its lease-expiry policy.
-    Pledged(NodeId, Pledge),
+    Pledged(NodeId, LeaseExpiryPolicy),
     /// All members keep the ownership record, so starts are checked against it from now on.
     OwnershipKept,
     /// How a node's incarnation began; sent before the node is reported alive.
     Started(NodeId, Startup),
     /// A node has gone without a lease.
-    Lapsed(NodeId, Lapse),
+    Lapsed(NodeId, TimeWithoutLease),
     /// The policy engine panicked.
     PlanFailed {
         /// The request.
@@ -113,7 +113,7 @@ pub enum Event {
         /// The graph action.
         key: TransitionKey,
         /// The fencing delegate, or the failure.
-        result: Result<String, Lost>,
+        result: Result<String, FencingFailureReason>,
     },
     /// A node was fenced, or an operator confirmed that it is down, without a request from this
     /// coordinator.
@@ -142,7 +142,7 @@ pub enum Event {
 
 /// Why fencing failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Lost {
+pub enum FencingFailureReason {
     /// No device can fence this node.
     NoDevice(String),
     /// All attempts failed, or their result is unknown.
@@ -151,7 +151,7 @@ pub enum Lost {
 
 /// A command to run one action on one node.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Order {
+pub struct ActionCommand {
     /// The term in which the command was issued.
     pub term: Term,
     /// The transition key recorded in the history.
@@ -164,7 +164,7 @@ pub struct Order {
 
 /// A node-level request that does not run a resource agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Deed {
+pub enum NodeLevelAction {
     /// Shut down: all resources on the node have stopped.
     Shutdown,
     /// Delete a resource's history.
@@ -193,11 +193,11 @@ pub enum Effect {
     /// commands were decided for a previous incarnation.
     Life(NodeId, Option<u64>),
     /// Send an action to a node. Retried until the node accepts it or is lost.
-    Order(NodeId, Arc<Order>),
+    Order(NodeId, Arc<ActionCommand>),
     /// Send a node a request that is not a resource action.
-    Tell(NodeId, TransitionKey, Deed),
+    Tell(NodeId, TransitionKey, NodeLevelAction),
     /// Send such a request to a remote node through its connection host.
-    Through(NodeId, NodeName, TransitionKey, Deed),
+    Through(NodeId, NodeName, TransitionKey, NodeLevelAction),
     /// Fence a node, or unfence it if the action is `on`.
     Fence {
         /// The graph action.
@@ -262,7 +262,7 @@ impl Effect {
 
 /// The coordinator's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Picture {
+pub struct CoordinatorStatus {
     /// True while a transition is being planned or executed.
     pub busy: bool,
     /// Number of the last transition.

@@ -8,11 +8,11 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
 
 /// A priority above that of every synapse: an abort with this priority starts no further actions.
-pub(super) const ALL: i64 = 1_000_000;
+pub(super) const ABORT_ALL_PRIORITY: i64 = 1_000_000;
 
-/// Completion state of a synapse. `Walk::in_flight` tells whether an open one has started.
+/// Completion state of a synapse. `GraphExecution::in_flight` tells whether an open one has started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum SynapseState {
     Open,
     Done,
     Failed,
@@ -20,9 +20,9 @@ enum State {
 
 /// A graph in progress.
 #[derive(Debug)]
-pub(super) struct Walk {
+pub(super) struct GraphExecution {
     pub(super) graph: Graph,
-    states: Vec<State>,
+    states: Vec<SynapseState>,
     /// In-flight synapses and their deadlines. There are few, even in a graph with thousands of
     /// actions.
     in_flight: BTreeMap<usize, Mono>,
@@ -32,20 +32,20 @@ pub(super) struct Walk {
     then: BTreeMap<ActionId, Vec<usize>>,
     by_action: BTreeMap<ActionId, usize>,
     /// Ready synapses in dispatch order, which is independent of the order of results.
-    ready: BTreeSet<Turn>,
+    ready: BTreeSet<DispatchOrder>,
 }
 
 /// Dispatch order of ready synapses. Stops and demotions go first: moves wait for them, and a node
 /// without quorum must stop everything in time even if it has a thousand probes to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Turn {
+struct DispatchOrder {
     later: bool,
     /// The synapse's index in the graph.
     synapse: usize,
 }
 
-impl Turn {
-    fn of(graph: &Graph, synapse: usize) -> Self {
+impl DispatchOrder {
+    fn new(graph: &Graph, synapse: usize) -> Self {
         let task = &graph.synapses[synapse].action.task;
         Self {
             later: !matches!(task, Task::Resource(Verb::Stop | Verb::Demote)),
@@ -56,7 +56,7 @@ impl Turn {
 
 /// Concurrency limits.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct ConcurrencyLimits {
     /// Whether stops, demotions and notifications are exempt from the other limits.
     pub(super) exempts_stops: bool,
     /// Total number of synapses; 0 = no limit. // rules/cluster §9.2
@@ -67,7 +67,7 @@ pub(super) struct Limits {
     pub(super) migrations: Option<usize>,
 }
 
-impl Walk {
+impl GraphExecution {
     pub(super) fn new(graph: Graph) -> Self {
         let mut by_action = BTreeMap::new();
         let mut then: BTreeMap<ActionId, Vec<usize>> = BTreeMap::new();
@@ -85,10 +85,10 @@ impl Walk {
             }
             open_inputs.push(open);
             if open == 0 {
-                ready.insert(Turn::of(&graph, i));
+                ready.insert(DispatchOrder::new(&graph, i));
             }
         }
-        let states = vec![State::Open; graph.synapses.len()];
+        let states = vec![SynapseState::Open; graph.synapses.len()];
         Self {
             graph,
             states,
@@ -105,7 +105,7 @@ impl Walk {
     /// `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
-        limits: &Limits,
+        limits: &ConcurrencyLimits,
         floor: Option<i64>,
         held: &BTreeSet<String>,
         blocked: impl Fn(&Action) -> bool,
@@ -117,8 +117,8 @@ impl Walk {
             if floor.is_some_and(|floor| i64::from(synapse.priority) < floor) {
                 return false;
             }
-            if synapse.action.task == Verb::Promote && self.is_probed(&synapse.action)
-                || brings_up_one_of(held, &synapse.action)
+            if synapse.action.task == Verb::Promote && self.has_pending_probe(&synapse.action)
+                || activates_any_of(held, &synapse.action)
             {
                 return false;
             }
@@ -127,7 +127,7 @@ impl Walk {
                 && going_down
                     .into_iter()
                     .any(|verb| synapse.action.task == verb);
-            let has_room = || below_batch && self.node_has_room(&synapse.action, limits);
+            let has_room = || below_batch && self.node_has_capacity(&synapse.action, limits);
             synapse.action.kind == ActionKind::Pseudo
                 || ((is_exempt || has_room()) && !blocked(&synapse.action))
         })?;
@@ -140,7 +140,7 @@ impl Walk {
     /// Whether a ready action is waiting for a held resource.
     pub(super) fn waits_for(&self, held: &BTreeSet<String>) -> bool {
         self.ready_actions()
-            .any(|action| brings_up_one_of(held, action))
+            .any(|action| activates_any_of(held, action))
     }
 
     /// Returns the actions whose inputs are done and that have not started.
@@ -153,7 +153,7 @@ impl Walk {
     /// Whether a probe of any instance of this resource is in flight or ready. It may find a
     /// promoted instance left over from before a daemon restart. The graph orders a probe only
     /// before the start of the same instance.
-    fn is_probed(&self, action: &Action) -> bool {
+    fn has_pending_probe(&self, action: &Action) -> bool {
         let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
         let of = base(action);
         self.ready_actions()
@@ -161,15 +161,15 @@ impl Walk {
             .any(|a| a.task == Verb::Monitor && a.interval_ms() == 0 && base(a) == of)
     }
 
-    fn node_has_room(&self, action: &Action, limits: &Limits) -> bool {
+    fn node_has_capacity(&self, action: &Action, limits: &ConcurrencyLimits) -> bool {
         if action.kind != ActionKind::Resource {
             return true;
         }
-        let ends = ends_of(action);
+        let ends = involved_nodes(action);
         let busy = |node: &str, migrations: bool| {
             self.in_flight()
                 .filter(|a| a.kind == ActionKind::Resource && is_migration(a) == migrations)
-                .filter(|a| ends_of(a).contains(&node))
+                .filter(|a| involved_nodes(a).contains(&node))
                 .count()
         };
         if is_migration(action) {
@@ -212,7 +212,7 @@ impl Walk {
     pub(super) fn has_ended(&self, id: ActionId) -> bool {
         self.by_action
             .get(&id)
-            .is_some_and(|&i| matches!(self.states[i], State::Done | State::Failed))
+            .is_some_and(|&i| matches!(self.states[i], SynapseState::Done | SynapseState::Failed))
     }
 
     /// Marks an action as successful. Its dependents may become ready.
@@ -220,14 +220,14 @@ impl Walk {
         let Some(&i) = self.by_action.get(&id) else {
             return;
         };
-        if matches!(self.states[i], State::Done | State::Failed) {
+        if matches!(self.states[i], SynapseState::Done | SynapseState::Failed) {
             return;
         }
-        self.leave(i, State::Done);
+        self.close_synapse(i, SynapseState::Done);
         for &t in self.then.get(&id).into_iter().flatten() {
             self.open_inputs[t] -= 1;
-            if self.open_inputs[t] == 0 && self.states[t] == State::Open {
-                self.ready.insert(Turn::of(&self.graph, t));
+            if self.open_inputs[t] == 0 && self.states[t] == SynapseState::Open {
+                self.ready.insert(DispatchOrder::new(&self.graph, t));
             }
         }
     }
@@ -237,13 +237,13 @@ impl Walk {
         let Some(&i) = self.by_action.get(&id) else {
             return;
         };
-        if self.states[i] != State::Done {
-            self.leave(i, State::Failed);
+        if self.states[i] != SynapseState::Done {
+            self.close_synapse(i, SynapseState::Failed);
         }
     }
 
-    fn leave(&mut self, i: usize, to: State) {
-        self.ready.remove(&Turn::of(&self.graph, i));
+    fn close_synapse(&mut self, i: usize, to: SynapseState) {
+        self.ready.remove(&DispatchOrder::new(&self.graph, i));
         self.in_flight.remove(&i);
         self.states[i] = to;
     }
@@ -264,18 +264,19 @@ impl Walk {
 
     /// Whether any non-pseudo action completed. Pseudo actions change nothing, so replanning after
     /// a graph of only those would return the same graph forever.
-    pub(super) fn did_something(&self) -> bool {
+    pub(super) fn completed_real_action(&self) -> bool {
         let mut synapses = self.graph.synapses.iter().zip(&self.states);
-        synapses.any(|(s, state)| *state == State::Done && s.action.kind != ActionKind::Pseudo)
+        synapses
+            .any(|(s, state)| *state == SynapseState::Done && s.action.kind != ActionKind::Pseudo)
     }
 
     /// Whether all actions succeeded.
     pub(super) fn is_complete(&self) -> bool {
-        self.states.iter().all(|s| *s == State::Done)
+        self.states.iter().all(|s| *s == SynapseState::Done)
     }
 }
 
-fn brings_up_one_of(held: &BTreeSet<String>, action: &Action) -> bool {
+fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
     let brings_up = matches!(
         action.task,
         Task::Resource(Verb::Start | Verb::Promote | Verb::MigrateTo)
@@ -292,7 +293,7 @@ fn is_migration(action: &Action) -> bool {
 }
 
 /// Returns the nodes whose limits an action counts against.
-fn ends_of(action: &Action) -> Vec<&str> {
+fn involved_nodes(action: &Action) -> Vec<&str> {
     if is_migration(action) {
         let ends: Vec<&str> = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"]
             .iter()
@@ -317,7 +318,7 @@ mod tests {
     use crate::{graph, xml};
 
     /// Builds a graph of independent actions, each given as `KEY NODE`.
-    fn walk(actions: &[&str]) -> Walk {
+    fn walk(actions: &[&str]) -> GraphExecution {
         let mut text = String::from("<transition_graph cluster-delay=\"60s\" transition_id=\"1\">");
         for (at, action) in actions.iter().enumerate() {
             let (key, node) = action.split_once(' ').expect("a node");
@@ -331,10 +332,10 @@ mod tests {
         }
         text.push_str("</transition_graph>");
         let root = xml::parse(&text, &xml::Limits::default()).expect("it is XML");
-        Walk::new(graph::read(&root).expect("a graph"))
+        GraphExecution::new(graph::read(&root).expect("a graph"))
     }
 
-    fn begun(walk: &mut Walk, limits: Limits) -> Vec<String> {
+    fn begun(walk: &mut GraphExecution, limits: ConcurrencyLimits) -> Vec<String> {
         let next = || {
             walk.begin_next(
                 &limits,
@@ -350,7 +351,7 @@ mod tests {
     // rules/cluster §9.2
     #[test]
     fn in_flight_actions_respect_limits() {
-        let none = Limits {
+        let none = ConcurrencyLimits {
             exempts_stops: false,
             batch: 0,
             per_node: 10,
@@ -358,9 +359,9 @@ mod tests {
         };
         let all = ["a_start n1", "b_start n1", "c_stop n1", "d_start n2"];
         assert_eq!(begun(&mut walk(&all), none).len(), 4);
-        let batch = Limits { batch: 2, ..none };
+        let batch = ConcurrencyLimits { batch: 2, ..none };
         assert_eq!(begun(&mut walk(&all), batch), ["c_stop_0", "a_start_0"]);
-        let per_node = Limits {
+        let per_node = ConcurrencyLimits {
             per_node: 1,
             ..none
         };
@@ -368,7 +369,7 @@ mod tests {
         assert_eq!(begun(&mut one_each, per_node), ["c_stop_0", "d_start_0"]);
         one_each.confirm(ActionId(3));
         assert_eq!(begun(&mut one_each, per_node), ["a_start_0"]);
-        let migrations = Limits {
+        let migrations = ConcurrencyLimits {
             migrations: Some(1),
             ..none
         };

@@ -8,26 +8,26 @@ use std::sync::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::types::Execution;
-use crate::process::{Captured, Ended, How};
+use crate::process::{CapturedOutput, ProcessExit, ProcessOutput};
 use crate::terms::{ExecStatus, OcfExit, RscId};
 
 /// Name of the query used by nodes and tools. It takes a list of resources and returns a list of
-/// [`Words`].
+/// [`FailureOutput`].
 pub const SAID: &str = "said";
 
 /// Maximum number of lines kept per run.
-const LINES: usize = 20;
+const MAX_LINES: usize = 20;
 /// Maximum number of characters per line. Longer lines are truncated with an ellipsis.
-const LINE: usize = 300;
+const MAX_LINE_CHARS: usize = 300;
 /// Maximum number of failures kept across all resources.
-const FAILURES: usize = 64;
+const MAX_FAILURES: usize = 64;
 
 /// Replacement text for secrets.
 const MASK: &str = "******";
 
 /// The last output lines of a failed run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Words {
+pub struct FailureOutput {
     /// The node that ran the agent.
     pub node: String,
     /// The resource id used in the history.
@@ -44,21 +44,21 @@ pub struct Words {
 
 /// The captured output of one run.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct RunOutput {
     /// The last lines of output, if the run failed.
     pub(super) last: Vec<String>,
-    out: Captured,
-    errors: Captured,
+    out: CapturedOutput,
+    errors: CapturedOutput,
     secrets: Vec<String>,
 }
 
-impl Heard {
-    pub(super) fn of(ended: Ended, secrets: Vec<String>) -> Self {
+impl RunOutput {
+    pub(super) fn new(ended: ProcessOutput, secrets: Vec<String>) -> Self {
         let last = match ended.how {
-            How::Exited(0) => Vec::new(),
-            _ => last_words(&ended, &secrets),
+            ProcessExit::Exited(0) => Vec::new(),
+            _ => last_output_lines(&ended, &secrets),
         };
-        Heard {
+        RunOutput {
             last,
             out: ended.stdout,
             errors: ended.stderr,
@@ -68,40 +68,40 @@ impl Heard {
 
     /// Returns standard output with secrets masked.
     pub fn out(&self) -> String {
-        masked(&self.out, &self.secrets)
+        mask_secrets(&self.out, &self.secrets)
     }
 
     /// Returns standard error with secrets masked.
     pub fn errors(&self) -> String {
-        masked(&self.errors, &self.secrets)
+        mask_secrets(&self.errors, &self.secrets)
     }
 }
 
-fn masked(stream: &Captured, secrets: &[String]) -> String {
+fn mask_secrets(stream: &CapturedOutput, secrets: &[String]) -> String {
     let mask = |text: String, secret: &String| text.replace(secret.as_str(), MASK);
     secrets.iter().fold(stream.text(), mask)
 }
 
 /// Stores the output of recent failures.
 #[derive(Debug, Default)]
-pub struct Said(Mutex<Inner>);
+pub struct AgentOutputStore(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
     /// Output of runs whose result has not been evaluated yet, at most one per resource.
     fresh: BTreeMap<RscId, Vec<String>>,
-    failures: VecDeque<Words>,
+    failures: VecDeque<FailureOutput>,
 }
 
-impl Said {
+impl AgentOutputStore {
     /// Stores the output of an agent that has exited.
-    pub(super) fn heard(&self, rsc: RscId, lines: Vec<String>) {
+    pub(super) fn record_output(&self, rsc: RscId, lines: Vec<String>) {
         let mut inner = self.0.lock().expect("no panic while held");
         inner.fresh.insert(rsc, lines);
     }
 
     /// Evaluates a run's result and returns a failure report if it failed.
-    pub(super) fn judged(&self, result: &Execution, now_s: i64) -> Option<Words> {
+    pub(super) fn record_result(&self, result: &Execution, now_s: i64) -> Option<FailureOutput> {
         let mut inner = self.0.lock().expect("no panic while held");
         let lines = inner.fresh.remove(&result.op.rsc).unwrap_or_default();
         // A probe that finds the resource running or not installed has not failed.
@@ -118,9 +118,9 @@ impl Said {
         };
         let how = match result.exit_reason.as_str() {
             "" => how.to_owned(),
-            reason => format!("{how} ({})", harmless(reason)),
+            reason => format!("{how} ({})", sanitize_line(reason)),
         };
-        let words = Words {
+        let words = FailureOutput {
             node: result.node.to_string(),
             rsc: result.op.rsc.to_string(),
             op: result.op.to_string(),
@@ -132,7 +132,7 @@ impl Said {
             // A monitor that keeps failing repeats the same output.
             inner.failures.retain(|older| older.op != words.op);
             inner.failures.push_back(words.clone());
-            if inner.failures.len() > FAILURES {
+            if inner.failures.len() > MAX_FAILURES {
                 inner.failures.pop_front();
             }
         }
@@ -140,7 +140,7 @@ impl Said {
     }
 
     /// Returns the failures of these resources, oldest first.
-    pub fn of(&self, rscs: &[String]) -> Vec<Words> {
+    pub fn of(&self, rscs: &[String]) -> Vec<FailureOutput> {
         let inner = self.0.lock().expect("no panic while held");
         let own = inner
             .failures
@@ -152,35 +152,46 @@ impl Said {
 
 /// Returns the last lines of a process's output, standard error last, with terminal control
 /// sequences removed and these secrets masked.
-pub(super) fn last_words(ended: &Ended, secrets: &[String]) -> Vec<String> {
+pub(super) fn last_output_lines(ended: &ProcessOutput, secrets: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for stream in [&ended.stdout, &ended.stderr] {
-        let text = masked(stream, secrets);
-        lines.extend(text.lines().map(harmless).filter(|line| !line.is_empty()));
+        let text = mask_secrets(stream, secrets);
+        lines.extend(
+            text.lines()
+                .map(sanitize_line)
+                .filter(|line| !line.is_empty()),
+        );
     }
-    lines.split_off(lines.len().saturating_sub(LINES))
+    lines.split_off(lines.len().saturating_sub(MAX_LINES))
 }
 
 /// The last messages of a successful run, without secrets: `ocf_log` writes them to standard error.
 /// Monitors recur, so only their warnings and errors are logged.
-pub(super) fn log_lines(ended: &Ended, secrets: &[String], is_monitor: bool) -> Vec<String> {
+pub(super) fn log_lines(
+    ended: &ProcessOutput,
+    secrets: &[String],
+    is_monitor: bool,
+) -> Vec<String> {
     let is_severe = |line: &str| {
         ["WARNING:", "ERROR:", "CRIT:"]
             .iter()
             .any(|it| line.contains(it))
     };
-    let text = masked(&ended.stderr, secrets);
+    let text = mask_secrets(&ended.stderr, secrets);
     let lines = text.lines().filter(|line| !is_monitor || is_severe(line));
     let mut lines: Vec<String> = lines
-        .map(harmless)
+        .map(sanitize_line)
         .filter(|line| !line.is_empty())
         .collect();
-    lines.split_off(lines.len().saturating_sub(LINES))
+    lines.split_off(lines.len().saturating_sub(MAX_LINES))
 }
 
 /// Returns the values to mask: those loaded from root-only secret files, and those whose parameter
 /// name suggests a secret.
-pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)]) -> Vec<String> {
+pub(super) fn secret_values(
+    given: &[(String, String)],
+    resolved: &[(String, String)],
+) -> Vec<String> {
     const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
     let is_secret = |name: &str, value: &str| {
         let name = name.to_ascii_lowercase();
@@ -195,7 +206,7 @@ pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)])
 
 /// Sanitizes a line for terminals and logs by removing ANSI escape sequences, other control
 /// characters and bidirectional formatting characters.
-fn harmless(line: &str) -> String {
+fn sanitize_line(line: &str) -> String {
     let mut out = String::new();
     let mut count = 0;
     let mut chars = line.trim_end().chars().peekable();
@@ -210,7 +221,7 @@ fn harmless(line: &str) -> String {
         if c != '\t' && (c.is_control() || turns) {
             continue;
         }
-        if count == LINE {
+        if count == MAX_LINE_CHARS {
             out.push_str("...");
             break;
         }
@@ -224,14 +235,14 @@ fn harmless(line: &str) -> String {
 mod tests {
     use super::*;
 
-    fn ended(out: &str, err: &str) -> Ended {
+    fn ended(out: &str, err: &str) -> ProcessOutput {
         let captured = |text: &str| {
-            let mut captured = Captured::new(64 * 1024);
+            let mut captured = CapturedOutput::new(64 * 1024);
             captured.push(text.as_bytes());
             captured
         };
-        Ended {
-            how: How::Exited(1),
+        ProcessOutput {
+            how: ProcessExit::Exited(1),
             stdout: captured(out),
             stderr: captured(err),
             run_ms: 1,
@@ -240,7 +251,7 @@ mod tests {
 
     #[test]
     fn strips_control_sequences_and_truncates_long_output() {
-        let said = last_words(
+        let said = last_output_lines(
             &ended(
                 "starting\r\n",
                 "\u{1b}[31;1mconnection to \u{7}10.0.0.5\u{1b}[0m refused\n\n\u{1b}]0;title\u{7}\u{202e}x\ty\n",
@@ -252,9 +263,9 @@ mod tests {
             ["starting", "connection to 10.0.0.5 refused", "]0;titlex y"]
         );
         let many: String = (0..100).map(|n| format!("line {n}\n")).collect();
-        let said = last_words(&ended(&many, &"z".repeat(1000)), &[]);
-        assert_eq!((said.len(), said[0].as_str()), (LINES, "line 81"));
-        assert_eq!(said[LINES - 1].len(), LINE + 3);
+        let said = last_output_lines(&ended(&many, &"z".repeat(1000)), &[]);
+        assert_eq!((said.len(), said[0].as_str()), (MAX_LINES, "line 81"));
+        assert_eq!(said[MAX_LINES - 1].len(), MAX_LINE_CHARS + 3);
     }
 
     #[test]
@@ -278,8 +289,8 @@ mod tests {
             pair("user", "root"),
             pair("db_password", "swordfish"),
         ];
-        let secrets = secrets(&given, &resolved);
-        let said = last_words(&ended("", "login root s3cret swordfish failed\n"), &secrets);
+        let secrets = secret_values(&given, &resolved);
+        let said = last_output_lines(&ended("", "login root s3cret swordfish failed\n"), &secrets);
         assert_eq!(said, ["login root ****** ****** failed"]);
     }
 }

@@ -8,16 +8,16 @@ use std::io;
 use std::path::Path;
 
 /// The kernel generates a new id at each boot.
-const BOOT: &str = "/proc/sys/kernel/random/boot_id";
+const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Empties the directories if the machine has rebooted since the last call, whose boot id is stored
 /// in `mark`. Without that file the directories are kept, because running resources may need their
 /// contents.
-pub(super) fn empty_after_boot(dirs: &[&Path], mark: &Path) -> io::Result<()> {
-    empty_if_other(dirs, mark, fs::read_to_string(BOOT)?.trim())
+pub(super) fn clear_after_reboot(dirs: &[&Path], mark: &Path) -> io::Result<()> {
+    clear_if_boot_id_differs(dirs, mark, fs::read_to_string(BOOT_ID_PATH)?.trim())
 }
 
-fn empty_if_other(dirs: &[&Path], mark: &Path, boot: &str) -> io::Result<()> {
+fn clear_if_boot_id_differs(dirs: &[&Path], mark: &Path, boot: &str) -> io::Result<()> {
     match fs::read_to_string(mark) {
         Ok(last) if last == boot => return Ok(()),
         Ok(_) => {
@@ -43,11 +43,11 @@ mod tests {
         let state = rsctmp.join("deep/dummy.state");
         fs::create_dir_all(rsctmp.join("deep")).unwrap();
         fs::write(&state, "").unwrap();
-        empty_if_other(&[&rsctmp], &mark, "one").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
         assert!(state.exists(), "it may have been written since the boot");
-        empty_if_other(&[&rsctmp], &mark, "one").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
         assert!(state.exists(), "the daemon was started again");
-        empty_if_other(&[&rsctmp], &mark, "two").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &mark, "two").unwrap();
         assert!(!state.exists() && rsctmp.is_dir());
     }
 }

@@ -7,18 +7,18 @@ use std::path::PathBuf;
 
 use crate::files;
 
-const BLOCK: i64 = 1000;
+const RESERVATION_SIZE: i64 = 1000;
 /// Number of unused ids at which the next block is reserved.
-const MARGIN: i64 = 100;
+const RESERVATION_MARGIN: i64 = 100;
 
 /// The counter file and the highest reserved id.
 #[derive(Debug)]
-pub(super) struct Calls {
+pub(super) struct CallIdAllocator {
     file: PathBuf,
     reserved: i64,
 }
 
-impl Calls {
+impl CallIdAllocator {
     /// Opens the file and returns the first call id, which exceeds both the stored bound and
     /// `floor` (the highest id in the CIB).
     pub(super) fn open(file: PathBuf, floor: i64) -> (Self, i64) {
@@ -30,16 +30,16 @@ impl Calls {
             file,
             reserved: last,
         };
-        calls.used(last);
+        calls.record_used(last);
         (calls, last + 1)
     }
 
     /// Records that ids up to `last` have been issued, and reserves another block if needed.
-    pub(super) fn used(&mut self, last: i64) {
-        if last + MARGIN < self.reserved {
+    pub(super) fn record_used(&mut self, last: i64) {
+        if last + RESERVATION_MARGIN < self.reserved {
             return;
         }
-        let next = last + BLOCK;
+        let next = last + RESERVATION_SIZE;
         match self.write(next) {
             Ok(()) => self.reserved = next,
             Err(error) => tracing::error!(
@@ -62,12 +62,12 @@ mod tests {
     fn call_ids_never_repeat() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let file = dir.path().join("call-id");
-        let (mut calls, first) = Calls::open(file.clone(), 0);
+        let (mut calls, first) = CallIdAllocator::open(file.clone(), 0);
         assert_eq!(first, 1);
-        calls.used(950);
-        let (_, second) = Calls::open(file.clone(), 0);
+        calls.record_used(950);
+        let (_, second) = CallIdAllocator::open(file.clone(), 0);
         assert!(second > 950, "{second}");
-        let (_, third) = Calls::open(file, 50_000);
+        let (_, third) = CallIdAllocator::open(file, 50_000);
         assert_eq!(third, 50_001);
     }
 }

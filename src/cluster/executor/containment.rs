@@ -32,7 +32,7 @@ const DELEGATING_CLIENTS: [&str; 14] = [
 ];
 
 /// The extended attribute of a cgroup that carries a verdict across restarts of the daemon.
-const VERIFIED: &str = "user.systole.contained";
+const VERIFIED_XATTR: &str = "user.systole.contained";
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
@@ -64,7 +64,7 @@ pub(super) struct Process {
 
 /// The state of the resource that a cgroup belongs to, while some start was in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Owner {
+pub(super) enum CgroupOwnerState {
     /// It was starting too, which explains any new process.
     Starting,
     /// It was already running.
@@ -81,12 +81,12 @@ pub(super) struct ProcessTable {
 
 impl Default for ProcessTable {
     fn default() -> Self {
-        Self::at(Path::new("/proc"))
+        Self::new(Path::new("/proc"))
     }
 }
 
 impl ProcessTable {
-    pub(super) fn at(root: &Path) -> Self {
+    pub(super) fn new(root: &Path) -> Self {
         Self {
             root: root.to_owned(),
             started: BTreeMap::new(),
@@ -119,10 +119,10 @@ impl ProcessTable {
 
     /// The processes created at or after `since` that no resource accounts for. `owner` is given
     /// the components of a process's cgroup path. Returns none if `/proc` cannot be listed.
-    pub(super) fn outsiders(
+    pub(super) fn unaccounted_processes(
         &mut self,
         since: Ticks,
-        owner: impl Fn(&str) -> Option<Owner>,
+        owner: impl Fn(&str) -> Option<CgroupOwnerState>,
     ) -> Option<Vec<Process>> {
         let known = std::mem::take(&mut self.started);
         let mut outsiders = Vec::new();
@@ -143,9 +143,11 @@ impl ProcessTable {
             let path = cgroups.lines().find_map(|line| line.strip_prefix("0::"));
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
             outsiders.extend(self.process(pid).filter(|it| match owner {
-                Some(Owner::Starting) => false,
+                Some(CgroupOwnerState::Starting) => false,
                 // A server forks copies of itself; a supervisor runs other programs.
-                Some(Owner::Running) => self.process(it.parent).is_none_or(|p| p.name != it.name),
+                Some(CgroupOwnerState::Running) => {
+                    self.process(it.parent).is_none_or(|p| p.name != it.name)
+                }
                 // Kernel workers come and go. Other kernel threads, such as nfsd, are services.
                 None => !it.name.starts_with("kworker"),
             }));
@@ -172,12 +174,12 @@ pub(super) fn is_populated(cgroup: &Path) -> bool {
 /// the next daemon finds no record and treats the resource as not contained.
 pub(super) fn set_verified(cgroup: &Path, is_verified: bool) {
     let _ = match is_verified {
-        true => rustix::fs::setxattr(cgroup, VERIFIED, b"1", XattrFlags::empty()),
-        false => rustix::fs::removexattr(cgroup, VERIFIED),
+        true => rustix::fs::setxattr(cgroup, VERIFIED_XATTR, b"1", XattrFlags::empty()),
+        false => rustix::fs::removexattr(cgroup, VERIFIED_XATTR),
     };
 }
 
 /// Reads the record of [`set_verified`].
 pub(super) fn is_verified(cgroup: &Path) -> bool {
-    rustix::fs::getxattr(cgroup, VERIFIED, &mut [0_u8; 1][..]).is_ok()
+    rustix::fs::getxattr(cgroup, VERIFIED_XATTR, &mut [0_u8; 1][..]).is_ok()
 }

@@ -4,15 +4,15 @@
 use crate::terms::Verb;
 use crate::xml;
 
-use super::types::{Digests, Metadata, Order};
+use super::types::{Digests, Metadata, OperationCommand};
 
 /// Parameters that count as private when the metadata marks none.
-const PRIVATE: [&str; 3] = ["password", "passwd", "user"];
+const DEFAULT_PRIVATE_PARAMS: [&str; 3] = ["password", "passwd", "user"];
 
 /// Computes a command's digests. The restart and secure digests depend on the metadata.
-pub(super) fn digests(order: &Order, metadata: Option<&Metadata>) -> Digests {
+pub(super) fn digests(order: &OperationCommand, metadata: Option<&Metadata>) -> Digests {
     let all = digest(order, |_| true);
-    let Some(metadata) = metadata.filter(|_| wanted(order)) else {
+    let Some(metadata) = metadata.filter(|_| needs_extra_digests(order)) else {
         return Digests {
             all,
             restart: None,
@@ -21,13 +21,13 @@ pub(super) fn digests(order: &Order, metadata: Option<&Metadata>) -> Digests {
     };
     Digests {
         all,
-        restart: restart(order, metadata),
-        secure: secure(order, metadata),
+        restart: restart_digest(order, metadata),
+        secure: secure_digest(order, metadata),
     }
 }
 
 /// Whether the operation is recorded with more digests than `op-digest`.
-pub(super) fn wanted(order: &Order) -> bool {
+pub(super) fn needs_extra_digests(order: &OperationCommand) -> bool {
     let asks_agent = match order.op.task {
         Verb::Start
         | Verb::Monitor
@@ -47,7 +47,7 @@ fn has_params(class: &str) -> bool {
     matches!(class, "ocf" | "stonith")
 }
 
-fn restart(order: &Order, metadata: &Metadata) -> Option<(String, String)> {
+fn restart_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
     let supports = |action: &str| metadata.actions.iter().any(|have| have == action);
     let needs_restart: Vec<&str> = if supports("reload-agent") {
         metadata
@@ -67,16 +67,16 @@ fn restart(order: &Order, metadata: &Metadata) -> Option<(String, String)> {
         return None;
     };
     let digest = digest(order, |name| needs_restart.contains(&name));
-    Some((list(&needs_restart), digest))
+    Some((format_name_list(&needs_restart), digest))
 }
 
-fn secure(order: &Order, metadata: &Metadata) -> Option<(String, String)> {
+fn secure_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
     let marked = metadata.parameters.iter().any(|p| p.private);
     let secret = |name: &str, private: bool| {
         if marked {
             private
         } else {
-            PRIVATE.contains(&name)
+            DEFAULT_PRIVATE_PARAMS.contains(&name)
         }
     };
     let names: Vec<&str> = metadata
@@ -89,11 +89,11 @@ fn secure(order: &Order, metadata: &Metadata) -> Option<(String, String)> {
         return None;
     }
     let digest = digest(order, |name| !names.contains(&name));
-    Some((list(&names), digest))
+    Some((format_name_list(&names), digest))
 }
 
 /// Formats names as ` a b `, with a space at each end, or as an empty string if there are none.
-fn list(names: &[&str]) -> String {
+fn format_name_list(names: &[&str]) -> String {
     if names.is_empty() {
         String::new()
     } else {
@@ -102,7 +102,7 @@ fn list(names: &[&str]) -> String {
 }
 
 /// Computes the digest of the digestible parameters that `keep` selects. // rules/cluster §4
-fn digest(order: &Order, keep: impl Fn(&str) -> bool) -> String {
+fn digest(order: &OperationCommand, keep: impl Fn(&str) -> bool) -> String {
     let counts = |name: &str| match name {
         "CRM_meta_timeout" => order.recurring(),
         "id" | "crm_feature_set" | "op-digest" | "on_node" | "on_node_uuid"

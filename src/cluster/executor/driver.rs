@@ -13,24 +13,25 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{self, Mono};
 use crate::counts;
-use crate::process::{self, ControlGroup, How, secrets};
+use crate::process::{self, ControlGroup, ProcessExit, secrets};
 use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
 
-use super::agent::find::{self, NotFound};
-use super::agent::{Place, lsb, metadata, ocf, systemd};
-use super::agent_output::{self, Heard, Said, Words};
-use super::call_ids::Calls;
-use super::local::Local;
+use super::agent::find::{self, AgentLookupError};
+use super::agent::{AgentEnvironment, lsb, metadata, ocf, systemd};
+use super::agent_output::{self, AgentOutputStore, FailureOutput, RunOutput};
+use super::call_ids::CallIdAllocator;
+use super::local::LocalResourceTracker;
 use super::machine::{Machine, Now};
 use super::types::{
-    DeviceTask, Effect, Event, Execution, Invocation, Metadata, Order, Outcome, Report, RunId,
+    DeviceTask, Effect, Event, Execution, Invocation, Metadata, OperationCommand, Outcome, Report,
+    RunId,
 };
 
 /// Executor configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Paths and environment for agents.
-    pub place: Place,
+    pub place: AgentEnvironment,
     /// Maximum number of concurrent agents. Stops are exempt.
     pub limit: usize,
     /// Directory for state that survives reboots: the call id counter.
@@ -40,16 +41,16 @@ pub struct Config {
     /// The highest call id of this node in the CIB.
     pub last_call: i64,
     /// The guard that stops this node's resources if the daemon cannot, if there is one.
-    pub guard: Option<Guard>,
+    pub guard: Option<GuardNotifier>,
     /// Hook that prepares this node for a resource.
-    pub ready: Option<Ready>,
+    pub ready: Option<PreStartHook>,
 }
 
 /// Hook called before each start. An error fails the start.
 #[derive(Clone)]
-pub struct Ready(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
+pub struct PreStartHook(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
 
-impl std::fmt::Debug for Ready {
+impl std::fmt::Debug for PreStartHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Ready")
     }
@@ -59,9 +60,9 @@ impl std::fmt::Debug for Ready {
 /// `None`) that it is stopped. Returns true once delivered. It is retried until then, and the
 /// resource is not started before.
 #[derive(Clone)]
-pub struct Guard(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
+pub struct GuardNotifier(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
 
-impl std::fmt::Debug for Guard {
+impl std::fmt::Debug for GuardNotifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Guard")
     }
@@ -77,19 +78,19 @@ impl Config {
 
 /// A request from the executor to the daemon.
 #[derive(Debug)]
-pub enum Out {
+pub enum ExecutorOutput {
     /// The reports of one step, in order, for a single write. Pending reports must be acknowledged
     /// with an event.
     Reports(Vec<Report>),
     /// A task for the fencer. The result returns as [`Event::Ended`].
     Device(RunId, DeviceTask),
     /// An operation on a remote node connection. The result returns as [`Event::Ended`].
-    Link(RunId, Box<Order>),
+    Link(RunId, Box<OperationCommand>),
 }
 
 /// The executor's status, also used during shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Picture {
+pub struct ExecutorStatus {
     /// Running operations.
     pub running: Vec<OpKey>,
     /// Resources considered active on this node.
@@ -102,23 +103,23 @@ pub struct Picture {
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    picture: watch::Receiver<Picture>,
-    place: Arc<Place>,
-    said: Arc<Said>,
-    local: Arc<Local>,
+    picture: watch::Receiver<ExecutorStatus>,
+    place: Arc<AgentEnvironment>,
+    said: Arc<AgentOutputStore>,
+    local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
 }
 
 impl Handle {
     /// The resources that may run on this node.
     #[doc(hidden)]
-    pub fn local(&self) -> &Local {
+    pub fn local_resources(&self) -> &LocalResourceTracker {
         &self.local
     }
 
     /// How many events the executor has handled.
     #[doc(hidden)]
-    pub fn steps(&self) -> u64 {
+    pub fn events_handled(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
 
@@ -137,12 +138,12 @@ impl Handle {
     }
 
     /// Returns the current status.
-    pub fn picture(&self) -> Picture {
+    pub fn picture(&self) -> ExecutorStatus {
         self.picture.borrow().clone()
     }
 
     /// Returns a receiver for status changes.
-    pub fn watch(&self) -> watch::Receiver<Picture> {
+    pub fn watch(&self) -> watch::Receiver<ExecutorStatus> {
         self.picture.clone()
     }
 
@@ -152,23 +153,23 @@ impl Handle {
     }
 
     /// Returns the output of agents that failed on this node.
-    pub fn said(&self) -> &Said {
+    pub fn said(&self) -> &AgentOutputStore {
         &self.said
     }
 
     /// Returns the paths and environment for agents.
-    pub fn place(&self) -> &Place {
+    pub fn place(&self) -> &AgentEnvironment {
         &self.place
     }
 }
 
 /// Capacity of the event queue. Senders wait when it is full; commands come from one coordinator,
 /// which retries them.
-const QUEUE: usize = 1024;
+const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
 /// secrets it missed from its peers.
-const SECRET_LOOKS: u32 = 15;
-const SECRET_PAUSE: Duration = Duration::from_millis(200);
+const SECRET_LOAD_ATTEMPTS: u32 = 15;
+const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Starts the executor and returns a receiver for its requests to the daemon. That channel is
 /// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
@@ -180,34 +181,37 @@ const SECRET_PAUSE: Duration = Duration::from_millis(200);
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
-) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
     let register = config.run_dir.join("agents");
-    start_with_register(config, newest, register)
+    start_with_agent_registry(config, newest, register)
 }
 
 /// Like `start_with_term`, with the directory in which running agents are registered. Each run
 /// writes there, so it should not be on a disk.
 #[doc(hidden)]
-pub fn start_with_register(
+pub fn start_with_agent_registry(
     config: Config,
     newest: Arc<AtomicU64>,
     register: PathBuf,
-) -> (Handle, mpsc::UnboundedReceiver<Out>) {
-    let (events, inbox) = mpsc::channel(QUEUE);
+) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
+    let (events, inbox) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
-    let (show, picture) = watch::channel(Picture::default());
+    let (show, picture) = watch::channel(ExecutorStatus::default());
     let place = Arc::new(config.place.clone());
-    prepare(&config);
+    create_directories(&config);
     // An older release registers agents in the data directory.
     let killed = process::kill_leftovers(&config.run_dir.join("agents"))
         + process::kill_leftovers(&register);
-    let (local, steps) = (Arc::<Local>::default(), Arc::<AtomicU64>::default());
+    let (local, steps) = (
+        Arc::<LocalResourceTracker>::default(),
+        Arc::<AtomicU64>::default(),
+    );
     if killed > 0 {
         tracing::warn!(killed, "killed agents left running by the previous daemon");
     }
-    let said = Arc::<Said>::default();
-    let (calls, first) = Calls::open(config.state_dir.join("call-id"), config.last_call);
-    let shell = Shell {
+    let said = Arc::<AgentOutputStore>::default();
+    let (calls, first) = CallIdAllocator::open(config.state_dir.join("call-id"), config.last_call);
+    let shell = ExecutorDriver {
         machine: Machine::new(config.limit, first),
         newest,
         described: BTreeMap::new(),
@@ -243,11 +247,11 @@ pub fn start_with_register(
 }
 
 /// Starts an executor that learns of terms only from [`Event::TermSeen`] and from commands.
-pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
     start_with_term(config, Arc::default())
 }
 
-fn prepare(config: &Config) {
+fn create_directories(config: &Config) {
     let agents = config.run_dir.join("agents");
     for dir in [
         &config.state_dir,
@@ -266,34 +270,34 @@ fn prepare(config: &Config) {
     if config.place.rsctmp.starts_with(&config.run_dir) {
         state.push(&config.place.rsctmp);
     }
-    if let Err(error) = super::boot::empty_after_boot(&state, &config.run_dir.join("boot-id")) {
+    if let Err(error) = super::boot::clear_after_reboot(&state, &config.run_dir.join("boot-id")) {
         tracing::error!(dir = %config.run_dir.display(), %error, "failed to remove agent state from the previous boot");
     }
 }
 
-struct Shell {
+struct ExecutorDriver {
     machine: Machine,
     newest: Arc<AtomicU64>,
     /// Cached metadata, with the stamp of the agent file that it was read from.
-    described: BTreeMap<AgentName, (Stamp, Arc<Metadata>)>,
+    described: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
     /// Files whose metadata is being read.
-    stamps: BTreeMap<AgentName, Stamp>,
-    calls: Calls,
+    stamps: BTreeMap<AgentName, FileVersion>,
+    calls: CallIdAllocator,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     kills: BTreeMap<RunId, oneshot::Sender<()>>,
     groups: Option<ControlGroup>,
-    out: mpsc::UnboundedSender<Out>,
-    show: watch::Sender<Picture>,
-    place: Arc<Place>,
-    said: Arc<Said>,
+    out: mpsc::UnboundedSender<ExecutorOutput>,
+    show: watch::Sender<ExecutorStatus>,
+    place: Arc<AgentEnvironment>,
+    said: Arc<AgentOutputStore>,
     register: PathBuf,
-    local: Arc<Local>,
+    local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
-    guard: Option<Guard>,
-    ready: Option<Ready>,
+    guard: Option<GuardNotifier>,
+    ready: Option<PreStartHook>,
 }
 
-impl Shell {
+impl ExecutorDriver {
     async fn run(mut self, mut inbox: mpsc::Receiver<Event>) {
         loop {
             let wake = self.machine.next_wake().map(|at| at.wait_from(Mono::now()));
@@ -335,15 +339,15 @@ impl Shell {
         self.machine.step(now, event, &mut effects);
 
         // Persist the counter before any effect of this step exposes a new call id.
-        self.calls.used(self.machine.last_call());
+        self.calls.record_used(self.machine.last_call());
         let mut reports = Vec::new();
         let (mut not_told, mut left) = (BTreeMap::new(), Vec::new());
         for effect in effects {
             match effect {
                 Effect::Report(report) => {
                     if let Report::Result(result) = &*report {
-                        let words = self.said.judged(result, now.wall_s);
-                        count(result, words.is_some());
+                        let words = self.said.record_result(result, now.wall_s);
+                        record_result_metrics(result, words.is_some());
                         if let Some(words) = words {
                             log_failure(&words);
                         }
@@ -358,14 +362,14 @@ impl Shell {
                     };
                     self.start_agent(place, run, call, first);
                 }
-                Effect::Device(run, task) => drop(self.out.send(Out::Device(run, task))),
-                Effect::Link(run, order) => drop(self.out.send(Out::Link(run, order))),
+                Effect::Device(run, task) => drop(self.out.send(ExecutorOutput::Device(run, task))),
+                Effect::Link(run, order) => drop(self.out.send(ExecutorOutput::Link(run, order))),
                 Effect::Kill(run) => {
                     if let Some(kill) = self.kills.remove(&run) {
                         let _ = kill.send(());
                     }
                 }
-                Effect::ReadMetadata(agent) => self.metadata(agent),
+                Effect::ReadMetadata(agent) => self.supply_metadata(agent),
 
                 Effect::Refused(op, why) => {
                     tracing::warn!(%op, %why, "executor rejected a command")
@@ -388,14 +392,14 @@ impl Shell {
             }
         }
         if !left.is_empty() {
-            self.kill_what_is_left(left);
+            self.kill_remaining_processes(left);
         }
         if !reports.is_empty() {
             // A closed channel means that the daemon is going down.
-            let _ = self.out.send(Out::Reports(reports));
+            let _ = self.out.send(ExecutorOutput::Reports(reports));
         }
         self.show.send_if_modified(|picture| {
-            let new = Picture {
+            let new = ExecutorStatus {
                 running: self.machine.running(),
                 active: self.machine.active(),
                 busy: self.machine.busy(),
@@ -407,10 +411,10 @@ impl Shell {
     /// Runs an agent, first telling the guard how to stop the resource if necessary.
     fn start_agent(
         &mut self,
-        place: Arc<Place>,
+        place: Arc<AgentEnvironment>,
         run: RunId,
         mut call: Invocation,
-        first: Option<(Guard, Invocation)>,
+        first: Option<(GuardNotifier, Invocation)>,
     ) {
         let (kill, stop) = oneshot::channel();
         self.kills.insert(run, kill);
@@ -421,28 +425,34 @@ impl Shell {
             .and_then(|base| base.child(call.rsc.as_str()));
 
         let (register, said) = (self.register.clone(), Arc::clone(&self.said));
-        self.local.prepare(&mut call);
+        self.local.add_lease_parameters(&mut call);
         let local = Arc::clone(&self.local);
-        let observed = local.before(&call, group.as_ref());
+        let observed = local.begin_observation(&call, group.as_ref());
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
         tokio::spawn(async move {
             // These actions leave no processes that need a control group, and joining one takes
             // time.
             let brief = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
             let (last, own) = (call.task == Verb::Stop, group.clone().filter(|_| !brief));
-            let mut may_run = guarded(first, call.timeout_ms).await;
+            let mut may_run = wait_for_guard(first, call.timeout_ms).await;
             if let (Some(ready), Ok(())) = (ready, &may_run) {
-                may_run = made_ready(ready, call.clone()).await;
+                may_run = run_pre_start_hook(ready, call.clone()).await;
             }
             let outcome = match may_run {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
                     let what = (call.agent.to_string(), call.task.to_string());
-                    let run = run_and_hear(&place, call, own, Some(register), stopped(stop));
+                    let run = run_and_hear(
+                        &place,
+                        call,
+                        own,
+                        Some(register),
+                        wait_for_stop_request(stop),
+                    );
                     let (outcome, heard) = run.await;
                     let took = Duration::from_millis(outcome.run_ms);
                     counts::ACTIONS.took([&what.0, &what.1], took);
-                    said.heard(rsc, heard.last);
+                    said.record_output(rsc, heard.last);
                     outcome
                 }
                 Err(why) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why),
@@ -458,8 +468,8 @@ impl Shell {
 
     /// Supplies metadata, which is requested before every start. The agent is run only if its file
     /// has changed.
-    fn metadata(&mut self, agent: AgentName) {
-        let stamp = Stamp::of(&self.place, &agent);
+    fn supply_metadata(&mut self, agent: AgentName) {
+        let stamp = FileVersion::for_agent(&self.place, &agent);
         match self.described.get(&agent) {
             Some((known, metadata)) if Some(*known) == stamp => {
                 let event = Event::Metadata(agent, Some(Arc::clone(metadata)));
@@ -469,7 +479,7 @@ impl Shell {
         }
     }
 
-    fn read_metadata(&mut self, agent: AgentName, stamp: Option<Stamp>) {
+    fn read_metadata(&mut self, agent: AgentName, stamp: Option<FileVersion>) {
         let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
         // Stamp the file before running it.
         if let Some(stamp) = stamp {
@@ -489,7 +499,7 @@ impl Shell {
         });
     }
 
-    fn kill_what_is_left(&self, of: Vec<RscId>) {
+    fn kill_remaining_processes(&self, of: Vec<RscId>) {
         let (base, node) = (self.groups.clone(), self.place.node.clone());
         tokio::task::spawn_blocking(move || {
             kill_what_is_left(base.as_ref(), &node, of.iter().map(RscId::as_str).collect());
@@ -511,7 +521,7 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
     // daemon or the kernel runs for a resource is not found; `crm doctor` warns about that when
     // there is no fencing.
     let resources = of.len();
-    let killed = process::kill_marked(&process::Marked {
+    let killed = process::kill_marked(&process::EnvMarker {
         all: (ocf::NODE_MARK, node.as_str()),
         each: ("OCF_RESOURCE_INSTANCE", of),
     });
@@ -520,14 +530,14 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
 
 /// Identifies a version of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileVersion {
     inode: u64,
     size: u64,
     changed: (i64, i64),
 }
 
-impl Stamp {
-    fn of(place: &Place, agent: &AgentName) -> Option<Self> {
+impl FileVersion {
+    fn for_agent(place: &AgentEnvironment, agent: &AgentName) -> Option<Self> {
         let file = if agent.is_fencing() {
             find::find_fence(place, &agent.kind)
         } else {
@@ -543,7 +553,7 @@ impl Stamp {
     }
 }
 
-impl Drop for Shell {
+impl Drop for ExecutorDriver {
     fn drop(&mut self) {
         if let Some(groups) = &self.groups {
             groups.remove();
@@ -552,7 +562,7 @@ impl Drop for Shell {
 }
 
 /// Updates the metrics for a result.
-fn count(result: &Execution, failed: bool) {
+fn record_result_metrics(result: &Execution, failed: bool) {
     let (rsc, task) = (result.op.rsc.base(), result.op.task.as_str());
     if failed {
         let reason = match result.status {
@@ -567,7 +577,10 @@ fn count(result: &Execution, failed: bool) {
 }
 
 /// Waits until the guard has been told how to stop the resource.
-async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<(), String> {
+async fn wait_for_guard(
+    first: Option<(GuardNotifier, Invocation)>,
+    limit_ms: u64,
+) -> Result<(), String> {
     let Some((guard, stop)) = first else {
         return Ok(());
     };
@@ -586,7 +599,7 @@ async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<()
 }
 
 /// Runs the pre-start hook on the blocking pool, since it may wait for a disk.
-async fn made_ready(ready: Ready, call: Invocation) -> Result<(), String> {
+async fn run_pre_start_hook(ready: PreStartHook, call: Invocation) -> Result<(), String> {
     let made = tokio::task::spawn_blocking(move || ready.0(&call)).await;
     made.unwrap_or_else(|e| Err(e.to_string()))
 }
@@ -598,7 +611,7 @@ async fn sleep(wait: Option<Duration>) {
     }
 }
 
-async fn stopped(stop: oneshot::Receiver<()>) {
+async fn wait_for_stop_request(stop: oneshot::Receiver<()>) {
     // A dropped sender means that the run has ended; it is not a stop request.
     if stop.await.is_err() {
         std::future::pending::<()>().await;
@@ -607,7 +620,7 @@ async fn stopped(stop: oneshot::Receiver<()>) {
 
 /// Locates and runs an agent, and returns its outcome.
 pub async fn run_agent(
-    place: &Place,
+    place: &AgentEnvironment,
     call: Invocation,
     group: Option<ControlGroup>,
     register: Option<PathBuf>,
@@ -618,28 +631,28 @@ pub async fn run_agent(
 
 /// Like `run_agent`, but also returns the agent's output.
 pub async fn run_and_hear(
-    place: &Place,
+    place: &AgentEnvironment,
     mut call: Invocation,
     group: Option<ControlGroup>,
     register: Option<PathBuf>,
     stop: impl Future<Output = ()>,
-) -> (Outcome, Heard) {
-    let silent = |outcome| (outcome, Heard::default());
+) -> (Outcome, RunOutput) {
+    let silent = |outcome| (outcome, RunOutput::default());
     if systemd::is_unit(&call.agent) {
         return silent(systemd::run(place, &call, stop).await);
     }
     if call.agent.is_connection() {
-        return silent(connection(&call.task));
+        return silent(connection_outcome(&call.task));
     }
     let program = match find::find(place, &call.agent) {
         Ok(program) => program,
-        Err(error) => return silent(not_found(&call, &error)),
+        Err(error) => return silent(agent_not_found_outcome(&call, &error)),
     };
     let given = call.params.clone();
     let mut loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
     let mut looks = 0;
-    while loaded.is_err() && call.task != Verb::Stop && looks < SECRET_LOOKS {
-        tokio::time::sleep(SECRET_PAUSE).await;
+    while loaded.is_err() && call.task != Verb::Stop && looks < SECRET_LOAD_ATTEMPTS {
+        tokio::time::sleep(SECRET_RETRY_DELAY).await;
         loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
         looks += 1;
     }
@@ -678,18 +691,18 @@ pub async fn run_and_hear(
             call.task == Verb::Monitor,
         )
     };
-    let secrets = agent_output::secrets(&given, &call.params);
+    let secrets = agent_output::secret_values(&given, &call.params);
     if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
         for line in agent_output::log_lines(&ended, &secrets, call.task == Verb::Monitor) {
             tracing::info!(rsc = %call.rsc, task = %call.task, "agent: {line}");
         }
     }
-    (outcome, Heard::of(ended, secrets))
+    (outcome, RunOutput::new(ended, secrets))
 }
 
 /// Handles a connection operation from a guard or tool. Connections belong to the daemon and end
 /// with it, so these callers always find none.
-fn connection(task: &Verb) -> Outcome {
+fn connection_outcome(task: &Verb) -> Outcome {
     match task {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
         Verb::Stop => Outcome::done(OcfExit::OK.0),
@@ -716,22 +729,22 @@ fn reload_task(metadata: Option<&Metadata>) -> Verb {
     }
 }
 
-fn not_found(call: &Invocation, error: &NotFound) -> Outcome {
+fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outcome {
     // A missing agent implies that the resource is not running, which a probe or stop may report.
     let (status, rc) = match error {
-        NotFound::Missing(_) | NotFound::BadName(_) => {
+        AgentLookupError::Missing(_) | AgentLookupError::BadName(_) => {
             (ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED)
         }
-        NotFound::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
-        NotFound::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
+        AgentLookupError::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
+        AgentLookupError::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
     };
     tracing::warn!(rsc = %call.rsc, task = %call.task, %error, "failed to run agent");
     Outcome::failed(status, rc, error.to_string())
 }
 
 /// Logs a failure with the agent's output at a level that is enabled by default.
-fn log_failure(words: &Words) {
-    let Words {
+fn log_failure(words: &FailureOutput) {
+    let FailureOutput {
         op,
         node,
         how,
@@ -748,10 +761,10 @@ fn log_failure(words: &Words) {
     }
 }
 
-fn log_output(call: &Invocation, ended: &process::Ended) {
+fn log_output(call: &Invocation, ended: &process::ProcessOutput) {
     let (rsc, task, ms) = (&call.rsc, &call.task, ended.run_ms);
     match &ended.how {
-        How::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent succeeded"),
+        ProcessExit::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent succeeded"),
         how => tracing::debug!(%rsc, %task, ms, ?how, "agent finished"),
     }
     for (stream, captured) in [("stdout", &ended.stdout), ("stderr", &ended.stderr)] {
@@ -765,25 +778,25 @@ fn log_output(call: &Invocation, ended: &process::Ended) {
 }
 
 /// Reads and parses an agent's metadata.
-async fn read_metadata(place: &Place, agent: &AgentName) -> Result<Metadata, String> {
+async fn read_metadata(place: &AgentEnvironment, agent: &AgentName) -> Result<Metadata, String> {
     let text = metadata_text(place, agent).await?;
     metadata::parse(&text)
         .map_err(|error| format!("failed to parse the agent's meta-data: {error}"))
 }
 
 /// Built-in metadata for remote node connections, which have no agent.
-const CONNECTION: &str = include_str!("agent/remote.xml");
+const CONNECTION_METADATA: &str = include_str!("agent/remote.xml");
 
 /// Timeout of the `meta-data` action.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns an agent's raw metadata.
-pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, String> {
+pub async fn metadata_text(place: &AgentEnvironment, agent: &AgentName) -> Result<String, String> {
     if systemd::is_unit(agent) {
         return Ok(systemd::metadata_text(agent));
     }
     if agent.is_connection() {
-        return Ok(CONNECTION.to_owned());
+        return Ok(CONNECTION_METADATA.to_owned());
     }
     if matches!(agent.standard(), Standard::Lsb | Standard::Service) {
         let program = find::find(place, agent).map_err(|error| error.to_string())?;
@@ -796,7 +809,7 @@ pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, S
     }
     let spec = if agent.is_fencing() {
         let program = find::find_fence(place, &agent.kind).map_err(|error| error.to_string())?;
-        let mut spec = process::Spec::new(program)
+        let mut spec = process::ProcessSpec::new(program)
             .env("PATH", place.path())
             .env("LANG", "C");
         spec.stdin = Some(b"action=metadata\n".to_vec());
@@ -818,20 +831,30 @@ pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, S
     let program = spec.program.clone();
     let ended = process::run(spec, std::future::pending()).await;
     match ended.how {
-        How::Exited(0) => Ok(ended.stdout.text()),
-        how => Err(describe(&program, &how)),
+        ProcessExit::Exited(0) => Ok(ended.stdout.text()),
+        how => Err(describe_metadata_failure(&program, &how)),
     }
 }
 
-fn describe(program: &Path, how: &How) -> String {
+fn describe_metadata_failure(program: &Path, how: &ProcessExit) -> String {
     let program = program.display();
     match how {
-        How::Exited(code) => format!("{program}: meta-data exited with status {code}"),
-        How::Signaled(signal) => format!("{program}: {}", process::signal_text(*signal)),
-        How::TimedOut | How::Stopped => format!("{program}: meta-data timed out"),
-        How::CannotExec(_, text) => format!("{program}: {text}"),
+        ProcessExit::Exited(code) => format!("{program}: meta-data exited with status {code}"),
+        ProcessExit::Signaled(signal) => format!("{program}: {}", process::signal_text(*signal)),
+        ProcessExit::TimedOut | ProcessExit::Stopped => format!("{program}: meta-data timed out"),
+        ProcessExit::CannotExec(_, text) => format!("{program}: {text}"),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ExecutorOutput as Out;
+#[doc(hidden)]
+pub use self::ExecutorStatus as Picture;
+#[doc(hidden)]
+pub use self::GuardNotifier as Guard;
+#[doc(hidden)]
+pub use self::PreStartHook as Ready;
 
 #[cfg(test)]
 mod tests;

@@ -4,10 +4,10 @@
 use crate::terms::{ExecStatus, RscId, Standard, Verb};
 
 use super::agent::systemd;
-use super::types::{Effect, Execution, Invocation, Order, Outcome};
+use super::types::{Effect, Execution, Invocation, OperationCommand, Outcome};
 
 /// Timeout of an emergency stop, such as the last-resort removal of an address.
-const EMERGENCY_STOP_MS: u64 = 5000;
+const EMERGENCY_STOP_TIMEOUT_MS: u64 = 5000;
 
 /// The meta attributes that describe a clone.
 const CLONE_META: [&str; 9] = [
@@ -24,7 +24,7 @@ const CLONE_META: [&str; 9] = [
 
 /// The cached history of one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Memory {
+pub(super) struct CachedResourceHistory {
     /// The last operation that failed.
     failed: Option<Execution>,
     /// The last non-recurring operation with the expected result.
@@ -37,7 +37,7 @@ pub(super) struct Memory {
     /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
     /// reload or monitor that found the resource running.
     params: Option<Vec<(String, String)>>,
-    /// Whether the resource may be running here. Unlike [`Memory::active`], this also covers probe
+    /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this also covers probe
     /// results, starts in progress, and leftovers of a failed start.
     may_run: MayRun,
     /// Whether the resource may be promoted.
@@ -58,16 +58,16 @@ enum MayRun {
     No,
 }
 
-impl Memory {
+impl CachedResourceHistory {
     /// Records a finished agent run. A later stop gets the same parameters.
-    pub(super) fn ran(&mut self, order: &Order, outcome: &Outcome) {
+    pub(super) fn record_run(&mut self, order: &OperationCommand, outcome: &Outcome) {
         let starts = matches!(
             order.op.task,
             Verb::Start | Verb::Reload | Verb::ReloadAgent | Verb::Monitor
         );
         let found = outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
         if starts && found {
-            self.params = Some(plain(&order.params));
+            self.params = Some(without_meta_attributes(&order.params));
         }
         if found && matches!(order.op.task, Verb::Monitor | Verb::Demote | Verb::Stop) {
             self.promoted = outcome.rc.effective().0 == 8;
@@ -77,29 +77,32 @@ impl Memory {
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
             // A notification may follow the stop.
             (Verb::Monitor, false) | (Verb::Notify, _) => {}
-            _ => self.may_run = self.stopped_as(order),
+            _ => self.may_run = self.teardown_call(order),
         }
     }
 
     /// Records that an agent is about to run. From now on the resource may be active, whatever the
     /// result.
-    pub(super) fn begins(&mut self, order: &Order) {
+    pub(super) fn record_run_start(&mut self, order: &OperationCommand) {
         let brings = matches!(order.op.task, Verb::Start | Verb::MigrateFrom);
         if brings {
             // Whatever the result, the stop must use this start's parameters, not those of an
             // earlier run.
-            self.params = Some(plain(&order.params));
+            self.params = Some(without_meta_attributes(&order.params));
         }
         let promotes = order.op.task == Verb::Promote;
         if brings || promotes {
             self.promoted = promotes;
-            self.may_run = self.stopped_as(order);
+            self.may_run = self.teardown_call(order);
         }
     }
 
     /// The first call that takes the resource down: a demotion, if it may be promoted.
-    fn stopped_as(&self, order: &Order) -> MayRun {
-        let mut params = self.params.clone().unwrap_or_else(|| plain(&order.params));
+    fn teardown_call(&self, order: &OperationCommand) -> MayRun {
+        let mut params = self
+            .params
+            .clone()
+            .unwrap_or_else(|| without_meta_attributes(&order.params));
         // Clone agents use these to decide how to stop.
         let of_clone = |(name, _): &&(String, String)| {
             let meta = name.strip_prefix("CRM_meta_").unwrap_or_default();
@@ -117,14 +120,14 @@ impl Memory {
                 Verb::Stop
             },
             params,
-            timeout_ms: EMERGENCY_STOP_MS,
+            timeout_ms: EMERGENCY_STOP_TIMEOUT_MS,
             kill_process_only: false,
         })
     }
 
     /// Notifies the guard if the state has changed. Fence devices have nothing to stop, and a
     /// connection ends with its daemon.
-    pub(super) fn tell_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
+    pub(super) fn notify_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
         if self.may_run == self.told {
             return;
         }
@@ -139,7 +142,7 @@ impl Memory {
     }
 
     /// Records a reported result.
-    pub(super) fn remember(&mut self, order: &Order, execution: &Execution) {
+    pub(super) fn record_result(&mut self, order: &OperationCommand, execution: &Execution) {
         if order.op.task == Verb::Notify
             || matches!(
                 execution.status,
@@ -171,19 +174,19 @@ impl Memory {
     /// Whether the entry under the operation's own id holds a result of this command. A failure is
     /// recorded as the resource's last failure instead, so that entry may belong to an earlier
     /// command.
-    pub(super) fn has_recorded(&self, order: &Order, call_id: i64) -> bool {
+    pub(super) fn has_recorded(&self, order: &OperationCommand, call_id: i64) -> bool {
         let of_it = |known: &Execution| known.call_id == call_id && known.key == order.key;
         self.recurring.iter().any(of_it)
     }
 
     /// Removes a cancelled recurring operation.
-    pub(super) fn cancelled(&mut self, op: &crate::terms::OpKey) {
+    pub(super) fn remove_cancelled(&mut self, op: &crate::terms::OpKey) {
         self.recurring.retain(|other| other.op != *op);
     }
 
     /// Returns the current results, in an order in which they can be written. A failure older than
     /// the last success is omitted: it has been recovered and may have been cleaned up.
-    pub(super) fn last_words(&self) -> impl Iterator<Item = &Execution> {
+    pub(super) fn current_results(&self) -> impl Iterator<Item = &Execution> {
         let done = self.done.as_ref().map_or(0, |done| done.call_id);
         self.failed
             .iter()
@@ -193,14 +196,14 @@ impl Memory {
     }
 
     /// Returns the newest result that determines whether the resource is active.
-    fn state(&self) -> Option<&Execution> {
+    fn latest_state_result(&self) -> Option<&Execution> {
         let both = self.done.iter().chain(&self.found);
         both.max_by_key(|execution| execution.call_id)
     }
 
     /// Whether the resource is considered active on this node. // rules/cluster §13.6
-    pub(super) fn active(&self) -> bool {
-        let Some(last) = self.state() else {
+    pub(super) fn is_active(&self) -> bool {
+        let Some(last) = self.latest_state_result() else {
             return false;
         };
         let gone = matches!(last.op.task, Verb::Stop | Verb::MigrateTo) && last.rc.0 == 0;
@@ -210,7 +213,7 @@ impl Memory {
     /// Returns the emergency stop for an active resource that cannot be stopped by killing agent
     /// processes: an address or a systemd unit.
     pub(super) fn emergency_stop(&self) -> Option<Invocation> {
-        let last = self.state().filter(|_| self.active())?;
+        let last = self.latest_state_result().filter(|_| self.is_active())?;
         let task = match last.agent.standard() {
             Standard::Systemd => systemd::KILL.into(),
             Standard::Service => Verb::Stop,
@@ -226,14 +229,14 @@ impl Memory {
             rsc: last.op.rsc.clone(),
             task,
             params: self.params.clone().unwrap_or_default(),
-            timeout_ms: EMERGENCY_STOP_MS,
+            timeout_ms: EMERGENCY_STOP_TIMEOUT_MS,
             kill_process_only: false,
         })
     }
 
     /// Returns the parameters for a stop: those of the start, with the meta attributes of the
     /// request.
-    pub(super) fn for_stop(&self, order: &Order) -> Vec<(String, String)> {
+    pub(super) fn stop_parameters(&self, order: &OperationCommand) -> Vec<(String, String)> {
         let Some(params) = &self.params else {
             return order.params.clone();
         };
@@ -246,7 +249,7 @@ impl Memory {
     }
 }
 
-fn plain(params: &[(String, String)]) -> Vec<(String, String)> {
+fn without_meta_attributes(params: &[(String, String)]) -> Vec<(String, String)> {
     params
         .iter()
         .filter(|(name, _)| !is_meta(name))

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::agent::systemd;
-use super::containment::{self, Owner, Process, ProcessTable, Ticks};
+use super::containment::{self, CgroupOwnerState, Process, ProcessTable, Ticks};
 use super::types::{Invocation, Outcome};
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
@@ -16,19 +16,19 @@ const SYSTEM_SLICE: &str = "/sys/fs/cgroup/system.slice";
 
 /// A process that outlives a start by this long is taken to be part of the service for good: its
 /// supervisor may replace it with another.
-const DOUBT_SECONDS: u64 = 10;
+const STRAY_PROCESS_GRACE_S: u64 = 10;
 
 /// Shared between the executor and the daemon's loop.
 #[derive(Debug, Default)]
 #[doc(hidden)]
-pub struct Local(Mutex<State>);
+pub struct LocalResourceTracker(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     may_run: BTreeSet<RscId>,
     contained: BTreeSet<RscId>,
-    evidence: BTreeMap<RscId, Evidence>,
-    doubts: BTreeMap<RscId, Doubt>,
+    evidence: BTreeMap<RscId, ContainmentEvidence>,
+    doubts: BTreeMap<RscId, StrayProcesses>,
     /// When the last start in each resource's cgroup ended, by the cgroup's last path component.
     start_ends: BTreeMap<String, Ticks>,
     processes: ProcessTable,
@@ -39,7 +39,7 @@ struct State {
 
 /// What this daemon's start of a resource has shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Evidence {
+enum ContainmentEvidence {
     /// It left processes in the cgroup and nowhere else.
     Verified,
     /// The service may run outside the cgroup.
@@ -48,13 +48,13 @@ enum Evidence {
 
 /// Processes that a start may have left outside its cgroup. Most are unrelated and exit soon.
 #[derive(Debug)]
-struct Doubt {
+struct StrayProcesses {
     cgroup: PathBuf,
     outsiders: Vec<Process>,
     until: Ticks,
 }
 
-impl Local {
+impl LocalResourceTracker {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -62,7 +62,7 @@ impl Local {
     /// Each resource with whether it is contained, if that has changed since the last call.
     pub fn take_change(&self) -> Option<BTreeMap<RscId, bool>> {
         let mut state = self.state();
-        state.review_doubts(Ticks::now());
+        state.review_all_strays(Ticks::now());
         let has_changed = std::mem::take(&mut state.has_changed);
         let each = state
             .may_run
@@ -78,7 +78,7 @@ impl Local {
 
     pub(super) fn set_may_run(&self, rsc: &RscId, may_run: bool) {
         let mut state = self.state();
-        state.has_changed |= set(&mut state.may_run, rsc, may_run);
+        state.has_changed |= set_membership(&mut state.may_run, rsc, may_run);
         if !may_run {
             state.contained.remove(rsc);
             state.evidence.remove(rsc);
@@ -88,7 +88,7 @@ impl Local {
 
     /// Adds the parameters that make the native agent hold an address under the short lease, unless
     /// the configuration sets `lease` itself.
-    pub(super) fn prepare(&self, call: &mut Invocation) {
+    pub(super) fn add_lease_parameters(&self, call: &mut Invocation) {
         let is_native =
             call.agent.provider.as_deref() == Some("systole") && call.agent.kind == "IPaddr2";
         if !is_native || !matches!(call.task, Verb::Start | Verb::MigrateFrom) {
@@ -106,7 +106,11 @@ impl Local {
     }
 
     /// Notes that an agent is about to run, and returns what [`Self::observe`] needs afterwards.
-    pub(super) fn before(&self, call: &Invocation, group: Option<&ControlGroup>) -> Observed {
+    pub(super) fn begin_observation(
+        &self,
+        call: &Invocation,
+        group: Option<&ControlGroup>,
+    ) -> CallObservation {
         let cgroup = match systemd::is_unit(&call.agent) {
             true => {
                 let unit = format!("{}.service", call.agent.kind.trim_end_matches(".service"));
@@ -114,19 +118,27 @@ impl Local {
             }
             false => group.map(|group| group.path().to_owned()),
         };
-        self.before_in(&call.rsc, &call.task, cgroup, Ticks::now())
+        self.begin_observation_in(&call.rsc, &call.task, cgroup, Ticks::now())
     }
 
-    fn before_in(&self, rsc: &RscId, task: &Verb, cgroup: Option<PathBuf>, now: Ticks) -> Observed {
+    fn begin_observation_in(
+        &self,
+        rsc: &RscId,
+        task: &Verb,
+        cgroup: Option<PathBuf>,
+        now: Ticks,
+    ) -> CallObservation {
         if let Some(cgroup) = cgroup.as_ref().filter(|_| *task == Verb::Start) {
             containment::set_verified(cgroup, false);
             let mut state = self.state();
-            state.start_ends.insert(name_of(cgroup), Ticks(u64::MAX));
+            state
+                .start_ends
+                .insert(cgroup_file_name(cgroup), Ticks(u64::MAX));
             state.evidence.remove(rsc);
             state.doubts.remove(rsc);
             state.has_changed |= state.contained.remove(rsc);
         }
-        Observed {
+        CallObservation {
             rsc: rsc.clone(),
             task: task.clone(),
             cgroup,
@@ -135,11 +147,11 @@ impl Local {
     }
 
     /// Decides whether a resource is contained, after its start or monitor has found it running.
-    pub(super) fn observe(&self, call: &Observed, outcome: &Outcome) {
+    pub(super) fn observe(&self, call: &CallObservation, outcome: &Outcome) {
         self.observe_at(call, outcome, Ticks::now());
     }
 
-    fn observe_at(&self, call: &Observed, outcome: &Outcome, now: Ticks) {
+    fn observe_at(&self, call: &CallObservation, outcome: &Outcome, now: Ticks) {
         let is_running =
             outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
         let Some(cgroup) = &call.cgroup else { return };
@@ -147,12 +159,15 @@ impl Local {
         match call.task {
             Verb::Start if is_running => {
                 state.examine_start(call, cgroup);
-                state.start_ends.insert(name_of(cgroup), now);
+                state.start_ends.insert(cgroup_file_name(cgroup), now);
             }
-            Verb::Start => drop(state.start_ends.remove(&name_of(cgroup))),
+            Verb::Start => drop(state.start_ends.remove(&cgroup_file_name(cgroup))),
             Verb::Monitor if is_running => {
-                state.start_ends.entry(name_of(cgroup)).or_insert(Ticks(0));
-                state.judge(&call.rsc, cgroup);
+                state
+                    .start_ends
+                    .entry(cgroup_file_name(cgroup))
+                    .or_insert(Ticks(0));
+                state.update_containment(&call.rsc, cgroup);
             }
             _ => {}
         }
@@ -160,32 +175,33 @@ impl Local {
 }
 
 impl State {
-    fn examine_start(&mut self, call: &Observed, cgroup: &Path) {
+    fn examine_start(&mut self, call: &CallObservation, cgroup: &Path) {
         let owner = |name: &str| match *self.start_ends.get(name)? >= call.began {
-            true => Some(Owner::Starting),
-            false => Some(Owner::Running),
+            true => Some(CgroupOwnerState::Starting),
+            false => Some(CgroupOwnerState::Running),
         };
         let outsiders = containment::is_populated(cgroup)
-            .then(|| self.processes.outsiders(call.began, owner))
+            .then(|| self.processes.unaccounted_processes(call.began, owner))
             .flatten();
-        self.evidence.insert(call.rsc.clone(), Evidence::Escaped);
+        self.evidence
+            .insert(call.rsc.clone(), ContainmentEvidence::Escaped);
         if let Some(outsiders) = outsiders {
-            let doubt = Doubt {
+            let doubt = StrayProcesses {
                 cgroup: cgroup.to_owned(),
                 outsiders,
-                until: Ticks::now().plus_seconds(DOUBT_SECONDS),
+                until: Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S),
             };
-            self.review(call.rsc.clone(), doubt, call.began);
+            self.review_strays(call.rsc.clone(), doubt, call.began);
         }
     }
 
-    fn review_doubts(&mut self, now: Ticks) {
+    fn review_all_strays(&mut self, now: Ticks) {
         for (rsc, doubt) in std::mem::take(&mut self.doubts) {
-            self.review(rsc, doubt, now);
+            self.review_strays(rsc, doubt, now);
         }
     }
 
-    fn review(&mut self, rsc: RscId, mut doubt: Doubt, now: Ticks) {
+    fn review_strays(&mut self, rsc: RscId, mut doubt: StrayProcesses, now: Ticks) {
         // One survivor is enough, so the others need not be read.
         while doubt
             .outsiders
@@ -195,8 +211,9 @@ impl State {
         match doubt.outsiders.last() {
             None => {
                 containment::set_verified(&doubt.cgroup, true);
-                self.evidence.insert(rsc.clone(), Evidence::Verified);
-                self.judge(&rsc, &doubt.cgroup);
+                self.evidence
+                    .insert(rsc.clone(), ContainmentEvidence::Verified);
+                self.update_containment(&rsc, &doubt.cgroup);
             }
             Some(outsider) if now >= doubt.until => tracing::info!(
                 resource = %rsc,
@@ -209,34 +226,34 @@ impl State {
         }
     }
 
-    fn judge(&mut self, rsc: &RscId, cgroup: &Path) {
+    fn update_containment(&mut self, rsc: &RscId, cgroup: &Path) {
         let is_verified = match self.evidence.get(rsc) {
-            Some(evidence) => *evidence == Evidence::Verified,
+            Some(evidence) => *evidence == ContainmentEvidence::Verified,
             // Started by an earlier daemon, or outside the cluster.
             None => containment::is_verified(cgroup),
         };
         let is_contained = is_verified
             && containment::is_populated(cgroup)
             && self.processes.delegating_client(cgroup).is_none();
-        self.has_changed |= set(&mut self.contained, rsc, is_contained);
+        self.has_changed |= set_membership(&mut self.contained, rsc, is_contained);
     }
 }
 
-/// What [`Local::observe`] needs to know of a call.
-pub(super) struct Observed {
+/// What [`LocalResourceTracker::observe`] needs to know of a call.
+pub(super) struct CallObservation {
     rsc: RscId,
     task: Verb,
     cgroup: Option<PathBuf>,
     began: Ticks,
 }
 
-fn name_of(cgroup: &Path) -> String {
+fn cgroup_file_name(cgroup: &Path) -> String {
     let name = cgroup.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
 /// True if that changed the set.
-fn set(all: &mut BTreeSet<RscId>, rsc: &RscId, is_in: bool) -> bool {
+fn set_membership(all: &mut BTreeSet<RscId>, rsc: &RscId, is_in: bool) -> bool {
     match is_in {
         true => all.insert(rsc.clone()),
         false => all.remove(rsc),

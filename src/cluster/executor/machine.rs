@@ -26,20 +26,21 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{AgentName, ExecStatus, OcfExit, OpKey, RscId, Term, TransitionKey, Verb};
 
 use super::digests;
-use super::history::Memory;
-use super::recurring::Recurring;
+use super::history::CachedResourceHistory;
+use super::recurring::RecurringOp;
 use super::types::{
-    Command, DeviceTask, Effect, Event, Execution, Invocation, Metadata, Order, Outcome, Pending,
-    Refusal, Report, RunId,
+    Command, CommandRejection, DeviceTask, Effect, Event, Execution, Invocation, Metadata,
+    OperationCommand, Outcome, PendingWriteMode, Report, RunId,
 };
 
 mod reports;
 mod resource;
 
 use reports::{
-    cancelled, cancelled_unrecorded, execution, is_announced, not_done, report_pending, withdrawn,
+    build_execution, cancellation_report, is_reported_pending, rejection_report, report_pending,
+    unrecorded_cancellation_report, withdrawal_report,
 };
-use resource::{Entry, Op, Resource};
+use resource::{PendingEntryState, QueuedOp, Resource};
 
 /// The current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +64,7 @@ pub struct Machine {
     metadata: BTreeMap<AgentName, Option<Arc<Metadata>>>,
     reading: BTreeSet<AgentName>,
     /// Results waiting for the metadata that their digests need.
-    waiting: Vec<(Order, Execution)>,
+    waiting: Vec<(OperationCommand, Execution)>,
     /// Stops whose pending entries are not yet on disk on a majority, by the entry's ticket.
     unrecorded: BTreeMap<i64, (Term, OpKey)>,
     /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
@@ -80,7 +81,7 @@ pub struct Machine {
 const NO_COORDINATOR: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
 /// Number of command keys kept for deduplication.
-const TAKEN: usize = 4096;
+const MAX_ACCEPTED_KEYS: usize = 4096;
 
 impl Machine {
     /// Creates an executor that runs at most `limit` agents at once (stops are exempt). Call ids
@@ -107,33 +108,33 @@ impl Machine {
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Command(command) => self.command(now, *command, effects),
-            Event::TermSeen(term) => self.term_seen(term, effects),
+            Event::Command(command) => self.on_command(now, *command, effects),
+            Event::TermSeen(term) => self.on_term_seen(term, effects),
             Event::PendingWritten(call) => {
-                self.release(call);
-                self.recorded(call, effects);
+                self.on_pending_committed(call);
+                self.on_pending_stop_settled(call, effects);
             }
             Event::PendingLost(call) => {
-                self.lose(call, effects);
-                self.recorded(call, effects);
+                self.on_pending_lost(call, effects);
+                self.on_pending_stop_settled(call, effects);
             }
-            Event::Ended(run, outcome) => self.ended(now, run, outcome, effects),
-            Event::Metadata(agent, metadata) => self.metadata_read(agent, metadata, effects),
+            Event::Ended(run, outcome) => self.on_agent_exit(now, run, outcome, effects),
+            Event::Metadata(agent, metadata) => self.on_metadata_read(agent, metadata, effects),
             Event::Lease(until) => {
                 self.lease = Some(until);
                 if std::mem::take(&mut self.alone) {
-                    self.drop_older(effects);
+                    self.drop_older_terms(effects);
                 }
             }
             Event::Alone => {
                 self.alone = true;
                 // Earlier plans no longer apply, and all known results are reported again below.
                 self.unrecorded.clear();
-                self.drop_orders(effects);
-                self.tell_known(effects);
+                self.drop_queued_commands(effects);
+                self.report_known_results(effects);
             }
-            Event::Tell => self.tell_known(effects),
-            Event::Look(rsc) => self.look(now, &rsc),
+            Event::Tell => self.report_known_results(effects),
+            Event::Look(rsc) => self.make_monitors_due(now, &rsc),
             Event::Leaving => self.leaving = true,
             Event::KillAll => self.kill_all(effects),
             Event::StopNow(addresses) => {
@@ -144,8 +145,8 @@ impl Machine {
             Event::Interrupt(bound) => self.interrupt(&bound, effects),
             Event::Tick => {}
         }
-        self.due(now);
-        self.begin_ready(now, effects);
+        self.queue_due_operations(now);
+        self.start_ready_operations(now, effects);
     }
 
     /// Returns the next time at which an operation becomes due.
@@ -172,7 +173,10 @@ impl Machine {
 
     /// Returns the resources considered active on this node. // rules/cluster §13.6
     pub fn active(&self) -> Vec<RscId> {
-        let active = self.resources.iter().filter(|(_, rsc)| rsc.memory.active());
+        let active = self
+            .resources
+            .iter()
+            .filter(|(_, rsc)| rsc.memory.is_active());
         active.map(|(id, _)| id.clone()).collect()
     }
 
@@ -191,7 +195,7 @@ impl Machine {
         !self.waiting.is_empty() || self.resources.values().any(busy)
     }
 
-    fn command(&mut self, now: Now, command: Command, effects: &mut Vec<Effect>) {
+    fn on_command(&mut self, now: Now, command: Command, effects: &mut Vec<Effect>) {
         let (term, op) = match &command {
             Command::Execute(order) => (order.term, order.op.clone()),
             Command::Cancel { term, op, .. } | Command::Account { term, op, .. } => {
@@ -200,59 +204,64 @@ impl Machine {
             Command::Forget { term, rsc, .. } => (*term, OpKey::new(rsc.clone(), Verb::Delete, 0)),
         };
         if term < self.newest && !self.alone && !seeded(Bug::IgnoreTerm) {
-            let refusal = Refusal::OldTerm {
+            let refusal = CommandRejection::OldTerm {
                 got: term,
                 newest: self.newest,
             };
             effects.push(Effect::Refused(op, refusal));
             return;
         }
-        self.term_seen(term, effects);
+        self.on_term_seen(term, effects);
         match command {
             Command::Execute(order) => self.accept(now, order, effects),
             Command::Cancel { op, key, .. } => self.cancel(op, key, effects),
-            Command::Forget { rsc, key, .. } => self.forget(rsc, key, effects),
-            Command::Account { op, key, .. } => self.account(op, key, effects),
+            Command::Forget { rsc, key, .. } => self.clear_resource(rsc, key, effects),
+            Command::Account { op, key, .. } => self.report_operation_outcome(op, key, effects),
         }
     }
 
     /// Drops queued operations of older terms. Their pending entries are withdrawn so that no
     /// coordinator waits for them; the resource is then probed.
-    fn term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
+    fn on_term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
         if term <= self.newest || seeded(Bug::IgnoreTerm) {
             return;
         }
         self.newest = term;
         if !self.alone {
-            self.drop_older(effects);
+            self.drop_older_terms(effects);
         }
     }
 
-    fn drop_older(&mut self, effects: &mut Vec<Effect>) {
+    fn drop_older_terms(&mut self, effects: &mut Vec<Effect>) {
         let term = self.newest;
         for rsc in self.resources.values_mut() {
-            let (keep, drop): (VecDeque<Op>, VecDeque<Op>) = rsc
+            let (keep, drop): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) = rsc
                 .queue
                 .drain(..)
                 .partition(|op| op.again || op.order.term >= term);
             rsc.queue = keep;
             for op in drop {
                 rsc.recurring.remove(&op.order.op);
-                let refusal = Refusal::OldTerm {
+                let refusal = CommandRejection::OldTerm {
                     got: op.order.term,
                     newest: term,
                 };
                 effects.push(Effect::Refused(op.order.op.clone(), refusal));
-                effects.push(withdrawn(op.order.op, op.order.key));
+                effects.push(withdrawal_report(op.order.op, op.order.key));
             }
         }
     }
 
     /// Reports the outcome of an operation. Nothing is reported while it is in progress. A command
     /// that never arrived is ignored if it arrives later.
-    fn account(&mut self, op: OpKey, key: TransitionKey, effects: &mut Vec<Effect>) {
+    fn report_operation_outcome(
+        &mut self,
+        op: OpKey,
+        key: TransitionKey,
+        effects: &mut Vec<Effect>,
+    ) {
         let known = self.resources.get(&op.rsc);
-        let waits = known.is_some_and(|rsc| rsc.is_at_it(&key))
+        let waits = known.is_some_and(|rsc| rsc.has_operation(&key))
             || self.waiting.iter().any(|(order, _)| order.key == key);
         if waits {
             return;
@@ -260,10 +269,12 @@ impl Machine {
         // A failure was already reported and would be counted twice. An operation that has since
         // become pending uses the same CIB id, and its newer entry must not be overwritten.
         let replaced = |told: &Execution| {
-            let newer = |rsc: &Resource| rsc.has_announced_after(told.call_id);
+            let newer = |rsc: &Resource| rsc.has_pending_after(told.call_id);
             told.op.interval_ms == 0 && known.is_some_and(newer)
         };
-        let mut words = known.into_iter().flat_map(|rsc| rsc.memory.last_words());
+        let mut words = known
+            .into_iter()
+            .flat_map(|rsc| rsc.memory.current_results());
         let told = words
             .find(|told| told.key == key && !told.failed() && !replaced(told))
             .cloned();
@@ -272,33 +283,33 @@ impl Machine {
             effects.push(Effect::Report(Box::new(Report::Result(told))));
             return;
         }
-        self.take(key.clone());
-        let why = format!("{op}: {}", Refusal::Unknown);
-        effects.push(withdrawn(op, key.clone()));
+        self.remember_key(key.clone());
+        let why = format!("{op}: {}", CommandRejection::Unknown);
+        effects.push(withdrawal_report(op, key.clone()));
         effects.push(Effect::Report(Box::new(Report::NotDone { key, why })));
     }
 
-    fn take(&mut self, key: TransitionKey) {
+    fn remember_key(&mut self, key: TransitionKey) {
         self.taken.push_back(key);
-        if self.taken.len() > TAKEN {
+        if self.taken.len() > MAX_ACCEPTED_KEYS {
             self.taken.pop_front();
         }
     }
 
-    fn accept(&mut self, now: Now, order: Order, effects: &mut Vec<Effect>) {
+    fn accept(&mut self, now: Now, order: OperationCommand, effects: &mut Vec<Effect>) {
         if self.taken.contains(&order.key) && !seeded(Bug::OrderTwice) {
             return;
         }
-        self.take(order.key.clone());
+        self.remember_key(order.key.clone());
         let call_id = self.next_call;
         self.next_call += i64::from(!seeded(Bug::ReuseCallId));
         if self.leaving && order.op.task == Verb::Start {
-            effects.push(Effect::Refused(order.op.clone(), Refusal::Leaving));
-            effects.push(not_done(&order, Refusal::Leaving));
+            effects.push(Effect::Refused(order.op.clone(), CommandRejection::Leaving));
+            effects.push(rejection_report(&order, CommandRejection::Leaving));
             return;
         }
-        self.want_metadata(&order, effects);
-        let turn = self.turn();
+        self.request_metadata(&order, effects);
+        let turn = self.allocate_turn();
         let rsc = self.resources.entry(order.op.rsc.clone()).or_default();
         // A connection is still monitored while it migrates. // rules/cluster §14.1
         let moves_on = order.agent.is_connection() && order.op.task == Verb::MigrateTo;
@@ -306,68 +317,69 @@ impl Machine {
             rsc.cancel_recurring(effects);
         }
         if order.recurring() {
-            if rsc.take_recurring(now, order, call_id, turn, effects) {
-                self.due(now);
+            if rsc.add_recurring(now, order, call_id, turn, effects) {
+                self.queue_due_operations(now);
             }
             return;
         }
         let of_before = |(term, _): &&(Term, OpKey)| *term < order.term && needs_lease(&order);
         let unaware_of = self.unrecorded.values().find(of_before);
         let unaware_of = unaware_of.map(|(_, op)| op.clone());
-        let entry = Entry::of(&order);
-        let mut op = Op::new(order, call_id, turn, now.mono, entry);
+        let entry = PendingEntryState::for_command(&order);
+        let mut op = QueuedOp::new(order, call_id, turn, now.mono, entry);
         op.unaware_of = unaware_of;
         rsc.queue.push_back(op);
     }
 
     /// Handles a stop's pending entry being committed or lost. Commands planned without knowledge
     /// of the stop are rejected only now, because an earlier replan would have had the same result.
-    fn recorded(&mut self, call: i64, effects: &mut Vec<Effect>) {
+    fn on_pending_stop_settled(&mut self, call: i64, effects: &mut Vec<Effect>) {
         if self.unrecorded.remove(&call).is_none() || !self.unrecorded.is_empty() {
             return;
         }
         for rsc in self.resources.values_mut() {
-            let unaware = |op: &Op| op.unaware_of.is_some();
-            let (drop, keep): (VecDeque<Op>, VecDeque<Op>) = rsc.queue.drain(..).partition(unaware);
+            let unaware = |op: &QueuedOp| op.unaware_of.is_some();
+            let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
+                rsc.queue.drain(..).partition(unaware);
             rsc.queue = keep;
             for op in drop {
                 let Some(stop) = op.unaware_of else { continue };
-                let why = Refusal::Unaware(stop);
+                let why = CommandRejection::Unaware(stop);
                 effects.push(Effect::Refused(op.order.op.clone(), why.clone()));
-                effects.push(withdrawn(op.order.op.clone(), op.order.key.clone()));
-                effects.push(not_done(&op.order, why));
+                effects.push(withdrawal_report(op.order.op.clone(), op.order.key.clone()));
+                effects.push(rejection_report(&op.order, why));
             }
         }
     }
 
-    fn turn(&mut self) -> u64 {
+    fn allocate_turn(&mut self) -> u64 {
         self.next_turn += 1;
         self.next_turn
     }
 
-    fn release(&mut self, call: i64) {
+    fn on_pending_committed(&mut self, call: i64) {
         for rsc in self.resources.values_mut() {
             rsc.queue
                 .iter_mut()
                 .filter(|op| op.call_id == call)
-                .for_each(|op| op.entry = Entry::Settled);
+                .for_each(|op| op.entry = PendingEntryState::Settled);
         }
     }
 
-    fn lose(&mut self, call: i64, effects: &mut Vec<Effect>) {
+    fn on_pending_lost(&mut self, call: i64, effects: &mut Vec<Effect>) {
         for rsc in self.resources.values_mut() {
             let Some(at) = rsc
                 .queue
                 .iter()
-                .position(|op| op.call_id == call && op.entry == Entry::Awaited)
+                .position(|op| op.call_id == call && op.entry == PendingEntryState::Awaited)
             else {
                 continue;
             };
             if let Some(op) = rsc.queue.remove(at) {
                 // The command may be resent with the same key.
                 self.taken.retain(|key| *key != op.order.key);
-                let not_done = not_done(&op.order, Refusal::NotRecorded);
-                effects.push(Effect::Refused(op.order.op, Refusal::NotRecorded));
+                let not_done = rejection_report(&op.order, CommandRejection::NotRecorded);
+                effects.push(Effect::Refused(op.order.op, CommandRejection::NotRecorded));
                 effects.push(not_done);
             }
         }
@@ -379,17 +391,17 @@ impl Machine {
             .get_mut(&op.rsc)
             .and_then(|rsc| rsc.cancel_one(&op, &by, effects));
         if found.is_none() {
-            effects.push(cancelled_unrecorded(op, by));
+            effects.push(unrecorded_cancellation_report(op, by));
         }
     }
 
     /// Clears a resource's state and ends its recurring operations. Operations whose result is
     /// still awaited are kept and recorded, whether ordered before or after the history was
     /// deleted. Every command thus gets a result, and nothing that ran goes unrecorded.
-    fn forget(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
+    fn clear_resource(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
         if let Some(known) = self.resources.get_mut(&rsc) {
-            known.memory = Memory::default();
-            let answered = known.recurring.values().filter(|r| r.is_answered());
+            known.memory = CachedResourceHistory::default();
+            let answered = known.recurring.values().filter(|r| r.has_reported());
             let ending: Vec<OpKey> = answered.map(|r| r.order.op.clone()).collect();
             for op in ending {
                 known.recurring.remove(&op);
@@ -404,27 +416,30 @@ impl Machine {
 
     /// Drops queued commands from before the loss of quorum: the resources they would start may be
     /// running elsewhere by now.
-    fn drop_orders(&mut self, effects: &mut Vec<Effect>) {
+    fn drop_queued_commands(&mut self, effects: &mut Vec<Effect>) {
         self.lease = None;
         for rsc in self.resources.values_mut() {
-            let (drop, keep): (VecDeque<Op>, VecDeque<Op>) =
+            let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
                 rsc.queue.drain(..).partition(|op| needs_lease(&op.order));
             rsc.queue = keep;
             for op in drop {
-                effects.push(not_done(&op.order, Refusal::CutOff));
-                effects.push(Effect::Refused(op.order.op.clone(), Refusal::CutOff));
-                effects.push(withdrawn(op.order.op, op.order.key));
+                effects.push(rejection_report(&op.order, CommandRejection::CutOff));
+                effects.push(Effect::Refused(
+                    op.order.op.clone(),
+                    CommandRejection::CutOff,
+                ));
+                effects.push(withdrawal_report(op.order.op, op.order.key));
             }
         }
     }
 
     /// Reports all known results. An operation that finished just as the node was partitioned is
     /// missing from its local CIB, and a resource that is missing there would not be stopped.
-    fn tell_known(&mut self, effects: &mut Vec<Effect>) {
+    fn report_known_results(&mut self, effects: &mut Vec<Effect>) {
         let known: Vec<_> = self
             .resources
             .values()
-            .flat_map(|rsc| rsc.memory.last_words())
+            .flat_map(|rsc| rsc.memory.current_results())
             .cloned()
             .collect();
         if !known.is_empty() {
@@ -479,7 +494,7 @@ impl Machine {
             )
         };
         let params = like.params.iter().filter(|(name, _)| !is_timing(name));
-        let order = Order {
+        let order = OperationCommand {
             // No election cancels it.
             term: Term(u64::MAX),
             key: TransitionKey {
@@ -490,7 +505,7 @@ impl Machine {
             },
             op: OpKey::new(id.clone(), Verb::Stop, 0),
             params: params.cloned().collect(),
-            pending: Pending::None,
+            pending: PendingWriteMode::None,
             shutdown_lock: None,
             ..like.clone()
         };
@@ -513,7 +528,7 @@ impl Machine {
     }
 
     /// Makes a resource's recurring operations due immediately.
-    fn look(&mut self, now: Now, rsc: &RscId) {
+    fn make_monitors_due(&mut self, now: Now, rsc: &RscId) {
         let known = self.resources.get_mut(rsc).into_iter();
         for recurring in known.flat_map(|rsc| rsc.recurring.values_mut()) {
             recurring.due = recurring.due.map(|due| due.min(now.mono));
@@ -521,7 +536,7 @@ impl Machine {
     }
 
     /// Queues the recurring operations that are due.
-    fn due(&mut self, now: Now) {
+    fn queue_due_operations(&mut self, now: Now) {
         for rsc in self.resources.values_mut() {
             for recurring in rsc.recurring.values_mut() {
                 if recurring.due.is_none_or(|due| due > now.mono) {
@@ -530,14 +545,20 @@ impl Machine {
                 recurring.due = None;
                 self.next_turn += 1;
                 let (order, call) = (recurring.order.clone(), recurring.call_id);
-                let mut op = Op::new(order, call, self.next_turn, now.mono, Entry::Settled);
+                let mut op = QueuedOp::new(
+                    order,
+                    call,
+                    self.next_turn,
+                    now.mono,
+                    PendingEntryState::Settled,
+                );
                 op.again = true;
                 rsc.queue.push_back(op);
             }
         }
     }
 
-    fn begin_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn start_ready_operations(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let mut running = self
             .resources
             .values()
@@ -553,14 +574,15 @@ impl Machine {
                 && (leased || !needs_lease(&op.order))
             {
                 let results_wait = || self.waiting.iter().any(|(order, _)| order.op.rsc == *id);
-                if op.entry == Entry::Due && op.unaware_of.is_none() && !results_wait() {
-                    op.announce(now.wall_s, effects);
+                if op.entry == PendingEntryState::Due && op.unaware_of.is_none() && !results_wait()
+                {
+                    op.report_pending_entry(now.wall_s, effects);
                     if op.order.op.task == Verb::Stop {
                         let stop = (op.order.term, op.order.op.clone());
                         self.unrecorded.insert(op.call_id, stop);
                     }
                 }
-                if op.ready(now.mono) {
+                if op.check_ready(now.mono) {
                     ready.push((op.again, op.turn, id.clone()));
                 }
             }
@@ -583,11 +605,11 @@ impl Machine {
             );
             self.next_run += 1;
             running += 1;
-            rsc.begin(now.mono, run, effects);
+            rsc.start_next(now.mono, run, effects);
         }
     }
 
-    fn ended(&mut self, now: Now, run: RunId, outcome: Outcome, effects: &mut Vec<Effect>) {
+    fn on_agent_exit(&mut self, now: Now, run: RunId, outcome: Outcome, effects: &mut Vec<Effect>) {
         let found = self.resources.iter_mut().find_map(|(id, rsc)| {
             let mine = rsc
                 .running
@@ -600,22 +622,22 @@ impl Machine {
             .resources
             .get_mut(&id)
             .expect("the entry was just looked up");
-        let Op { order, call_id, .. } = running.op;
+        let QueuedOp { order, call_id, .. } = running.op;
         if running.dropped {
-            if rsc.is_idle() && rsc.memory == Memory::default() {
+            if rsc.is_idle() && rsc.memory == CachedResourceHistory::default() {
                 self.resources.remove(&id);
             }
             return;
         }
-        rsc.memory.ran(&order, &outcome);
-        rsc.memory.tell_guard(&id, effects);
+        rsc.memory.record_run(&order, &outcome);
+        rsc.memory.notify_guard(&id, effects);
         let mut changed_s = Some(now.wall_s - (outcome.run_ms / 1000) as i64);
         let mut told = (order.clone(), call_id);
         if order.recurring() {
             let Some(recurring) = rsc.recurring.get_mut(&order.op) else {
                 return;
             };
-            if !recurring.ended(&outcome, now.mono, now.wall_s) {
+            if !recurring.record_run(&outcome, now.mono, now.wall_s) {
                 return;
             }
             changed_s = recurring.changed_s;
@@ -625,16 +647,22 @@ impl Machine {
             told.1 = recurring.call_id;
         }
         let times = Some((outcome.run_ms, running.queue_ms));
-        let execution = execution(&told.0, told.1, &outcome, changed_s, times);
+        let execution = build_execution(&told.0, told.1, &outcome, changed_s, times);
         self.report(told.0, execution, effects);
     }
 
     /// Reports a result with its digests. The result is deferred while the agent's metadata is read
     /// for the first time.
-    fn report(&mut self, order: Order, mut execution: Execution, effects: &mut Vec<Effect>) {
+    fn report(
+        &mut self,
+        order: OperationCommand,
+        mut execution: Execution,
+        effects: &mut Vec<Effect>,
+    ) {
         let known = self.metadata.get(&order.agent);
-        let unknown =
-            known.is_none() && digests::wanted(&order) && self.reading.contains(&order.agent);
+        let unknown = known.is_none()
+            && digests::needs_extra_digests(&order)
+            && self.reading.contains(&order.agent);
         // Later results must not overtake a deferred one.
         let behind = self
             .waiting
@@ -649,19 +677,20 @@ impl Machine {
         if order.recordable()
             && let Some(rsc) = self.resources.get_mut(&order.op.rsc)
         {
-            rsc.memory.remember(&order, &execution);
+            rsc.memory.record_result(&order, &execution);
         }
         effects.push(Effect::Report(Box::new(Report::Result(execution))));
     }
 
-    fn want_metadata(&mut self, order: &Order, effects: &mut Vec<Effect>) {
+    fn request_metadata(&mut self, order: &OperationCommand, effects: &mut Vec<Effect>) {
         let fresh = order.op.task == Verb::Start || !self.metadata.contains_key(&order.agent);
-        if fresh && digests::wanted(order) && self.reading.insert(order.agent.clone()) {
+        if fresh && digests::needs_extra_digests(order) && self.reading.insert(order.agent.clone())
+        {
             effects.push(Effect::ReadMetadata(order.agent.clone()));
         }
     }
 
-    fn metadata_read(
+    fn on_metadata_read(
         &mut self,
         agent: AgentName,
         metadata: Option<Arc<Metadata>>,
@@ -672,12 +701,12 @@ impl Machine {
         if metadata.is_some() || known.is_none() {
             *known = metadata;
         }
-        let of_agent = |(order, _): &(Order, Execution)| order.agent == agent;
+        let of_agent = |(order, _): &(OperationCommand, Execution)| order.agent == agent;
         let (now, later) = std::mem::take(&mut self.waiting)
             .into_iter()
             .partition(of_agent);
         self.waiting = later;
-        let now: Vec<(Order, Execution)> = now;
+        let now: Vec<(OperationCommand, Execution)> = now;
         for (order, execution) in now {
             self.report(order, execution, effects);
         }
@@ -686,7 +715,7 @@ impl Machine {
 
 /// Whether the operation requires a valid lease. Stops, demotions and deletions may run at any
 /// time.
-fn needs_lease(order: &Order) -> bool {
+fn needs_lease(order: &OperationCommand) -> bool {
     let takes_away = matches!(order.op.task, Verb::Stop | Verb::Demote | Verb::Delete);
     order.changes_state() && !takes_away
 }

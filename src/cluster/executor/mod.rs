@@ -22,13 +22,25 @@ pub mod agent;
 mod call_ids;
 pub mod driver;
 
-pub use agent_output::{Heard, SAID, Said, Words};
+pub use agent_output::{AgentOutputStore, FailureOutput, RunOutput, SAID};
 pub use machine::{Machine, Now};
 pub use types::{
-    Command, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata, Order, Outcome,
-    Parameter, Pending, Refusal, Report, RunId,
+    Command, CommandRejection, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata,
+    OperationCommand, Outcome, Parameter, PendingWriteMode, Report, RunId,
 };
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::AgentOutputStore as Said;
+#[doc(hidden)]
+pub use self::CommandRejection as Refusal;
+#[doc(hidden)]
+pub use self::FailureOutput as Words;
+#[doc(hidden)]
+pub use self::OperationCommand as Order;
+#[doc(hidden)]
+pub use self::PendingWriteMode as Pending;
+#[doc(hidden)]
+pub use self::RunOutput as Heard;
 #[doc(hidden)]
 pub use driver as shell;

@@ -5,13 +5,13 @@
 use crate::clock::Mono;
 use crate::terms::{ExecStatus, OcfExit};
 
-use super::types::{Order, Outcome};
+use super::types::{OperationCommand, Outcome};
 
 /// One recurring operation of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Recurring {
+pub(super) struct RecurringOp {
     /// The command to run. A merged command replaces it.
-    pub(super) order: Order,
+    pub(super) order: OperationCommand,
     /// The call id, which changes only when a command is merged.
     pub(super) call_id: i64,
     /// The last reported result.
@@ -23,10 +23,10 @@ pub(super) struct Recurring {
 }
 
 /// A start delay longer than this does not hold up the transition. // rules/cluster §13.2
-const PATIENCE_MS: u64 = 5 * 60 * 1000;
+const MAX_AWAITED_START_DELAY_MS: u64 = 5 * 60 * 1000;
 
-impl Recurring {
-    pub(super) fn new(order: Order, call_id: i64, now: Mono) -> Self {
+impl RecurringOp {
+    pub(super) fn new(order: OperationCommand, call_id: i64, now: Mono) -> Self {
         let due = Some(now.plus(order.start_delay_ms()));
         Self {
             order,
@@ -38,8 +38,8 @@ impl Recurring {
     }
 
     /// Returns a synthetic success if the start delay is too long for the transition to wait.
-    pub(super) fn confirmed_at_once(&mut self) -> Option<Outcome> {
-        if self.order.start_delay_ms() <= PATIENCE_MS {
+    pub(super) fn synthetic_success(&mut self) -> Option<Outcome> {
+        if self.order.start_delay_ms() <= MAX_AWAITED_START_DELAY_MS {
             return None;
         }
         let outcome = Outcome::done(self.order.key.target_rc);
@@ -48,13 +48,13 @@ impl Recurring {
     }
 
     /// Whether a result has been reported to the coordinator.
-    pub(super) fn is_answered(&self) -> bool {
+    pub(super) fn has_reported(&self) -> bool {
         self.told.is_some()
     }
 
     /// Merges a duplicate command. The next result is reported under the new key. If the operation
     /// was waiting for its interval, it runs immediately with the new command.
-    pub(super) fn merge(&mut self, order: Order, call_id: i64, now: Mono) {
+    pub(super) fn merge(&mut self, order: OperationCommand, call_id: i64, now: Mono) {
         // Take its parameters and timeout too: recorded with the old ones, it would be rescheduled
         // forever.
         self.order = order;
@@ -64,7 +64,7 @@ impl Recurring {
     }
 
     /// Records a finished run and returns whether its result must be reported.
-    pub(super) fn ended(&mut self, outcome: &Outcome, now: Mono, wall_s: i64) -> bool {
+    pub(super) fn record_run(&mut self, outcome: &Outcome, now: Mono, wall_s: i64) -> bool {
         self.due = Some(now.plus(self.order.op.interval_ms));
         let result = (outcome.status, outcome.rc);
         let news = self.told != Some(result);

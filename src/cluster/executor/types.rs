@@ -1,4 +1,4 @@
-//! Types of the executor. An [`Order`] is self-contained: agent, parameters, timeout, expected
+//! Types of the executor. An [`OperationCommand`] is self-contained: agent, parameters, timeout, expected
 //! result and requesting action. Its result is an [`Execution`], which the daemon writes to the
 //! status section.
 
@@ -17,7 +17,7 @@ use crate::terms::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Run a one-time or recurring operation.
-    Execute(Order),
+    Execute(OperationCommand),
     /// Cancel a recurring or queued operation.
     Cancel {
         /// The coordinator's term.
@@ -60,7 +60,7 @@ impl Command {
 
 /// An operation to run on this node.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Order {
+pub struct OperationCommand {
     /// The term of the issuing coordinator.
     pub term: Term,
     /// The requesting action, with its expected exit code.
@@ -76,13 +76,13 @@ pub struct Order {
     /// Agent parameters from the graph, including `CRM_meta_*`.
     pub params: Vec<(String, String)>,
     /// How the pending entry is written.
-    pub pending: Pending,
+    pub pending: PendingWriteMode,
     /// For a stop at shutdown: the time since which the resource is locked to this node.
     pub shutdown_lock: Option<i64>,
 }
 
 /// Omits parameter values, which may be passwords.
-impl fmt::Debug for Order {
+impl fmt::Debug for OperationCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Order")
             .field("term", &self.term)
@@ -90,7 +90,7 @@ impl fmt::Debug for Order {
             .field("op", &self.op)
             .field("agent", &self.agent)
             .field("pending", &self.pending)
-            .field("params", &names(&self.params))
+            .field("params", &parameter_names(&self.params))
             .finish()
     }
 }
@@ -99,7 +99,7 @@ impl fmt::Debug for Order {
 /// runs, because a new coordinator knows only the CIB and would otherwise start the resource a
 /// second time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Pending {
+pub enum PendingWriteMode {
     /// The coordinator wrote the entry before sending the command.
     Written,
     /// The executor reports the entry and waits for [`Event::PendingWritten`]. A stop does not
@@ -109,13 +109,13 @@ pub enum Pending {
     None,
 }
 
-impl Order {
+impl OperationCommand {
     /// Builds the command for a graph action, or returns `None` if the action runs no agent.
     pub fn from_action(
         term: Term,
         key: TransitionKey,
         action: &graph::Action,
-        pending: Pending,
+        pending: PendingWriteMode,
     ) -> Option<Self> {
         let (op, rsc, node) = (action.op()?, action.rsc.as_ref()?, action.node.as_ref()?);
         let params = action
@@ -255,7 +255,7 @@ pub enum Effect {
     Device(RunId, DeviceTask),
     /// Open, close or monitor a connection to a remote node. The result returns as
     /// [`Event::Ended`].
-    Link(RunId, Box<Order>),
+    Link(RunId, Box<OperationCommand>),
     /// Kill a run and its process group. Its result is still delivered.
     Kill(RunId),
     /// Read an agent's metadata. The result returns as [`Event::Metadata`].
@@ -263,7 +263,7 @@ pub enum Effect {
     /// A report to write to the status section or to forward.
     Report(Box<Report>),
     /// A command was rejected. This is only logged, since its coordinator is deposed.
-    Refused(OpKey, Refusal),
+    Refused(OpKey, CommandRejection),
     /// Kill all processes that a resource's agents left behind.
     KillGroup(RscId),
     /// A resource may be running from now on, and this invocation stops it. The guard must be told
@@ -417,7 +417,7 @@ impl fmt::Debug for Invocation {
             .field("rsc", &self.rsc)
             .field("task", &self.task)
             .field("timeout_ms", &self.timeout_ms)
-            .field("params", &names(&self.params))
+            .field("params", &parameter_names(&self.params))
             .finish()
     }
 }
@@ -447,7 +447,7 @@ impl fmt::Debug for DeviceTask {
             .field("agent", &self.agent)
             .field("task", &self.task)
             .field("timeout_ms", &self.timeout_ms)
-            .field("params", &names(&self.params))
+            .field("params", &parameter_names(&self.params))
             .finish()
     }
 }
@@ -493,7 +493,7 @@ impl Outcome {
 
 /// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum CommandRejection {
     /// A newer term is known.
     #[error("command has stale term {got} (current term: {newest}): its coordinator was deposed")]
     OldTerm {
@@ -557,6 +557,6 @@ impl Parameter {
 }
 
 /// Names of parameters, for messages.
-fn names(params: &[(String, String)]) -> Vec<&str> {
+fn parameter_names(params: &[(String, String)]) -> Vec<&str> {
     params.iter().map(|(name, _)| name.as_str()).collect()
 }

@@ -4,16 +4,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::process::{self, Ended, How, Spec};
+use crate::process::{self, ProcessExit, ProcessOutput, ProcessSpec};
 use crate::terms::{span, text};
 use crate::xml::{self, Element, Limits};
 
 use super::sbd_check;
-use super::types::{AgentRun, Device, Failure, Features};
+use super::types::{AgentRun, Device, Failure, FenceAgentFeatures};
 
 /// Paths and environment for fence agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct FenceAgentEnv {
     /// Agent directories, in search order.
     pub agents: Vec<PathBuf>,
     /// PATH for agents.
@@ -28,41 +28,41 @@ pub struct Place {
 pub type Result = (std::result::Result<i32, Failure>, String);
 
 /// Runs an agent. A timeout is an unknown result, never a success.
-pub async fn run(place: &Place, run: &AgentRun) -> Result {
+pub async fn run(place: &FenceAgentEnv, run: &AgentRun) -> Result {
     run_until(place, run, std::future::pending()).await
 }
 
 /// Runs an agent, and kills it when `stop` completes.
 pub(super) async fn run_until(
-    place: &Place,
+    place: &FenceAgentEnv,
     run: &AgentRun,
     stop: impl Future<Output = ()>,
 ) -> Result {
-    let program = match find(place, &run.agent) {
+    let program = match find_agent(place, &run.agent) {
         Ok(program) => program,
         Err(failure) => return (Err(failure), String::new()),
     };
-    if let Some(why) = refusal(run).await {
+    if let Some(why) = reason_not_to_run(run).await {
         return (Err(Failure::CannotRun(why)), String::new());
     }
     let mut lines = String::new();
     for (name, value) in &run.input {
-        let Some(value) = secret(place, run, name, value) else {
+        let Some(value) = resolve_secret(place, run, name, value) else {
             return (Err(Failure::NoSecret(name.clone())), String::new());
         };
         // A line break would inject another parameter.
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
-    let spec = spec(place, program.clone(), lines, run.timeout_ms);
+    let spec = build_process_spec(place, program.clone(), lines, run.timeout_ms);
     let ended = process::run(spec, stop).await;
     let said = format!("{}\n{}", ended.stdout.text(), ended.stderr.text());
     tracing::debug!(
         device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent finished"
     );
-    let result = outcome(&ended, &program, run.timeout_ms);
+    let result = exit_result(&ended, &program, run.timeout_ms);
     // A list is read from standard output only. Failures and parameter validation may report on
     // either stream.
-    let output = if result == Ok(0) && run.action != CHECK {
+    let output = if result == Ok(0) && run.action != VALIDATE_ACTION {
         ended.stdout.text()
     } else {
         said
@@ -72,20 +72,27 @@ pub(super) async fn run_until(
 
 /// Returns the reason why the agent must not run, if any. The check may read disks; a hung disk
 /// counts as unreadable.
-async fn refusal(run: &AgentRun) -> Option<String> {
+async fn reason_not_to_run(run: &AgentRun) -> Option<String> {
     if run.agent != sbd_check::AGENT || run.target.is_none() {
         return None;
     }
     let (call, limit) = (run.clone(), Duration::from_millis(run.timeout_ms));
-    let asked = tokio::task::spawn_blocking(move || sbd_check::refusal(&call, sbd_check::name_on));
+    let asked = tokio::task::spawn_blocking(move || {
+        sbd_check::rejection_reason(&call, sbd_check::read_disk_uuids)
+    });
     match tokio::time::timeout(limit, asked).await {
         Ok(Ok(refusal)) => refusal,
         _ => Some("the SBD disks are not responding on this node".to_owned()),
     }
 }
 
-fn spec(place: &Place, program: PathBuf, lines: String, timeout_ms: u64) -> Spec {
-    let mut spec = Spec::new(program)
+fn build_process_spec(
+    place: &FenceAgentEnv,
+    program: PathBuf,
+    lines: String,
+    timeout_ms: u64,
+) -> ProcessSpec {
+    let mut spec = ProcessSpec::new(program)
         .env("PATH", &place.path)
         .env("LANG", "C")
         .env("HOME", "/")
@@ -98,29 +105,33 @@ fn spec(place: &Place, program: PathBuf, lines: String, timeout_ms: u64) -> Spec
     spec.timeout(Duration::from_millis(timeout_ms))
 }
 
-fn outcome(ended: &Ended, program: &Path, timeout_ms: u64) -> std::result::Result<i32, Failure> {
+fn exit_result(
+    ended: &ProcessOutput,
+    program: &Path,
+    timeout_ms: u64,
+) -> std::result::Result<i32, Failure> {
     match &ended.how {
-        How::Exited(code) => Ok(*code),
-        How::TimedOut => {
+        ProcessExit::Exited(code) => Ok(*code),
+        ProcessExit::TimedOut => {
             let limit = span::readable(timeout_ms);
             Err(Failure::TimedOut(format!(
                 "Fence agent did not complete within {limit}"
             )))
         }
-        How::Signaled(signal) => {
+        ProcessExit::Signaled(signal) => {
             let name = process::signal_text(*signal);
             Err(Failure::Failed(format!(
                 "Fence agent interrupted by {name} signal"
             )))
         }
-        How::Stopped => Err(Failure::Failed("Fence agent was stopped".to_owned())),
-        How::CannotExec(_, text) => {
+        ProcessExit::Stopped => Err(Failure::Failed("Fence agent was stopped".to_owned())),
+        ProcessExit::CannotExec(_, text) => {
             Err(Failure::CannotRun(format!("{}: {text}", program.display())))
         }
     }
 }
 
-fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
+fn find_agent(place: &FenceAgentEnv, agent: &str) -> std::result::Result<PathBuf, Failure> {
     let safe = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     if !agent.chars().all(safe) || agent.starts_with('.') || agent.is_empty() {
         return Err(Failure::CannotRun(format!(
@@ -143,7 +154,12 @@ fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
 }
 
 /// Returns the value, resolving it if it refers to a secret. // rules/cluster §16.13
-fn secret(place: &Place, run: &AgentRun, name: &str, value: &str) -> Option<String> {
+fn resolve_secret(
+    place: &FenceAgentEnv,
+    run: &AgentRun,
+    name: &str,
+    value: &str,
+) -> Option<String> {
     if value != "lrm://" {
         return Some(value.to_owned());
     }
@@ -154,16 +170,16 @@ fn secret(place: &Place, run: &AgentRun, name: &str, value: &str) -> Option<Stri
 }
 
 /// The action that only validates parameters.
-const CHECK: &str = "validate-all";
+const VALIDATE_ACTION: &str = "validate-all";
 
 /// Placeholder target for parameter validation, because agents require a target there too.
-const ANYBODY: &str = "node1";
+const PLACEHOLDER_TARGET: &str = "node1";
 
 /// Runs a device action that does not fence a node.
-pub async fn ask(place: &Place, device: &Device, action: &str, timeout_ms: u64) -> Result {
+pub async fn ask(place: &FenceAgentEnv, device: &Device, action: &str, timeout_ms: u64) -> Result {
     let features = features(place, &device.agent).await.ok();
-    let anybody = (action == CHECK).then_some(ANYBODY);
-    let (action, input) = device.input(action, anybody, features.as_ref());
+    let anybody = (action == VALIDATE_ACTION).then_some(PLACEHOLDER_TARGET);
+    let (action, input) = device.agent_input(action, anybody, features.as_ref());
     let call = AgentRun {
         agent: device.agent.clone(),
         device: device.id.clone(),
@@ -179,14 +195,17 @@ pub async fn ask(place: &Place, device: &Device, action: &str, timeout_ms: u64) 
 const METADATA_TIMEOUT_MS: u64 = 30_000;
 
 /// Reads an agent's capabilities from its metadata.
-pub async fn features(place: &Place, agent: &str) -> std::result::Result<Features, String> {
-    let program = find(place, agent).map_err(|failure| failure.to_string())?;
+pub async fn features(
+    place: &FenceAgentEnv,
+    agent: &str,
+) -> std::result::Result<FenceAgentFeatures, String> {
+    let program = find_agent(place, agent).map_err(|failure| failure.to_string())?;
     let lines = "action=metadata\n".to_owned();
-    let mut spec = spec(place, program.clone(), lines, METADATA_TIMEOUT_MS);
+    let mut spec = build_process_spec(place, program.clone(), lines, METADATA_TIMEOUT_MS);
     spec.output_limit = 4 << 20;
     let ended = process::run(spec, std::future::pending()).await;
-    match outcome(&ended, &program, METADATA_TIMEOUT_MS) {
-        Ok(0) => parse(&ended.stdout.text()),
+    match exit_result(&ended, &program, METADATA_TIMEOUT_MS) {
+        Ok(0) => parse_features(&ended.stdout.text()),
         Ok(code) => Err(format!(
             "{}: metadata exited with status {code}",
             program.display()
@@ -195,7 +214,7 @@ pub async fn features(place: &Place, agent: &str) -> std::result::Result<Feature
     }
 }
 
-fn parse(output: &str) -> std::result::Result<Features, String> {
+fn parse_features(output: &str) -> std::result::Result<FenceAgentFeatures, String> {
     let start = output
         .find("<?xml")
         .or_else(|| output.find("<resource-agent"))
@@ -217,7 +236,7 @@ fn parse(output: &str) -> std::result::Result<Features, String> {
     let unfences = |action: &Element| {
         name(action) == "on" && (flag(action, "automatic") || flag(action, "required"))
     };
-    Ok(Features {
+    Ok(FenceAgentFeatures {
         actions: actions().map(name).collect(),
         plug: parameters.iter().any(|name| name == "plug"),
         port: parameters.iter().any(|name| name == "port"),
@@ -229,6 +248,10 @@ fn parse(output: &str) -> std::result::Result<Features, String> {
     })
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::FenceAgentEnv as Place;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,7 +260,7 @@ mod tests {
     fn the_built_in_fence_sbd_is_used_unless_sbd_is_installed() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
         let [system, own] = dirs.each_ref().map(|dir| dir.path().join(sbd_check::AGENT));
-        let place = Place {
+        let place = FenceAgentEnv {
             agents: dirs.iter().map(|dir| dir.path().to_owned()).collect(),
             path: String::new(),
             secrets: PathBuf::new(),
@@ -245,9 +268,9 @@ mod tests {
         };
         std::fs::write(&system, "").expect("writable");
         std::fs::write(&own, "").expect("writable");
-        assert_eq!(find(&place, sbd_check::AGENT), Ok(own));
+        assert_eq!(find_agent(&place, sbd_check::AGENT), Ok(own));
         std::fs::write(system.with_file_name("sbd"), "").expect("writable");
-        assert_eq!(find(&place, sbd_check::AGENT), Ok(system));
+        assert_eq!(find_agent(&place, sbd_check::AGENT), Ok(system));
     }
 
     #[test]
@@ -256,7 +279,7 @@ mod tests {
 <resource-agent name="fence_scsi" shortdesc="x"><parameters>
 <parameter name="action"/><parameter name="plug"/><parameter name="port"/></parameters>
 <actions><action name="on" on_target="1" automatic="1"/><action name="off"/></actions></resource-agent>"#;
-        let features = parse(text).expect("agents print such text");
+        let features = parse_features(text).expect("agents print such text");
         assert!(features.plug && features.port && features.unfences);
         assert!(features.on_target.contains("on") && !features.on_target.contains("off"));
         assert_eq!(features.actions.len(), 2);

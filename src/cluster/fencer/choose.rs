@@ -7,16 +7,16 @@ use crate::terms::{NodeName, RscId};
 use super::types::{Action, Capability};
 
 /// The capable devices that each peer reported.
-pub(super) type Answers = BTreeMap<NodeName, Vec<Capability>>;
+pub(super) type PeerCapabilities = BTreeMap<NodeName, Vec<Capability>>;
 
 /// The inputs to the selection.
-pub(super) struct Choice<'a> {
+pub(super) struct PeerSelector<'a> {
     /// The node to fence.
     pub(super) target: &'a NodeName,
     /// The fencing action.
     pub(super) action: Action,
     /// Responses received so far.
-    pub(super) answers: &'a Answers,
+    pub(super) answers: &'a PeerCapabilities,
     /// Peer and device pairs that have failed.
     pub(super) failed: &'a BTreeSet<(NodeName, RscId)>,
     /// Whether all peers have responded.
@@ -25,13 +25,13 @@ pub(super) struct Choice<'a> {
     pub(super) allow_self: bool,
 }
 
-impl Choice<'_> {
+impl PeerSelector<'_> {
     /// Selects a peer for this device, or for any device if none is given.
-    pub(super) fn next(&self, device: Option<&RscId>) -> Option<(NodeName, Capability)> {
+    pub(super) fn select_peer(&self, device: Option<&RscId>) -> Option<(NodeName, Capability)> {
         let mut peers: Vec<(&NodeName, Vec<&Capability>)> = self
             .answers
             .iter()
-            .map(|(peer, all)| (peer, self.usable(peer, all, device)))
+            .map(|(peer, all)| (peer, self.usable_devices(peer, all, device)))
             .filter(|(_, usable)| !usable.is_empty())
             .collect();
         // Peers with more devices first; ties are broken by name.
@@ -68,7 +68,7 @@ impl Choice<'_> {
             .or_else(itself)
     }
 
-    fn usable<'c>(
+    fn usable_devices<'c>(
         &self,
         peer: &NodeName,
         all: &'c [Capability],
@@ -86,7 +86,10 @@ impl Choice<'_> {
 }
 
 /// Returns any peer's response about a device.
-pub(super) fn capability<'a>(answers: &'a Answers, device: &RscId) -> Option<&'a Capability> {
+pub(super) fn find_capability<'a>(
+    answers: &'a PeerCapabilities,
+    device: &RscId,
+) -> Option<&'a Capability> {
     answers.values().flatten().find(|c| c.device == *device)
 }
 
@@ -108,7 +111,7 @@ mod tests {
     }
 
     fn next(
-        answers: &Answers,
+        answers: &PeerCapabilities,
         complete: bool,
         allow_self: bool,
         failed: &[(&str, &str)],
@@ -117,7 +120,7 @@ mod tests {
             .iter()
             .map(|(p, d)| ((*p).into(), (*d).into()))
             .collect();
-        let choice = Choice {
+        let choice = PeerSelector {
             target: &"h1".into(),
             action: Action::Off,
             answers,
@@ -126,14 +129,14 @@ mod tests {
             allow_self,
         };
         choice
-            .next(None)
+            .select_peer(None)
             .map_or("-".into(), |(peer, c)| format!("{peer} {}", c.device))
     }
 
     // rules/cluster §16.5
     #[test]
     fn prefers_verified_peer_then_any_peer_then_target() {
-        let mut answers = Answers::new();
+        let mut answers = PeerCapabilities::new();
         answers.insert("h2".into(), vec![can("a", false), can("b", false)]);
         assert_eq!(
             next(&answers, false, true, &[]),
@@ -144,7 +147,7 @@ mod tests {
         assert_eq!(next(&answers, true, true, &[("h2", "a")]), "h2 b");
         answers.insert("h3".into(), vec![can("b", true)]);
         assert_eq!(next(&answers, false, true, &[]), "h3 b");
-        let mut own = Answers::new();
+        let mut own = PeerCapabilities::new();
         own.insert("h1".into(), vec![can("a", true)]);
         assert_eq!(next(&own, true, true, &[]), "h1 a");
         assert_eq!(next(&own, true, false, &[]), "-");

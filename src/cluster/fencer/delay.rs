@@ -1,16 +1,16 @@
 //! Fencing delays, which break the tie when two nodes try to fence each other.
 //! // rules/cluster §16.4
 
-use super::types::{Action, Delay};
+use super::types::{Action, PriorityDelay};
 
 /// Returns the delay of one run; `random` is an arbitrary random number.
 pub(super) fn delay_ms(
     action: Action,
-    requested: Delay,
+    requested: PriorityDelay,
     (base_ms, max_ms): (u64, u64),
     random: u64,
 ) -> u64 {
-    if !action.kills() || requested == Delay::Disabled {
+    if !action.kills() || requested == PriorityDelay::Disabled {
         return 0;
     }
     let own = if max_ms == 0 {
@@ -20,22 +20,26 @@ pub(super) fn delay_ms(
         let choices = (max_ms - base_ms) / 1000 + 1;
         base_ms + random % choices * 1000
     };
-    own + added_ms(requested)
+    own + priority_delay_ms(requested)
 }
 
 /// Returns the maximum possible delay.
-pub(super) fn longest_ms(action: Action, requested: Delay, (base_ms, max_ms): (u64, u64)) -> u64 {
-    if !action.kills() || requested == Delay::Disabled {
+pub(super) fn max_delay_ms(
+    action: Action,
+    requested: PriorityDelay,
+    (base_ms, max_ms): (u64, u64),
+) -> u64 {
+    if !action.kills() || requested == PriorityDelay::Disabled {
         return 0;
     }
     let own = if max_ms == 0 { base_ms } else { max_ms };
-    own + added_ms(requested)
+    own + priority_delay_ms(requested)
 }
 
-fn added_ms(requested: Delay) -> u64 {
+fn priority_delay_ms(requested: PriorityDelay) -> u64 {
     match requested {
-        Delay::Add(ms) => ms,
-        Delay::None | Delay::Disabled => 0,
+        PriorityDelay::Add(ms) => ms,
+        PriorityDelay::None | PriorityDelay::Disabled => 0,
     }
 }
 
@@ -46,18 +50,21 @@ mod tests {
     #[test]
     fn delays() {
         let off = |requested, own, random| delay_ms(Action::Off, requested, own, random);
-        assert_eq!(off(Delay::None, (2000, 0), 7), 2000);
-        assert_eq!(off(Delay::None, (2000, 5000), 0), 2000);
-        assert_eq!(off(Delay::None, (2000, 5000), 3), 5000);
-        assert_eq!(off(Delay::None, (2000, 5000), 4), 2000);
+        assert_eq!(off(PriorityDelay::None, (2000, 0), 7), 2000);
+        assert_eq!(off(PriorityDelay::None, (2000, 5000), 0), 2000);
+        assert_eq!(off(PriorityDelay::None, (2000, 5000), 3), 5000);
+        assert_eq!(off(PriorityDelay::None, (2000, 5000), 4), 2000);
         assert_eq!(
-            off(Delay::None, (9000, 5000), 4),
+            off(PriorityDelay::None, (9000, 5000), 4),
             5000,
             "base is lowered to max"
         );
-        assert_eq!(off(Delay::Add(1500), (2000, 0), 0), 3500);
-        assert_eq!(off(Delay::Disabled, (2000, 0), 0), 0);
-        assert_eq!(delay_ms(Action::On, Delay::None, (2000, 0), 0), 0);
-        assert_eq!(longest_ms(Action::Reboot, Delay::Add(1), (1, 7000)), 7001);
+        assert_eq!(off(PriorityDelay::Add(1500), (2000, 0), 0), 3500);
+        assert_eq!(off(PriorityDelay::Disabled, (2000, 0), 0), 0);
+        assert_eq!(delay_ms(Action::On, PriorityDelay::None, (2000, 0), 0), 0);
+        assert_eq!(
+            max_delay_ms(Action::Reboot, PriorityDelay::Add(1), (1, 7000)),
+            7001
+        );
     }
 }

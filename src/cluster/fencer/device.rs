@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use crate::terms::{span, text};
 
-use super::types::{Action, Device, Features};
+use super::types::{Action, Device, FenceAgentFeatures};
 use super::{SBD_AGENT, WATCHDOG_AGENT};
 
 /// How to determine whether a device can fence a node (`pcmk_host_check`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Check {
+pub(super) enum HostCheck {
     /// Use the host list or host map.
     StaticList,
     /// Use the agent's `list` output.
@@ -33,40 +33,40 @@ impl Device {
     }
 
     /// Returns the host check, or `None` if it depends on metadata that has not been read yet.
-    pub(super) fn check(&self, features: Option<&Features>) -> Option<Check> {
+    pub(super) fn host_check(&self, features: Option<&FenceAgentFeatures>) -> Option<HostCheck> {
         let named = match self
             .param("pcmk_host_check")
             .map(str::to_ascii_lowercase)
             .as_deref()
         {
-            Some("static-list") => Some(Check::StaticList),
-            Some("dynamic-list") => Some(Check::DynamicList),
-            Some("status") => Some(Check::Status),
-            Some("none") => Some(Check::None),
+            Some("static-list") => Some(HostCheck::StaticList),
+            Some("dynamic-list") => Some(HostCheck::DynamicList),
+            Some("status") => Some(HostCheck::Status),
+            Some("none") => Some(HostCheck::None),
             _ => None,
         };
         let lists = ["pcmk_host_list", "pcmk_host_map"];
         let fixed = || lists.iter().any(|name| self.param(name).is_some());
-        if let Some(check) = named.or_else(|| fixed().then_some(Check::StaticList)) {
+        if let Some(check) = named.or_else(|| fixed().then_some(HostCheck::StaticList)) {
             return Some(check);
         }
         let can = |action: &str| features.map(|features| features.actions.contains(action));
         Some(match (can("list")?, can("status")?) {
-            (true, _) => Check::DynamicList,
-            (_, true) => Check::Status,
-            _ => Check::None,
+            (true, _) => HostCheck::DynamicList,
+            (_, true) => HostCheck::Status,
+            _ => HostCheck::None,
         })
     }
 
     /// Whether no host check is configured, so that falling back to another one is allowed.
-    pub(super) fn check_is_default(&self) -> bool {
+    pub(super) fn has_default_host_check(&self) -> bool {
         self.param("pcmk_host_check").is_none()
     }
 
     /// Whether the host list or host map contains the node.
-    pub(super) fn names(&self, target: &str) -> bool {
+    pub(super) fn has_host(&self, target: &str) -> bool {
         let same = |name: &String| name.eq_ignore_ascii_case(target);
-        hosts(self.param("pcmk_host_list").unwrap_or_default())
+        parse_host_list(self.param("pcmk_host_list").unwrap_or_default())
             .iter()
             .any(same)
             || self.host_map().keys().any(same)
@@ -74,7 +74,7 @@ impl Device {
 
     /// Returns the nodes in the host list and host map.
     pub fn fixed_targets(&self) -> Vec<String> {
-        let mut names = hosts(self.param("pcmk_host_list").unwrap_or_default());
+        let mut names = parse_host_list(self.param("pcmk_host_list").unwrap_or_default());
         let mapped = self.host_map().into_keys();
         names.extend(mapped);
         names.sort();
@@ -85,7 +85,7 @@ impl Device {
     /// `pcmk_host_map`: node to plug.
     fn host_map(&self) -> BTreeMap<String, String> {
         let text = self.param("pcmk_host_map").unwrap_or_default();
-        pairs(text).collect()
+        parse_node_values(text).collect()
     }
 
     /// Returns the device's name for the node.
@@ -107,7 +107,7 @@ impl Device {
 
     /// Whether its `status` action reports a node's power. A fabric device reports access to storage,
     /// and the others observe nothing.
-    pub(super) fn reports_power(&self, features: &Features) -> bool {
+    pub(super) fn reports_power(&self, features: &FenceAgentFeatures) -> bool {
         let is_fabric = self.provides_unfencing
             || self.param("provides") == Some("unfencing")
             || features.unfences
@@ -119,7 +119,11 @@ impl Device {
     }
 
     /// Returns the action to run: a device that cannot reboot uses `off`. // rules/cluster §16.3
-    pub(super) fn effective(&self, action: Action, features: Option<&Features>) -> Action {
+    pub(super) fn effective_action(
+        &self,
+        action: Action,
+        features: Option<&FenceAgentFeatures>,
+    ) -> Action {
         let named = self.action_param("reboot", "action").is_some();
         let can = features.is_none_or(|features| features.actions.contains("reboot"));
         if action == Action::Reboot && !named && !can {
@@ -136,7 +140,7 @@ impl Device {
     }
 
     /// Returns the total number of attempts.
-    pub(super) fn tries(&self, action: &str) -> u32 {
+    pub(super) fn max_attempts(&self, action: &str) -> u32 {
         let tries = self.action_param(action, "retries").and_then(text::integer);
         tries
             .and_then(|tries| u32::try_from(tries).ok())
@@ -161,18 +165,18 @@ impl Device {
     /// `pcmk_delay_base` and `pcmk_delay_max` for a target, in milliseconds.
     pub(super) fn delays_ms(&self, target: &str) -> (u64, u64) {
         let base = self.param("pcmk_delay_base").unwrap_or_default();
-        let listed = pairs(base).find(|(node, _)| node.eq_ignore_ascii_case(target));
+        let listed = parse_node_values(base).find(|(node, _)| node.eq_ignore_ascii_case(target));
         let base = span::ms_or_zero(Some(listed.as_ref().map_or(base, |(_, value)| value)));
         let max = span::ms_or_zero(self.param("pcmk_delay_max"));
         (base, max)
     }
 
     /// Returns the action name and the agent's input lines. // rules/cluster §16.3
-    pub(super) fn input(
+    pub(super) fn agent_input(
         &self,
         action: &str,
         target: Option<&str>,
-        features: Option<&Features>,
+        features: Option<&FenceAgentFeatures>,
     ) -> (String, Vec<(String, String)>) {
         let word = self
             .action_param(action, "action")
@@ -194,17 +198,16 @@ impl Device {
                 host_argument = Some(name.to_owned());
             }
         }
-        let rest = self
-            .params
-            .iter()
-            .filter(|(name, _)| passed_on(name) && Some(name.as_str()) != host_argument.as_deref());
+        let rest = self.params.iter().filter(|(name, _)| {
+            is_agent_parameter(name) && Some(name.as_str()) != host_argument.as_deref()
+        });
         lines.extend(rest.map(|(name, value)| (name.clone(), value.clone())));
         (word, lines)
     }
 }
 
 /// Whether a parameter is passed to the agent rather than consumed by the fencer.
-fn passed_on(name: &str) -> bool {
+fn is_agent_parameter(name: &str) -> bool {
     let ours = matches!(
         name,
         "action" | "provides" | "stonith-timeout" | "crm_feature_set"
@@ -214,7 +217,7 @@ fn passed_on(name: &str) -> bool {
 
 /// `NODE:VALUE` or `NODE=VALUE`, separated by `;`, blank or tab. A backslash escapes the next
 /// character, except before a letter or digit, where it is literal (`DOMAIN\guest`).
-fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
+fn parse_node_values(text: &str) -> impl Iterator<Item = (String, String)> {
     let mut entries = Vec::new();
     let (mut name, mut field) = (None, String::new());
     let mut chars = text.chars().peekable();
@@ -236,7 +239,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
 }
 
 /// Names in `pcmk_host_list` and in the output of `list`. // rules/cluster §16.2
-pub(super) fn hosts(text: &str) -> Vec<String> {
+pub(super) fn parse_host_list(text: &str) -> Vec<String> {
     let lines = text
         .lines()
         .filter(|line| !line.contains("invalid") && !line.contains("variable"));
@@ -272,9 +275,9 @@ mod tests {
 
     #[test]
     fn parses_host_lists() {
-        assert_eq!(hosts("a, b;c d\\ne"), ["a", "b", "c", "d", "e"]);
+        assert_eq!(parse_host_list("a, b;c d\\ne"), ["a", "b", "c", "d", "e"]);
         assert_eq!(
-            hosts("1,node-1.x on\ninvalid x\nh2:off"),
+            parse_host_list("1,node-1.x on\ninvalid x\nh2:off"),
             ["1", "node-1.x", "h2"]
         );
     }
@@ -282,11 +285,11 @@ mod tests {
     #[test]
     fn maps_and_aliases() {
         let device = example("f", &[("pcmk_host_map", "h1:1,2;h2=x h3:3")]);
-        assert!(device.names("H1") && device.names("h3") && !device.names("h4"));
+        assert!(device.has_host("H1") && device.has_host("h3") && !device.has_host("h4"));
         assert_eq!(device.alias("h1"), "1,2");
         assert_eq!(device.alias("h2"), "x");
         assert_eq!(device.alias("h9"), "h9");
-        assert_eq!(device.check(None), Some(Check::StaticList));
+        assert_eq!(device.host_check(None), Some(HostCheck::StaticList));
     }
 
     #[test]
@@ -300,33 +303,36 @@ mod tests {
 
     #[test]
     fn default_host_check_follows_agent_capabilities() {
-        let features = |actions: &[&str]| Features {
+        let features = |actions: &[&str]| FenceAgentFeatures {
             actions: actions.iter().map(|action| (*action).to_owned()).collect(),
-            ..Features::default()
+            ..FenceAgentFeatures::default()
         };
         let device = example("f", &[]);
-        assert_eq!(device.check(None), None);
+        assert_eq!(device.host_check(None), None);
         assert_eq!(
-            device.check(Some(&features(&["list", "status"]))),
-            Some(Check::DynamicList)
+            device.host_check(Some(&features(&["list", "status"]))),
+            Some(HostCheck::DynamicList)
         );
         assert_eq!(
-            device.check(Some(&features(&["status"]))),
-            Some(Check::Status)
+            device.host_check(Some(&features(&["status"]))),
+            Some(HostCheck::Status)
         );
-        assert_eq!(device.check(Some(&features(&[]))), Some(Check::None));
+        assert_eq!(
+            device.host_check(Some(&features(&[]))),
+            Some(HostCheck::None)
+        );
         let named = example("f", &[("pcmk_host_check", "none"), ("pcmk_host_list", "a")]);
-        assert_eq!(named.check(None), Some(Check::None));
+        assert_eq!(named.host_check(None), Some(HostCheck::None));
     }
 
     #[test]
     fn builds_agent_input() {
-        let features = Features {
+        let features = FenceAgentFeatures {
             plug: true,
-            ..Features::default()
+            ..FenceAgentFeatures::default()
         };
         let show = |device: &Device, action: &str| {
-            let (_, lines) = device.input(action, Some("h1"), Some(&features));
+            let (_, lines) = device.agent_input(action, Some("h1"), Some(&features));
             lines
                 .iter()
                 .map(|(n, v)| format!("{n}={v}"))

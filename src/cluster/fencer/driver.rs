@@ -13,12 +13,12 @@ use crate::clock::{self, Mono};
 use crate::counts;
 use crate::terms::{NodeName, Term};
 
-use super::agent::{self, Place};
+use super::agent::{self, FenceAgentEnv};
 use super::machine::Machine;
 use super::step::Now;
 use super::types::{
-    Action, AgentRun, Effect, Event, Failure, Message, OpId, Outcome, Question, Record, Reply,
-    Request, RunId, Ticket,
+    Action, AgentRun, Effect, Event, Failure, FencerToolRequest, Message, OpId, Outcome, Record,
+    Reply, Request, RunId, Ticket,
 };
 
 /// Fencer configuration.
@@ -27,12 +27,12 @@ pub struct Config {
     /// This node.
     pub node: NodeName,
     /// Paths and environment for agents.
-    pub place: Place,
+    pub place: FenceAgentEnv,
 }
 
 /// A request from the fencer to the daemon.
 #[derive(Debug)]
-pub enum Out {
+pub enum FencerOutput {
     /// A message for another node's fencer. A delivery failure returns as [`Event::Unreachable`].
     Send(NodeName, Message),
     /// Fencing requested on this node has finished.
@@ -56,7 +56,7 @@ pub enum Out {
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    tools: Arc<Tools>,
+    tools: Arc<PendingReplies>,
     history: watch::Receiver<Arc<Vec<Record>>>,
 }
 
@@ -76,9 +76,9 @@ impl Handle {
     }
 
     /// Sends a tool's request. Returns `None` if the daemon is shutting down.
-    pub async fn ask(&self, question: Question) -> Option<Reply> {
+    pub async fn ask(&self, question: FencerToolRequest) -> Option<Reply> {
         let (answer, answered) = oneshot::channel();
-        let ticket = self.tools.wait(answer);
+        let ticket = self.tools.register(answer);
         self.events
             .send(Event::Asked(ticket, question))
             .await
@@ -99,10 +99,10 @@ impl Handle {
 
 /// Tool requests awaiting a reply.
 #[derive(Debug, Default)]
-struct Tools(Mutex<(Ticket, BTreeMap<Ticket, oneshot::Sender<Reply>>)>);
+struct PendingReplies(Mutex<(Ticket, BTreeMap<Ticket, oneshot::Sender<Reply>>)>);
 
-impl Tools {
-    fn wait(&self, answer: oneshot::Sender<Reply>) -> Ticket {
+impl PendingReplies {
+    fn register(&self, answer: oneshot::Sender<Reply>) -> Ticket {
         let mut waiting = self.0.lock().expect("no panic while held");
         waiting.0 += 1;
         let ticket = waiting.0;
@@ -110,7 +110,7 @@ impl Tools {
         ticket
     }
 
-    fn answer(&self, ticket: Ticket, reply: Reply) {
+    fn reply(&self, ticket: Ticket, reply: Reply) {
         let mut waiting = self.0.lock().expect("no panic while held");
         if let Some(tool) = waiting.1.remove(&ticket) {
             // The tool may have disconnected.
@@ -120,7 +120,7 @@ impl Tools {
 }
 
 /// Capacity of the event queue. Senders wait when it is full.
-const QUEUE: usize = 1024;
+const EVENT_QUEUE_CAPACITY: usize = 1024;
 
 /// Starts the fencer and returns a receiver for its requests to the daemon. That channel is
 /// unbounded: it holds a few messages per operation and peer, and the loop must not block on the
@@ -131,12 +131,12 @@ const QUEUE: usize = 1024;
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
-) -> (Handle, mpsc::UnboundedReceiver<Out>) {
-    let (events, inbox) = mpsc::channel(QUEUE);
+) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) {
+    let (events, inbox) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
     let (show, history) = watch::channel(Arc::default());
-    let tools = Arc::new(Tools::default());
-    let shell = Shell {
+    let tools = Arc::new(PendingReplies::default());
+    let shell = FencerDriver {
         node: config.node.clone(),
         began: BTreeMap::new(),
         machine: Machine::new(config.node, rand::random()),
@@ -159,27 +159,27 @@ pub fn start_with_term(
 }
 
 /// Starts a fencer that learns of terms only from [`Event::TermSeen`] and from requests.
-pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) {
     start_with_term(config, Arc::default())
 }
 
-struct Shell {
+struct FencerDriver {
     node: NodeName,
     /// Start times of the open operations that this node owns.
     began: BTreeMap<OpId, Mono>,
     machine: Machine,
     newest: Arc<AtomicU64>,
-    tools: Arc<Tools>,
+    tools: Arc<PendingReplies>,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     reading: BTreeSet<String>,
     /// Kills a running agent.
     kills: BTreeMap<RunId, oneshot::Sender<()>>,
-    out: mpsc::UnboundedSender<Out>,
+    out: mpsc::UnboundedSender<FencerOutput>,
     show: watch::Sender<Arc<Vec<Record>>>,
-    place: Arc<Place>,
+    place: Arc<FenceAgentEnv>,
 }
 
-impl Shell {
+impl FencerDriver {
     async fn run(mut self, mut inbox: mpsc::Receiver<Event>) {
         loop {
             let now = Mono::now();
@@ -220,9 +220,9 @@ impl Shell {
         for effect in effects {
             changed |= effect == Effect::Changed;
             if let Effect::Ended(record) = &effect {
-                self.count(record);
+                self.record_metrics(record);
             }
-            self.carry_out(effect);
+            self.perform_effect(effect);
         }
         if changed {
             let history = self.machine.history();
@@ -238,7 +238,7 @@ impl Shell {
     }
 
     /// Updates the metrics for an operation that this node owns, whichever node ran the device.
-    fn count(&mut self, record: &Record) {
+    fn record_metrics(&mut self, record: &Record) {
         let began = self.began.remove(&record.op);
         if record.origin != self.node || record.action == Action::On {
             return;
@@ -251,18 +251,18 @@ impl Shell {
         }
     }
 
-    fn carry_out(&mut self, effect: Effect) {
+    fn perform_effect(&mut self, effect: Effect) {
         let out = match effect {
             Effect::Run(run, call) => return self.start_agent(run, call),
             Effect::Kill(run) => return self.kill_agent(run),
-            Effect::PoweredOff(node) => Out::PoweredOff(node),
+            Effect::PoweredOff(node) => FencerOutput::PoweredOff(node),
             Effect::ReadFeatures(agent) => return self.read_features(agent),
-            Effect::Send(to, message) => Out::Send(to, message),
-            Effect::Done(request, op, outcome) => Out::Done(request, op, outcome),
-            Effect::Ended(record) => Out::Ended(record),
-            Effect::DeviceDone { call, result } => Out::DeviceDone { call, result },
-            Effect::Panic(why) => Out::Panic(why),
-            Effect::Reply(ticket, reply) => return self.tools.answer(ticket, reply),
+            Effect::Send(to, message) => FencerOutput::Send(to, message),
+            Effect::Done(request, op, outcome) => FencerOutput::Done(request, op, outcome),
+            Effect::Ended(record) => FencerOutput::Ended(record),
+            Effect::DeviceDone { call, result } => FencerOutput::DeviceDone { call, result },
+            Effect::Panic(why) => FencerOutput::Panic(why),
+            Effect::Reply(ticket, reply) => return self.tools.reply(ticket, reply),
             Effect::Changed => return,
         };
         // A closed channel means that the daemon is going down.
@@ -317,6 +317,10 @@ async fn sleep(wait: Option<Duration>) {
         None => std::future::pending().await,
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::FencerOutput as Out;
 
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use crate::terms::NodeName;
 use super::types::{OpId, Record, State};
 
 /// Number of entries above which the older half of the completed ones is dropped.
-const MOST: usize = 500;
+const MAX_HISTORY_ENTRIES: usize = 500;
 
 /// All known operations.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(super) struct History {
 
 impl History {
     /// Stores a record from its owner. Returns true if the operation is newly completed.
-    pub(super) fn take(&mut self, record: Record) -> bool {
+    pub(super) fn store(&mut self, record: Record) -> bool {
         let open = |state: State| matches!(state, State::Querying | State::Executing);
         let known = self.records.get(&record.op);
         // A completed operation is final; late updates are ignored.
@@ -28,12 +28,16 @@ impl History {
         let ended = !open(record.state);
         self.changes += 1;
         self.records.insert(record.op.clone(), record);
-        self.bound();
+        self.trim();
         ended
     }
 
     /// Fails the open operations of owners that have left, and returns them.
-    pub(super) fn owners_left(&mut self, present: &BTreeSet<NodeName>, now_ms: i64) -> Vec<Record> {
+    pub(super) fn fail_orphaned(
+        &mut self,
+        present: &BTreeSet<NodeName>,
+        now_ms: i64,
+    ) -> Vec<Record> {
         let mut failed = Vec::new();
         for record in self.records.values_mut() {
             let open = matches!(record.state, State::Querying | State::Executing);
@@ -64,7 +68,7 @@ impl History {
     }
 
     /// Returns a counter that increases with every change.
-    pub(super) fn changes(&self) -> u64 {
+    pub(super) fn revision(&self) -> u64 {
         self.changes
     }
 
@@ -77,8 +81,8 @@ impl History {
         });
     }
 
-    fn bound(&mut self) {
-        if self.records.len() <= MOST {
+    fn trim(&mut self) {
+        if self.records.len() <= MAX_HISTORY_ENTRIES {
             return;
         }
         let mut ended: Vec<(Option<i64>, OpId)> = self
@@ -121,12 +125,12 @@ mod tests {
     #[test]
     fn completion_is_final_and_history_is_bounded() {
         let mut history = History::default();
-        assert!(!history.take(record("a", 1, State::Querying)));
-        assert!(history.take(record("a", 1, State::Done)));
-        assert!(!history.take(record("a", 1, State::Executing)));
+        assert!(!history.store(record("a", 1, State::Querying)));
+        assert!(history.store(record("a", 1, State::Done)));
+        assert!(!history.store(record("a", 1, State::Executing)));
         assert_eq!(history.all()[0].state, State::Done);
         for number in 2..=501 {
-            history.take(record("a", number, State::Failed));
+            history.store(record("a", number, State::Failed));
         }
         assert_eq!(history.all().len(), 251);
         assert_eq!(history.all()[0].op.number, 251);
@@ -135,8 +139,8 @@ mod tests {
     #[test]
     fn open_operations_of_lost_owner_fail() {
         let mut history = History::default();
-        history.take(record("a", 1, State::Executing));
-        let failed = history.owners_left(&BTreeSet::from(["b".into()]), 9);
+        history.store(record("a", 1, State::Executing));
+        let failed = history.fail_orphaned(&BTreeSet::from(["b".into()]), 9);
         assert_eq!(failed.len(), 1);
         // The record already had completion time 1, which is kept.
         assert_eq!(failed[0].completed_ms, Some(1));

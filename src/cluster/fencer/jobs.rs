@@ -15,47 +15,48 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeName, RscId, Term};
 
 use super::delay;
-use super::device::{Check, hosts};
+use super::device::{HostCheck, parse_host_list};
 use super::operation::WATCHDOG_AGENT;
 use super::sbd_check;
-use super::step::{Now, Out};
+use super::step::{Now, StepOutput};
 use super::types::{
-    Action, AgentRun, Answer, AskId, Capability, Delay, Device, DeviceCall, DeviceVerb, Effect,
-    Failure, Features, Life, Message, OpId, PeerRun, Query, Reply, RunId, Target, Ticket,
+    Action, AgentRun, Capability, Device, DeviceCall, DeviceQuery, DeviceRunRequest, DeviceVerb,
+    Effect, Failure, FenceAgentFeatures, FencerIncarnation, FencerResponse, Message, OpId,
+    PeerRequestId, PriorityDelay, Reply, RunId, Target, Ticket,
 };
 
 /// How long the output of `list` is cached.
-const LIST_GOOD_MS: u64 = 60_000;
+const LIST_CACHE_TTL_MS: u64 = 60_000;
 /// Initial and maximum backoff before retrying a metadata read.
-const METADATA_AGAIN_MS: (u64, u64) = (10_000, 160_000);
+const METADATA_BACKOFF_MS: (u64, u64) = (10_000, 160_000);
 /// An attempt that ends after this percentage of the timeout is not retried.
 const RETRY_WITHIN_PERCENT: u64 = 70;
 /// Initial and maximum backoff before a retry. It doubles with each failure.
-const RETRY_PAUSE_MS: (u64, u64) = (1_000, 8_000);
-/// How many cancellations are remembered for a [`PeerRun`] that they may have overtaken.
-const CANCELLATIONS_KEPT: usize = 64;
+const RETRY_BACKOFF_MS: (u64, u64) = (1_000, 8_000);
+/// How many cancellations are remembered for a [`DeviceRunRequest`] that they may have overtaken.
+const MAX_CANCELLATIONS: usize = 64;
 
 /// The local fence devices and their jobs.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
     /// The fencer incarnation in which device capabilities are offered.
-    pub(super) life: Life,
+    pub(super) life: FencerIncarnation,
     /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
     /// slot.
     pub(super) slots: BTreeMap<NodeName, (u64, Disks)>,
-    devices: BTreeMap<RscId, Known>,
-    features: BTreeMap<String, Option<Features>>,
+    devices: BTreeMap<RscId, RegisteredDevice>,
+    features: BTreeMap<String, Option<FenceAgentFeatures>>,
     /// Metadata reads that are in progress (no retry time) or scheduled for a retry.
-    reading: BTreeMap<String, Reading>,
+    reading: BTreeMap<String, MetadataRead>,
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
-    cancelled: VecDeque<(OpId, AskId)>,
+    cancelled: VecDeque<(OpId, PeerRequestId)>,
     power: BTreeMap<NodeName, power::PowerQuery>,
     next: u64,
 }
 
 #[derive(Debug)]
-struct Known {
+struct RegisteredDevice {
     device: Device,
     configured: bool,
     by_hand: bool,
@@ -65,7 +66,7 @@ struct Known {
 }
 
 #[derive(Debug)]
-struct Reading {
+struct MetadataRead {
     again_at: Option<Mono>,
     wait_ms: u64,
 }
@@ -73,7 +74,7 @@ struct Reading {
 #[derive(Debug)]
 struct OpenQuery {
     from: NodeName,
-    query: Query,
+    query: DeviceQuery,
     /// Deadline for a partial response: one hung device must not prevent the use of the others.
     until: Mono,
     /// Devices whose capability is still unknown.
@@ -88,7 +89,7 @@ struct Job {
     device: RscId,
     action: String,
     target: Option<NodeName>,
-    kind: Kind,
+    kind: JobKind,
     timeout_ms: u64,
     not_before: Mono,
     tries_left: u32,
@@ -101,11 +102,11 @@ struct Job {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Kind {
+enum JobKind {
     Fence {
         to: NodeName,
         op: OpId,
-        ask: AskId,
+        ask: PeerRequestId,
         term: Option<Term>,
     },
     Call {
@@ -116,7 +117,7 @@ enum Kind {
     Asked(Ticket),
 }
 
-enum Verdict {
+enum HostCheckResult {
     Yes,
     No,
     List,
@@ -126,7 +127,7 @@ enum Verdict {
 
 impl Jobs {
     /// Creates an empty job set for this fencer incarnation.
-    pub(super) fn of(life: Life) -> Self {
+    pub(super) fn for_incarnation(life: FencerIncarnation) -> Self {
         Self {
             life,
             ..Self::default()
@@ -134,31 +135,31 @@ impl Jobs {
     }
 
     /// Applies a change to the configured devices.
-    pub(super) fn configure(&mut self, devices: Vec<Device>, out: &mut Out) {
+    pub(super) fn configure(&mut self, devices: Vec<Device>, out: &mut StepOutput) {
         self.devices
             .values_mut()
             .for_each(|known| known.configured = false);
         for device in devices {
             self.register(device, out).configured = true;
         }
-        self.devices.retain(|_, known| known.is_wanted());
+        self.devices.retain(|_, known| known.is_in_use());
     }
 
     /// Registers a device manually.
-    pub(super) fn register_by_hand(&mut self, device: Device, out: &mut Out) {
+    pub(super) fn register_manually(&mut self, device: Device, out: &mut StepOutput) {
         self.register(device, out).by_hand = true;
     }
 
     /// Removes a manual registration. A configured device stays.
-    pub(super) fn deregister_by_hand(&mut self, device: &RscId) {
+    pub(super) fn deregister_manually(&mut self, device: &RscId) {
         if let Some(known) = self.devices.get_mut(device) {
             known.by_hand = false;
         }
-        self.devices.retain(|_, known| known.is_wanted());
+        self.devices.retain(|_, known| known.is_in_use());
     }
 
     /// Returns the names of all devices.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(super) fn device_names(&self) -> Vec<String> {
         self.devices.keys().map(ToString::to_string).collect()
     }
 
@@ -168,7 +169,7 @@ impl Jobs {
     }
 
     /// Queues a device action requested by a tool.
-    pub(super) fn ask(
+    pub(super) fn queue_tool_action(
         &mut self,
         now: Now,
         device: RscId,
@@ -181,54 +182,59 @@ impl Jobs {
         };
         let limits = (
             known.device.timeout_ms(action, requested_ms),
-            known.device.tries(action),
+            known.device.max_attempts(action),
         );
-        self.push(now, device, action, None, Kind::Asked(ticket), limits);
+        self.push(now, device, action, None, JobKind::Asked(ticket), limits);
     }
 
-    fn register(&mut self, device: Device, out: &mut Out) -> &mut Known {
-        self.want_features(&device.agent, out);
+    fn register(&mut self, device: Device, out: &mut StepOutput) -> &mut RegisteredDevice {
+        self.request_features(&device.agent, out);
         let id = device.id.clone();
         let known = self
             .devices
             .entry(id)
-            .or_insert_with(|| Known::new(device.clone()));
+            .or_insert_with(|| RegisteredDevice::new(device.clone()));
         if known.device != device {
             // The definition changed, so the cached state of the old device is invalid.
-            *known = Known {
+            *known = RegisteredDevice {
                 started: known.started,
                 by_hand: known.by_hand,
-                ..Known::new(device)
+                ..RegisteredDevice::new(device)
             };
         }
         known
     }
 
-    fn want_features(&mut self, agent: &str, out: &mut Out) {
+    fn request_features(&mut self, agent: &str, out: &mut StepOutput) {
         let known = self.features.get(agent).is_some_and(Option::is_some);
         if !known && !self.reading.contains_key(agent) {
-            let reading = Reading {
+            let reading = MetadataRead {
                 again_at: None,
-                wait_ms: METADATA_AGAIN_MS.0,
+                wait_ms: METADATA_BACKOFF_MS.0,
             };
             self.reading.insert(agent.to_owned(), reading);
-            out.effect(Effect::ReadFeatures(agent.to_owned()));
+            out.push_effect(Effect::ReadFeatures(agent.to_owned()));
         }
     }
 
     /// Handles the result of a metadata read.
-    pub(super) fn features(&mut self, now: Now, agent: String, features: Option<Features>) {
+    pub(super) fn on_features_read(
+        &mut self,
+        now: Now,
+        agent: String,
+        features: Option<FenceAgentFeatures>,
+    ) {
         if features.is_some() {
             self.reading.remove(&agent);
         } else if let Some(reading) = self.reading.get_mut(&agent) {
             reading.again_at = Some(now.mono.plus(reading.wait_ms));
-            reading.wait_ms = (reading.wait_ms * 2).min(METADATA_AGAIN_MS.1);
+            reading.wait_ms = (reading.wait_ms * 2).min(METADATA_BACKOFF_MS.1);
         }
         self.features.insert(agent, features);
     }
 
     /// Starts a capability query from a fencer.
-    pub(super) fn query(&mut self, now: Now, from: NodeName, query: Query) {
+    pub(super) fn start_query(&mut self, now: Now, from: NodeName, query: DeviceQuery) {
         self.queries.push(OpenQuery {
             from,
             until: now.mono.plus(query.timeout_ms.max(1_000)),
@@ -241,19 +247,28 @@ impl Jobs {
     }
 
     /// Queues a fencing job requested by a fencer.
-    pub(super) fn fence(&mut self, now: Now, from: NodeName, run: PeerRun, out: &mut Out) {
+    pub(super) fn queue_fencing(
+        &mut self,
+        now: Now,
+        from: NodeName,
+        run: DeviceRunRequest,
+        out: &mut StepOutput,
+    ) {
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
-            let answer = Answer::Ran(Err(Failure::withdrawn()));
+            let answer = FencerResponse::Ran(Err(Failure::withdrawn()));
             return out.send(&from, Message::Answer(run.ask, answer));
         }
         let Some(known) = self.devices.get(&run.device) else {
             let failure =
                 Failure::Failed(format!("No device configured for target '{}'", run.target));
-            out.send(&from, Message::Answer(run.ask, Answer::Ran(Err(failure))));
+            out.send(
+                &from,
+                Message::Answer(run.ask, FencerResponse::Ran(Err(failure))),
+            );
             return;
         };
         let device = &known.device;
-        let action = device.effective(run.action, self.features_of(device));
+        let action = device.effective_action(run.action, self.features_of(device));
         let delays = device.delays_ms(run.target.as_str());
         let delay = delay::delay_ms(run.action, run.delay, delays, now.random);
         if delay > 0 {
@@ -264,9 +279,9 @@ impl Jobs {
             device: run.device,
             action: word.to_owned(),
             timeout_ms: device.timeout_ms(word, run.timeout_ms),
-            tries_left: device.tries(word),
+            tries_left: device.max_attempts(word),
             target: Some(run.target),
-            kind: Kind::Fence {
+            kind: JobKind::Fence {
                 to: from,
                 op: run.op,
                 ask: run.ask,
@@ -281,7 +296,7 @@ impl Jobs {
     }
 
     /// Handles a start, stop or monitor of a device from the local executor.
-    pub(super) fn call(&mut self, now: Now, call: DeviceCall, out: &mut Out) {
+    pub(super) fn on_device_call(&mut self, now: Now, call: DeviceCall, out: &mut StepOutput) {
         let id = call.device.id.clone();
         let known = self.devices.get_mut(&id);
         let answer = match call.verb {
@@ -294,7 +309,7 @@ impl Jobs {
                     known.started = false;
                     known.verified = false;
                 }
-                self.devices.retain(|_, known| known.is_wanted());
+                self.devices.retain(|_, known| known.is_in_use());
                 Some(0)
             }
             // The watchdog device has no agent to run.
@@ -312,7 +327,7 @@ impl Jobs {
             }
         };
         if let Some(rc) = answer {
-            out.effect(Effect::DeviceDone {
+            out.push_effect(Effect::DeviceDone {
                 call: call.call,
                 result: Ok(rc),
             });
@@ -320,8 +335,8 @@ impl Jobs {
         }
         let device = &self.devices[&id].device;
         let timeout_ms = device.timeout_ms("monitor", call.timeout_ms);
-        let tries_left = device.tries("monitor");
-        let kind = Kind::Call { call: call.call };
+        let tries_left = device.max_attempts("monitor");
+        let kind = JobKind::Call { call: call.call };
         self.push(now, id, "monitor", None, kind, (timeout_ms, tries_left));
     }
 
@@ -331,7 +346,7 @@ impl Jobs {
         device: RscId,
         action: &str,
         target: Option<NodeName>,
-        kind: Kind,
+        kind: JobKind,
         (timeout_ms, tries_left): (u64, u32),
     ) {
         self.jobs.push(Job {
@@ -351,16 +366,16 @@ impl Jobs {
 
     /// Drops fencing jobs of older terms that have not started, and disables retries for running
     /// ones: the node may have rejoined since. // rules/safety S4
-    pub(super) fn term_seen(&mut self, newest: Term, out: &mut Out) {
+    pub(super) fn on_term_seen(&mut self, newest: Term, out: &mut StepOutput) {
         self.jobs.retain_mut(|job| match &job.kind {
-            Kind::Fence {
+            JobKind::Fence {
                 to,
                 ask,
                 term: Some(term),
                 ..
             } if *term < newest => {
                 if job.run.is_none() {
-                    out.send(to, Message::Answer(*ask, Answer::OldTerm(newest)));
+                    out.send(to, Message::Answer(*ask, FencerResponse::OldTerm(newest)));
                 }
                 job.tries_left = 1;
                 job.run.is_some()
@@ -370,13 +385,18 @@ impl Jobs {
     }
 
     /// Drops a fencing job whose agent is not running. A running agent is not retried.
-    pub(super) fn cancel(&mut self, operation: &OpId, request: AskId, out: &mut Out) {
-        self.cancelled.truncate(CANCELLATIONS_KEPT - 1);
+    pub(super) fn cancel(
+        &mut self,
+        operation: &OpId,
+        request: PeerRequestId,
+        out: &mut StepOutput,
+    ) {
+        self.cancelled.truncate(MAX_CANCELLATIONS - 1);
         self.cancelled.push_front((operation.clone(), request));
         self.jobs.retain_mut(|job| match &job.kind {
-            Kind::Fence { to, op, ask, .. } if op == operation && *ask == request => {
+            JobKind::Fence { to, op, ask, .. } if op == operation && *ask == request => {
                 if job.run.is_none() {
-                    let answer = Answer::Ran(Err(Failure::withdrawn()));
+                    let answer = FencerResponse::Ran(Err(Failure::withdrawn()));
                     out.send(to, Message::Answer(*ask, answer));
                 }
                 job.tries_left = 1;
@@ -387,30 +407,30 @@ impl Jobs {
     }
 
     /// Handles an agent's exit.
-    pub(super) fn ended(
+    pub(super) fn on_agent_exit(
         &mut self,
         now: Now,
         run: RunId,
         result: Result<i32, Failure>,
         output: &str,
-        out: &mut Out,
+        out: &mut StepOutput,
     ) {
         let Some(at) = self.jobs.iter().position(|job| job.run == Some(run)) else {
-            return self.power_run_ended(now, run, &result, output);
+            return self.on_power_agent_exit(now, run, &result, output);
         };
         let job = &self.jobs[at];
         let result = match (&job.kind, result) {
             // For `status`, exit codes 1 and 2 are valid results.
-            (Kind::Status, result) => result,
-            (_, Ok(0)) if self.went_blind(at) => {
+            (JobKind::Status, result) => result,
+            (_, Ok(0)) if self.has_target_lost_disks(at) => {
                 let why =
                     "the node is alive and has lost access to the disk that holds its poison pill";
                 Err(Failure::Failed(why.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
             // The device responds and reports its outlet as off, which is just when it is needed.
-            (Kind::Call { .. }, Ok(STATUS_OFF)) => Ok(0),
-            (_, Ok(code)) => Err(Failure::Failed(failed_text(job, code, output))),
+            (JobKind::Call { .. }, Ok(EXIT_POWERED_OFF)) => Ok(0),
+            (_, Ok(code)) => Err(Failure::Failed(format_failure_reason(job, code, output))),
             (_, Err(Failure::TimedOut(_))) if seeded(Bug::FenceTimeoutIsSuccess) => Ok(0),
             (_, Err(failure)) => Err(failure),
         };
@@ -422,13 +442,13 @@ impl Jobs {
         if may_again
             && job.tries_left > 1
             && used * 100 < job.timeout_ms * RETRY_WITHIN_PERCENT
-            && !matches!(job.kind, Kind::List)
+            && !matches!(job.kind, JobKind::List)
         {
             let job = &mut self.jobs[at];
             let pause_ms = job
                 .pause
-                .map_or(RETRY_PAUSE_MS.0, |(_, ms)| ms * 2)
-                .min(RETRY_PAUSE_MS.1);
+                .map_or(RETRY_BACKOFF_MS.0, |(_, ms)| ms * 2)
+                .min(RETRY_BACKOFF_MS.1);
             // A short timeout must leave time for the attempt itself.
             let longest_ms = (job.timeout_ms - used) / 4;
             job.pause = Some((now.mono.plus(pause_ms.min(longest_ms)), pause_ms));
@@ -442,17 +462,17 @@ impl Jobs {
 
     /// Whether an SBD job's success is void because its target has since reported that it no longer
     /// reads the shared disks.
-    fn went_blind(&self, job: usize) -> bool {
+    fn has_target_lost_disks(&self, job: usize) -> bool {
         let Job { device, ends, .. } = &self.jobs[job];
         let known = self.devices.get(device);
         let by_disk = known.is_some_and(|known| known.device.agent == sbd_check::AGENT);
         let said = ends
             .as_ref()
-            .map(|target| (target.life, self.slot_of(&target.node)));
+            .map(|target| (target.life, self.sbd_slot(&target.node)));
         by_disk && said.is_some_and(|(life, now)| now == (life, Disks::NONE))
     }
 
-    fn slot_of(&self, node: &NodeName) -> (u64, Disks) {
+    fn sbd_slot(&self, node: &NodeName) -> (u64, Disks) {
         let same = |known: &&NodeName| known.as_str().eq_ignore_ascii_case(node.as_str());
         let known = self.slots.keys().find(same);
         known.map_or((0, Disks::NONE), |known| self.slots[known])
@@ -464,39 +484,42 @@ impl Jobs {
         job: Job,
         result: Result<i32, Failure>,
         output: &str,
-        out: &mut Out,
+        out: &mut StepOutput,
     ) {
         match job.kind {
-            Kind::Fence { to, ask, .. } => {
-                out.send(&to, Message::Answer(ask, Answer::Ran(result.map(|_| ()))));
+            JobKind::Fence { to, ask, .. } => {
+                out.send(
+                    &to,
+                    Message::Answer(ask, FencerResponse::Ran(result.map(|_| ()))),
+                );
             }
-            Kind::Call { call } => {
+            JobKind::Call { call } => {
                 if let Some(known) = self.devices.get_mut(&job.device) {
                     known.verified = result.is_ok();
                 }
-                out.effect(Effect::DeviceDone { call, result });
+                out.push_effect(Effect::DeviceDone { call, result });
             }
-            Kind::Asked(ticket) => {
+            JobKind::Asked(ticket) => {
                 let reply = match result {
-                    Ok(_) if job.action == "list" => Reply::Names(hosts(output)),
+                    Ok(_) if job.action == "list" => Reply::Names(parse_host_list(output)),
                     Ok(_) => Reply::Done,
                     Err(failure) => Reply::Failed(failure),
                 };
-                out.effect(Effect::Reply(ticket, reply));
+                out.push_effect(Effect::Reply(ticket, reply));
             }
-            Kind::List => {
+            JobKind::List => {
                 let Some(known) = self.devices.get_mut(&job.device) else {
                     return;
                 };
                 if result.is_ok() {
-                    known.listed = Some((now.mono, hosts(output)));
+                    known.listed = Some((now.mono, parse_host_list(output)));
                     return;
                 }
                 for query in &mut self.queries {
                     query.list_failed.insert(job.device.clone());
                 }
             }
-            Kind::Status => {
+            JobKind::Status => {
                 let able = matches!(result, Ok(0 | 2));
                 for query in &mut self.queries {
                     if Some(&query.query.target) == job.target.as_ref() {
@@ -508,7 +531,7 @@ impl Jobs {
     }
 
     /// Answers completed queries and starts ready jobs.
-    pub(super) fn settle(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn advance(&mut self, now: Now, out: &mut StepOutput) {
         let again: Vec<String> = self
             .reading
             .iter_mut()
@@ -520,27 +543,27 @@ impl Jobs {
             .collect();
         again
             .into_iter()
-            .for_each(|agent| out.effect(Effect::ReadFeatures(agent)));
+            .for_each(|agent| out.push_effect(Effect::ReadFeatures(agent)));
         self.answer_queries(now, out);
         self.advance_power_queries(now, out);
-        self.begin_ready(now, out);
+        self.start_ready_jobs(now, out);
     }
 
-    fn answer_queries(&mut self, now: Now, out: &mut Out) {
+    fn answer_queries(&mut self, now: Now, out: &mut StepOutput) {
         let mut queries = std::mem::take(&mut self.queries);
         for query in &mut queries {
             for id in query.open.clone() {
-                let verdict = self.verdict(now, query, &id);
-                let status = matches!(verdict, Verdict::Status);
+                let verdict = self.check_host(now, query, &id);
+                let status = matches!(verdict, HostCheckResult::Status);
                 match verdict {
-                    Verdict::Yes => query.able.push(id.clone()),
-                    Verdict::No => {}
-                    Verdict::Wait => continue,
-                    Verdict::List | Verdict::Status => {
+                    HostCheckResult::Yes => query.able.push(id.clone()),
+                    HostCheckResult::No => {}
+                    HostCheckResult::Wait => continue,
+                    HostCheckResult::List | HostCheckResult::Status => {
                         let (kind, action) = if status {
-                            (Kind::Status, "status")
+                            (JobKind::Status, "status")
                         } else {
-                            (Kind::List, "list")
+                            (JobKind::List, "list")
                         };
                         let target = status.then(|| query.query.target.clone());
                         let same = |job: &Job| {
@@ -549,7 +572,7 @@ impl Jobs {
                         if !self.jobs.iter().any(same) {
                             let device = &self.devices[&id].device;
                             let timeout_ms = device.timeout_ms(action, query.query.timeout_ms);
-                            let tries = device.tries(action);
+                            let tries = device.max_attempts(action);
                             self.push(now, id, action, target, kind, (timeout_ms, tries));
                         }
                         continue;
@@ -559,7 +582,7 @@ impl Jobs {
             }
         }
         let is_done = |query: &OpenQuery| {
-            query.open.is_empty() || query.helps_in_part() && query.until <= now.mono
+            query.open.is_empty() || query.allows_partial_response() && query.until <= now.mono
         };
         let (done, open) = queries.into_iter().partition(is_done);
         self.queries = open;
@@ -569,53 +592,59 @@ impl Jobs {
                 .able
                 .iter()
                 .filter_map(|id| self.capability(id, &query.query));
-            let answer = Answer::Capable(self.life, able.collect());
+            let answer = FencerResponse::Capable(self.life, able.collect());
             out.send(&query.from, Message::Answer(query.query.ask, answer));
         }
     }
 
-    fn verdict(&self, now: Now, query: &OpenQuery, id: &RscId) -> Verdict {
+    fn check_host(&self, now: Now, query: &OpenQuery, id: &RscId) -> HostCheckResult {
         let Some(known) = self.devices.get(id) else {
-            return Verdict::No;
+            return HostCheckResult::No;
         };
         let (device, target) = (&known.device, query.query.target.as_str());
         let features = self.features_of(device);
-        let yes = |yes| if yes { Verdict::Yes } else { Verdict::No };
-        let check = device.check(features);
-        if check == Some(Check::StaticList) && !device.names(target) {
-            return Verdict::No;
+        let yes = |yes| {
+            if yes {
+                HostCheckResult::Yes
+            } else {
+                HostCheckResult::No
+            }
+        };
+        let check = device.host_check(features);
+        if check == Some(HostCheck::StaticList) && !device.has_host(target) {
+            return HostCheckResult::No;
         }
         // The metadata determines the action, the host argument and who may run the device.
         if !self.features.contains_key(&device.agent) {
-            return Verdict::Wait;
+            return HostCheckResult::Wait;
         }
         let Some(check) = check else {
             // An agent whose metadata cannot be read fences no node.
-            return Verdict::No;
+            return HostCheckResult::No;
         };
         let status = || match query.status.get(id) {
             Some(able) => yes(*able),
-            None => Verdict::Status,
+            None => HostCheckResult::Status,
         };
         match check {
-            Check::StaticList | Check::None => Verdict::Yes,
-            Check::Status => status(),
-            Check::DynamicList => {
+            HostCheck::StaticList | HostCheck::None => HostCheckResult::Yes,
+            HostCheck::Status => status(),
+            HostCheck::DynamicList => {
                 let lists = |names: &[String]| yes(device.is_listed(target, names));
                 let fails = query.list_failed.contains(id);
                 match &known.listed {
-                    Some((at, names)) if fails || now.mono.since(*at) < LIST_GOOD_MS => {
+                    Some((at, names)) if fails || now.mono.since(*at) < LIST_CACHE_TTL_MS => {
                         lists(names)
                     }
-                    _ if !fails => Verdict::List,
-                    _ if device.check_is_default() => status(),
-                    _ => Verdict::No,
+                    _ if !fails => HostCheckResult::List,
+                    _ if device.has_default_host_check() => status(),
+                    _ => HostCheckResult::No,
                 }
             }
         }
     }
 
-    fn capability(&self, id: &RscId, query: &Query) -> Option<Capability> {
+    fn capability(&self, id: &RscId, query: &DeviceQuery) -> Option<Capability> {
         let known = self.devices.get(id)?;
         let device = &known.device;
         let features = self.features_of(device);
@@ -623,7 +652,7 @@ impl Jobs {
         let delays = device.delays_ms(query.target.as_str());
         let all = [Action::Off, Action::Reboot, Action::On];
         let timeout = |action: Action| {
-            let word = device.effective(action, features).as_str();
+            let word = device.effective_action(action, features).as_str();
             device.timeout_ms(word, query.timeout_ms)
         };
         Some(Capability {
@@ -631,7 +660,12 @@ impl Jobs {
             verified: known.verified,
             timeout_ms: all.map(|action| (action, timeout(action))).into(),
             delay_ms: all
-                .map(|action| (action, delay::longest_ms(action, Delay::None, delays)))
+                .map(|action| {
+                    (
+                        action,
+                        delay::max_delay_ms(action, PriorityDelay::None, delays),
+                    )
+                })
                 .into(),
             unfences: device.provides_unfencing || features.is_some_and(|f| f.unfences),
             supports_on: can("on"),
@@ -640,15 +674,15 @@ impl Jobs {
         })
     }
 
-    fn features_of(&self, device: &Device) -> Option<&Features> {
+    fn features_of(&self, device: &Device) -> Option<&FenceAgentFeatures> {
         self.features.get(&device.agent).and_then(Option::as_ref)
     }
 
-    fn begin_ready(&mut self, now: Now, out: &mut Out) {
-        self.drop_late(now, out);
+    fn start_ready_jobs(&mut self, now: Now, out: &mut StepOutput) {
+        self.fail_expired_jobs(now, out);
         // Fencing has priority over other jobs for the device.
         let mut order: Vec<usize> = (0..self.jobs.len()).collect();
-        order.sort_by_key(|at| !matches!(self.jobs[*at].kind, Kind::Fence { .. }));
+        order.sort_by_key(|at| !matches!(self.jobs[*at].kind, JobKind::Fence { .. }));
         for at in order {
             let job = &self.jobs[at];
             if job.run.is_some() || job.ready_at() > now.mono {
@@ -668,11 +702,11 @@ impl Jobs {
             }
             let target = job.target.as_ref().map(NodeName::as_str);
             let features = self.features_of(&known.device);
-            let (action, input) = known.device.input(&job.action, target, features);
+            let (action, input) = known.device.agent_input(&job.action, target, features);
             let agent = known.device.agent.clone();
-            let is_end = matches!(job.kind, Kind::Fence { .. }) && job.action != "on";
+            let is_end = matches!(job.kind, JobKind::Fence { .. }) && job.action != "on";
             let ends = job.target.clone().filter(|_| is_end).map(|node| {
-                let (life, disks) = self.slot_of(&node);
+                let (life, disks) = self.sbd_slot(&node);
                 Target { node, life, disks }
             });
             let job = &mut self.jobs[at];
@@ -680,7 +714,7 @@ impl Jobs {
             let began = *job.began.get_or_insert(now.mono);
             // The requester waits 20% longer than the device's timeout, measured from its request.
             let left = match job.kind {
-                Kind::Fence { .. } => {
+                JobKind::Fence { .. } => {
                     let until = job.not_before.plus(job.timeout_ms * 6 / 5);
                     until.since(now.mono)
                 }
@@ -692,7 +726,7 @@ impl Jobs {
             let used = now.mono.since(began);
             let timeout_ms = job.timeout_ms.saturating_sub(used).min(left).max(1);
             let device = job.device.clone();
-            out.effect(Effect::Run(
+            out.push_effect(Effect::Run(
                 run,
                 AgentRun {
                     agent,
@@ -704,14 +738,14 @@ impl Jobs {
                 },
             ));
         }
-        self.drop_orphans(out);
+        self.fail_orphaned_jobs(out);
     }
 
     /// Fails fencing jobs that waited too long for their device. The requester has moved on to
     /// another node, and the target may have rejoined.
-    fn drop_late(&mut self, now: Now, out: &mut Out) {
+    fn fail_expired_jobs(&mut self, now: Now, out: &mut StepOutput) {
         let is_late = |job: &mut Job| {
-            let fences = matches!(job.kind, Kind::Fence { .. });
+            let fences = matches!(job.kind, JobKind::Fence { .. });
             fences && job.run.is_none() && now.mono >= job.not_before.plus(job.timeout_ms)
         };
         let late: Vec<Job> = self.jobs.extract_if(.., is_late).collect();
@@ -722,25 +756,25 @@ impl Jobs {
     }
 
     /// Fails the queued jobs of removed devices.
-    fn drop_orphans(&mut self, out: &mut Out) {
+    fn fail_orphaned_jobs(&mut self, out: &mut StepOutput) {
         let devices = &self.devices;
         let orphan = |job: &mut Job| job.run.is_none() && !devices.contains_key(&job.device);
         for job in self.jobs.extract_if(.., orphan) {
             let failure = Failure::Failed(format!("device '{}' was removed", job.device));
             match job.kind {
-                Kind::Fence { to, ask, .. } => {
-                    out.send(&to, Message::Answer(ask, Answer::Ran(Err(failure))));
+                JobKind::Fence { to, ask, .. } => {
+                    out.send(&to, Message::Answer(ask, FencerResponse::Ran(Err(failure))));
                 }
-                Kind::Call { call } => {
-                    out.effect(Effect::DeviceDone {
+                JobKind::Call { call } => {
+                    out.push_effect(Effect::DeviceDone {
                         call,
                         result: Err(failure),
                     });
                 }
-                Kind::Asked(ticket) => {
-                    out.effect(Effect::Reply(ticket, Reply::Failed(failure)));
+                JobKind::Asked(ticket) => {
+                    out.push_effect(Effect::Reply(ticket, Reply::Failed(failure)));
                 }
-                Kind::List | Kind::Status => {}
+                JobKind::List | JobKind::Status => {}
             }
         }
     }
@@ -752,7 +786,10 @@ impl Jobs {
             .iter()
             .filter(|job| job.run.is_none() && job.ready_at() > now);
         let reading = self.reading.values().filter_map(|reading| reading.again_at);
-        let queries = self.queries.iter().filter(|query| query.helps_in_part());
+        let queries = self
+            .queries
+            .iter()
+            .filter(|query| query.allows_partial_response());
         let queries = queries.map(|query| query.until);
         let times = waiting.map(Job::ready_at).chain(reading);
         times.chain(queries).min()
@@ -768,14 +805,14 @@ impl Job {
 impl OpenQuery {
     /// Whether a partial response is useful. An empty one would mean that there is no device, and
     /// unfencing needs all devices.
-    fn helps_in_part(&self) -> bool {
+    fn allows_partial_response(&self) -> bool {
         !self.able.is_empty() && self.query.action != Action::On
     }
 }
 
-impl Known {
+impl RegisteredDevice {
     /// Whether the device is configured, started or registered manually.
-    fn is_wanted(&self) -> bool {
+    fn is_in_use(&self) -> bool {
         self.configured || self.started || self.by_hand
     }
 
@@ -793,18 +830,18 @@ impl Known {
 
 const NOT_RUNNING: i32 = 7;
 /// Exit code with which a fence agent reports that a node is powered off.
-const STATUS_OFF: i32 = 2;
+const EXIT_POWERED_OFF: i32 = 2;
 
 /// How much of a failed agent's output goes into the reason: the last lines, and characters of each.
-const REASON_LINES: usize = 3;
-const REASON_LINE_CHARS: usize = 200;
+const MAX_REASON_LINES: usize = 3;
+const MAX_REASON_LINE_CHARS: usize = 200;
 
-fn failed_text(job: &Job, code: i32, output: &str) -> String {
+fn format_failure_reason(job: &Job, code: i32, output: &str) -> String {
     let lines = output.lines().map(str::trim);
     // fence-agents print this hint after the cause.
     let lines = lines.filter(|line| !line.is_empty() && !line.contains("Please use '-h'"));
-    let shorten = |line: &str| line.chars().take(REASON_LINE_CHARS).collect();
-    let mut last: Vec<String> = lines.rev().take(REASON_LINES).map(shorten).collect();
+    let shorten = |line: &str| line.chars().take(MAX_REASON_LINE_CHARS).collect();
+    let mut last: Vec<String> = lines.rev().take(MAX_REASON_LINES).map(shorten).collect();
     last.reverse();
     let said = last.join("; ");
     let said = if said.is_empty() {

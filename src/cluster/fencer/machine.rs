@@ -10,18 +10,18 @@ use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
 use super::jobs::Jobs;
-use super::operation::{A_HUMAN, Operation, WATCHDOG};
-use super::step::{Now, Out};
-use super::tool_requests::Tools;
+use super::operation::{A_HUMAN, Operation, WATCHDOG_DEVICE};
+use super::step::{Now, StepOutput};
+use super::tool_requests::ToolRequests;
 use super::topology::{self, NodeAttributes};
 use super::types::{
-    Action, Answer, AskId, Command, Delay, Effect, Event, Failure, Level, Life, Message, Notice,
-    OpId, Outcome, Record, Request, State,
+    Action, Command, Effect, Event, Failure, FencerIncarnation, FencerResponse, Level, Message,
+    OpId, OperationUpdate, Outcome, PeerRequestId, PriorityDelay, Record, Request, State,
 };
 
 /// [`Request::client`] of the operations that [`Event::Withdraw`] cancels: those that fence an
 /// unresponsive node.
-const FOR_SILENCE: [&str; 2] = ["coordinator", "two-node"];
+const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = ["coordinator", "two-node"];
 
 /// The fencer of one node.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub struct Machine {
     pub(super) jobs: Jobs,
     operations: Vec<Operation>,
     pub(super) history: History,
-    pub(super) tools: Tools,
+    pub(super) tools: ToolRequests,
     next_op: u64,
     next_ask: u64,
 }
@@ -56,10 +56,10 @@ impl Machine {
             attributes: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
             renewing: BTreeSet::new(),
-            jobs: Jobs::of(Life(incarnation)),
+            jobs: Jobs::for_incarnation(FencerIncarnation(incarnation)),
             operations: Vec::new(),
             history: History::default(),
-            tools: Tools::default(),
+            tools: ToolRequests::default(),
             next_op: 0,
             next_ask: 0,
         }
@@ -69,30 +69,30 @@ impl Machine {
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         let me = self.me.clone();
         let (mut own, mut next_ask) = (VecDeque::new(), self.next_ask);
-        let mut out = Out {
+        let mut out = StepOutput {
             me: &me,
             effects,
             own: &mut own,
             next_ask: &mut next_ask,
         };
-        let (known, term) = (self.history.changes(), self.newest);
-        self.take(now, event, &mut out);
+        let (known, term) = (self.history.revision(), self.newest);
+        self.handle_event(now, event, &mut out);
         loop {
-            self.jobs.settle(now, &mut out);
+            self.jobs.advance(now, &mut out);
             for operation in &mut self.operations {
                 let target = &operation.request.target;
                 operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
-                operation.settle(now, &mut out);
+                operation.advance(now, &mut out);
             }
-            self.end_operations(now, &mut out);
+            self.finish_operations(now, &mut out);
             let Some(message) = out.own.pop_front() else {
                 break;
             };
-            self.message(now, me.clone(), message, &mut out);
+            self.on_message(now, me.clone(), message, &mut out);
         }
-        self.tell_gathered(now, &mut out);
-        if self.history.changes() != known {
-            out.effect(Effect::Changed);
+        self.reply_with_history(now, &mut out);
+        if self.history.revision() != known {
+            out.push_effect(Effect::Changed);
         }
         self.next_ask = next_ask;
         self.assert_invariants(term);
@@ -129,10 +129,10 @@ impl Machine {
         self.history.visible()
     }
 
-    fn take(&mut self, now: Now, event: Event, out: &mut Out) {
+    fn handle_event(&mut self, now: Now, event: Event, out: &mut StepOutput) {
         match event {
-            Event::Command(command) => self.command(now, *command, out),
-            Event::Asked(ticket, question) => self.asked(now, ticket, question, out),
+            Event::Command(command) => self.on_command(now, *command, out),
+            Event::Asked(ticket, question) => self.on_tool_request(now, ticket, question, out),
             Event::Configured {
                 devices,
                 levels,
@@ -146,8 +146,8 @@ impl Machine {
                 self.jobs.slots = slots;
                 self.jobs.configure(devices, out);
             }
-            Event::Peers(peers) => self.peers_changed(now, peers, out),
-            Event::TermSeen(term) => self.term_seen(term, out),
+            Event::Peers(peers) => self.on_peers_changed(now, peers, out),
+            Event::TermSeen(term) => self.on_term_seen(term, out),
             Event::LeaseLost => self.jobs.life = self.jobs.life.next(),
             Event::QueryPower(target) => {
                 if !same_node(&target, &self.me) && self.jobs.may_query_power(now, &target) {
@@ -157,34 +157,34 @@ impl Machine {
             }
             Event::Withdraw(target) => self.withdraw(now, &target, out),
             Event::Renewing(nodes) => self.renewing = nodes,
-            Event::Message(from, message) => self.message(now, from, message, out),
+            Event::Message(from, message) => self.on_message(now, from, message, out),
             Event::Unreachable(peer) => {
                 self.operations
                     .iter_mut()
-                    .for_each(|op| op.unreachable(&peer));
-                self.tools.told(&peer);
+                    .for_each(|op| op.on_peer_unreachable(&peer));
+                self.tools.mark_peer_done(&peer);
             }
             Event::Ended {
                 run,
                 result,
                 output,
             } => {
-                self.jobs.ended(now, run, result, &output, out);
+                self.jobs.on_agent_exit(now, run, result, &output, out);
             }
-            Event::Features(agent, features) => self.jobs.features(now, agent, features),
+            Event::Features(agent, features) => self.jobs.on_features_read(now, agent, features),
             Event::Tick => {}
         }
     }
 
-    fn command(&mut self, now: Now, command: Command, out: &mut Out) {
+    fn on_command(&mut self, now: Now, command: Command, out: &mut StepOutput) {
         match command {
             Command::Fence(request) => self.fence(now, request, out),
             Command::Confirm { target, client } => self.confirm(now, target, client, out),
-            Command::Device(call) => self.jobs.call(now, call, out),
+            Command::Device(call) => self.jobs.on_device_call(now, call, out),
         }
     }
 
-    fn fence(&mut self, now: Now, request: Request, out: &mut Out) {
+    fn fence(&mut self, now: Now, request: Request, out: &mut StepOutput) {
         if let Some(term) = request.term {
             if term < self.newest && !seeded(Bug::OldFenceAccepted) {
                 let failure = Failure::OldTerm {
@@ -195,19 +195,19 @@ impl Machine {
                     delegate: None,
                     result: Err(failure),
                 };
-                let id = self.new_id();
-                out.effect(Effect::Done(request, id, outcome));
+                let id = self.allocate_op_id();
+                out.push_effect(Effect::Done(request, id, outcome));
                 return;
             }
-            self.term_seen(term, out);
+            self.on_term_seen(term, out);
         }
-        if let Some(record) = self.just_done(now, &request) {
+        if let Some(record) = self.recent_success(now, &request) {
             tracing::info!(target = %request.target, op = %record.op, "skipping fencing: the node was fenced within the tolerance period");
             let outcome = Outcome {
                 delegate: record.delegate,
                 result: Ok(()),
             };
-            out.effect(Effect::Done(request, record.op, outcome));
+            out.push_effect(Effect::Done(request, record.op, outcome));
             return;
         }
         let same = |op: &&mut Operation| {
@@ -217,10 +217,10 @@ impl Machine {
         };
         if let Some(running) = self.operations.iter_mut().find(same) {
             tracing::info!(target = %request.target, op = %running.id, "fencing request merged into an operation in progress");
-            running.join(request);
+            running.merge_request(request);
             return;
         }
-        let id = self.new_id();
+        let id = self.allocate_op_id();
         tracing::info!(
             target = %request.target, action = %request.action, client = request.client, op = %id,
             "fencing operation started"
@@ -240,13 +240,14 @@ impl Machine {
         topology::levels_for(target, &levels, &self.attributes)
     }
 
-    fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut Out) {
+    fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut StepOutput) {
         self.jobs.cancel_power_query(target, out);
         for op in &mut self.operations {
             let mut requests = std::iter::once(&op.request).chain(&op.waiters);
             if same_node(&op.request.target, target)
                 && op.request.action.kills()
-                && requests.all(|request| FOR_SILENCE.contains(&request.client.as_str()))
+                && requests
+                    .all(|request| UNRESPONSIVE_NODE_CLIENT.contains(&request.client.as_str()))
             {
                 op.withdraw(now, out);
             }
@@ -254,7 +255,7 @@ impl Machine {
     }
 
     /// Returns a successful operation that is recent enough to satisfy this request.
-    fn just_done(&self, now: Now, request: &Request) -> Option<Record> {
+    fn recent_success(&self, now: Now, request: &Request) -> Option<Record> {
         let young = |record: &Record| {
             let age = now.wall_ms - record.completed_ms.unwrap_or(0);
             u64::try_from(age).is_ok_and(|age| age < request.tolerance_ms)
@@ -267,7 +268,7 @@ impl Machine {
         })
     }
 
-    fn new_id(&mut self) -> OpId {
+    fn allocate_op_id(&mut self) -> OpId {
         self.next_op += 1;
         OpId {
             owner: self.me.clone(),
@@ -277,11 +278,11 @@ impl Machine {
     }
 
     /// Handles an operator's confirmation that the node is down.
-    fn confirm(&mut self, now: Now, target: NodeName, client: String, out: &mut Out) {
+    fn confirm(&mut self, now: Now, target: NodeName, client: String, out: &mut StepOutput) {
         let mut any = false;
         for op in &mut self.operations {
             if op.request.target == target && op.request.action.kills() && op.end.is_none() {
-                op.confirmed();
+                op.on_manual_confirmation();
                 any = true;
             }
         }
@@ -293,20 +294,20 @@ impl Machine {
             target,
             action: Action::Off,
             timeout_ms: 0,
-            delay: Delay::None,
+            delay: PriorityDelay::None,
             client,
             allow_self: false,
             tag: A_HUMAN.to_owned(),
             tolerance_ms: 0,
         };
-        let id = self.new_id();
+        let id = self.allocate_op_id();
         let nobody = BTreeSet::new();
         let mut operation = Operation::begin(now, id, request, &nobody, Vec::new(), 0, out);
-        operation.confirmed();
+        operation.on_manual_confirmation();
         self.operations.push(operation);
     }
 
-    fn peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut Out) {
+    fn on_peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut StepOutput) {
         let all = self.history.all();
         // Peers know the history from before this daemon started.
         let first = self.peers.len() == 1;
@@ -322,104 +323,117 @@ impl Machine {
         for gone in self.peers.difference(&peers) {
             self.operations
                 .iter_mut()
-                .for_each(|op| op.unreachable(gone));
+                .for_each(|op| op.on_peer_unreachable(gone));
         }
         self.peers = peers;
         self.peers.insert(self.me.clone());
-        for record in self.history.owners_left(&self.peers, now.wall_ms) {
+        for record in self.history.fail_orphaned(&self.peers, now.wall_ms) {
             // Only the leader sees which nodes have left, so notify the others.
-            self.tell_all(&record, out);
-            out.effect(Effect::Ended(record));
+            self.broadcast(&record, out);
+            out.push_effect(Effect::Ended(record));
         }
     }
 
-    fn term_seen(&mut self, term: Term, out: &mut Out) {
+    fn on_term_seen(&mut self, term: Term, out: &mut StepOutput) {
         if term <= self.newest || seeded(Bug::OldFenceAccepted) {
             return;
         }
         self.newest = term;
-        self.jobs.term_seen(term, out);
+        self.jobs.on_term_seen(term, out);
         for op in &mut self.operations {
             if op.request.term.is_some_and(|old| old < term) && op.end.is_none() {
-                op.old_term(term);
+                op.fail_for_stale_term(term);
             }
         }
     }
 
-    fn message(&mut self, now: Now, from: NodeName, message: Message, out: &mut Out) {
+    fn on_message(&mut self, now: Now, from: NodeName, message: Message, out: &mut StepOutput) {
         match message {
             Message::Query(query) => {
-                if self.refused(&from, query.ask, query.term, out) {
+                if self.reject_if_stale_term(&from, query.ask, query.term, out) {
                     return;
                 }
                 // The target is queried only for its incarnation, and no device lookup may delay
                 // that.
                 if query.target == self.me && query.action.kills() {
-                    let answer = Answer::Capable(self.jobs.life, Vec::new());
+                    let answer = FencerResponse::Capable(self.jobs.life, Vec::new());
                     return out.send(&from, Message::Answer(query.ask, answer));
                 }
-                self.jobs.query(now, from, query);
+                self.jobs.start_query(now, from, query);
             }
             Message::Run(run) => {
-                if self.refused(&from, run.ask, run.term, out) {
+                if self.reject_if_stale_term(&from, run.ask, run.term, out) {
                     return;
                 }
                 if run.life != self.jobs.life && from != self.me {
                     // The request was delayed in transit, and its sender has replanned since.
                     let text =
                         "the peer's fencer restarted or lost its lease after offering its devices";
-                    let answer = Answer::Ran(Err(Failure::Failed(text.to_owned())));
+                    let answer = FencerResponse::Ran(Err(Failure::Failed(text.to_owned())));
                     return out.send(&from, Message::Answer(run.ask, answer));
                 }
-                if run.device.as_str() == WATCHDOG && run.target == self.me && run.action.kills() {
-                    out.effect(Effect::Panic(format!(
+                if run.device.as_str() == WATCHDOG_DEVICE
+                    && run.target == self.me
+                    && run.action.kills()
+                {
+                    out.push_effect(Effect::Panic(format!(
                         "fenced by {} through the watchdog",
                         run.op
                     )));
                     return;
                 }
-                self.jobs.fence(now, from, run, out);
+                self.jobs.queue_fencing(now, from, run, out);
             }
             Message::Answer(ask, answer) => {
-                if let Answer::OldTerm(term) = answer {
-                    self.term_seen(term, out);
+                if let FencerResponse::OldTerm(term) = answer {
+                    self.on_term_seen(term, out);
                 }
-                if let Answer::Capable(_, devices) = &answer
-                    && self.tools.able(ask, devices, out)
+                if let FencerResponse::Capable(_, devices) = &answer
+                    && self.tools.on_capabilities(ask, devices, out)
                 {
                     return;
                 }
                 self.operations
                     .iter_mut()
-                    .any(|op| op.answer(now, &from, ask, &answer));
+                    .any(|op| op.on_response(now, &from, ask, &answer));
             }
             Message::Notice(notice) => {
                 if let Some(ask) = notice.cancel {
                     self.jobs.cancel(&notice.record.op, ask, out);
                 }
-                self.learn(notice.record, out);
+                self.on_peer_record(notice.record, out);
             }
             Message::History(all) => {
-                all.into_iter().for_each(|record| self.recall(record));
-                self.tools.told(&from);
+                all.into_iter()
+                    .for_each(|record| self.store_synced_record(record));
+                self.tools.mark_peer_done(&from);
             }
             Message::Want => out.send(&from, Message::History(self.history.all())),
             Message::Cleanup(target) => self.history.cleanup(target.as_ref()),
         }
     }
 
-    fn refused(&mut self, from: &NodeName, ask: AskId, term: Option<Term>, out: &mut Out) -> bool {
+    fn reject_if_stale_term(
+        &mut self,
+        from: &NodeName,
+        ask: PeerRequestId,
+        term: Option<Term>,
+        out: &mut StepOutput,
+    ) -> bool {
         let Some(term) = term else { return false };
         if term < self.newest {
-            out.send(from, Message::Answer(ask, Answer::OldTerm(self.newest)));
+            out.send(
+                from,
+                Message::Answer(ask, FencerResponse::OldTerm(self.newest)),
+            );
             return true;
         }
-        self.term_seen(term, out);
+        self.on_term_seen(term, out);
         false
     }
 
-    fn learn(&mut self, record: Record, out: &mut Out) {
-        if self.is_own(&record) || !self.history.take(record.clone()) || record.is_withdrawn() {
+    fn on_peer_record(&mut self, record: Record, out: &mut StepOutput) {
+        if self.is_own(&record) || !self.history.store(record.clone()) || record.is_withdrawn() {
             return;
         }
         // An operator may have confirmed the fencing on another node. A confirmation of an earlier
@@ -429,16 +443,16 @@ impl Machine {
             let same = op.request.target == record.target && op.request.action.kills();
             let is_later = record.completed_ms.is_some_and(|at| at >= op.begun_ms);
             if same && is_later && op.end.is_none() {
-                op.confirmed();
+                op.on_manual_confirmation();
             }
         }
-        out.effect(Effect::Ended(record));
+        out.push_effect(Effect::Ended(record));
     }
 
     /// Stores a record from history synchronization without notifying listeners again.
-    fn recall(&mut self, record: Record) {
+    fn store_synced_record(&mut self, record: Record) {
         if !self.is_own(&record) {
-            self.history.take(record);
+            self.history.store(record);
         }
     }
 
@@ -447,7 +461,7 @@ impl Machine {
         record.op.owner == self.me && record.op.incarnation == self.incarnation
     }
 
-    fn end_operations(&mut self, now: Now, out: &mut Out) {
+    fn finish_operations(&mut self, now: Now, out: &mut StepOutput) {
         let (ended, open): (Vec<Operation>, Vec<Operation>) = std::mem::take(&mut self.operations)
             .into_iter()
             .partition(|op| op.end.is_some());
@@ -471,26 +485,26 @@ impl Machine {
                 }
             }
             if !record.is_withdrawn() {
-                out.effect(Effect::Ended(record));
+                out.push_effect(Effect::Ended(record));
             }
             for request in std::iter::once(op.request).chain(op.waiters) {
-                out.effect(Effect::Done(request, op.id.clone(), outcome.clone()));
+                out.push_effect(Effect::Done(request, op.id.clone(), outcome.clone()));
             }
         }
     }
 
     /// Adds a record to the local history and sends it to all peers.
-    fn publish(&mut self, record: Record, out: &mut Out) {
-        self.tell_all(&record, out);
-        self.history.take(record);
+    fn publish(&mut self, record: Record, out: &mut StepOutput) {
+        self.broadcast(&record, out);
+        self.history.store(record);
     }
 
-    fn tell_all(&self, record: &Record, out: &mut Out) {
+    fn broadcast(&self, record: &Record, out: &mut StepOutput) {
         for peer in self.peers.iter().filter(|peer| **peer != self.me) {
             let record = record.clone();
             out.send(
                 peer,
-                Message::Notice(Notice {
+                Message::Notice(OperationUpdate {
                     record,
                     cancel: None,
                 }),

@@ -34,11 +34,30 @@ pub use sbd_check::AGENT as SBD_AGENT;
 pub use step::Now;
 pub use tool_requests::NAME;
 pub use types::{
-    Action, AgentRun, Answer, AskId, Capability, Command, Delay, Device, DeviceCall, DeviceVerb,
-    Effect, Event, Failure, Features, Level, LevelTarget, Life, Message, Notice, OpId, Outcome,
-    PeerRun, Query, Question, Record, Reply, Request, RunId, State, Target, Ticket,
+    Action, AgentRun, Capability, Command, Device, DeviceCall, DeviceQuery, DeviceRunRequest,
+    DeviceVerb, Effect, Event, Failure, FenceAgentFeatures, FencerIncarnation, FencerResponse,
+    FencerToolRequest, Level, LevelTarget, Message, OpId, OperationUpdate, Outcome, PeerRequestId,
+    PriorityDelay, Record, Reply, Request, RunId, State, Target, Ticket,
 };
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::DeviceQuery as Query;
+#[doc(hidden)]
+pub use self::DeviceRunRequest as PeerRun;
+#[doc(hidden)]
+pub use self::FenceAgentFeatures as Features;
+#[doc(hidden)]
+pub use self::FencerIncarnation as Life;
+#[doc(hidden)]
+pub use self::FencerResponse as Answer;
+#[doc(hidden)]
+pub use self::FencerToolRequest as Question;
+#[doc(hidden)]
+pub use self::OperationUpdate as Notice;
+#[doc(hidden)]
+pub use self::PeerRequestId as AskId;
+#[doc(hidden)]
+pub use self::PriorityDelay as Delay;
 #[doc(hidden)]
 pub use driver as shell;

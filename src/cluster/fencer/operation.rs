@@ -11,17 +11,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::clock::Mono;
 use crate::terms::{NodeName, RscId};
 
-use super::choose::{Answers, Choice, capability};
-use super::step::{Now, Out};
+use super::choose::{PeerCapabilities, PeerSelector, find_capability};
+use super::step::{Now, StepOutput};
 use super::topology::{self, Step};
 use super::types::{
-    Action, Answer, AskId, Delay, Failure, Life, Message, Notice, OpId, Outcome, PeerRun, Query,
-    Record, Request, State,
+    Action, DeviceQuery, DeviceRunRequest, Failure, FencerIncarnation, FencerResponse, Message,
+    OpId, OperationUpdate, Outcome, PeerRequestId, PriorityDelay, Record, Request, State,
 };
-use super::watchdog::{Progress, Wait};
+use super::watchdog::{WatchdogProgress, WatchdogWait};
 
 /// The built-in device: the node's own watchdog.
-pub(super) const WATCHDOG: &str = "watchdog";
+pub(super) const WATCHDOG_DEVICE: &str = "watchdog";
 
 /// The watchdog device's agent name. No such executable exists. // rules/cluster §16.9
 pub const WATCHDOG_AGENT: &str = "fence_watchdog";
@@ -31,15 +31,15 @@ const MARGIN_PERCENT: u64 = 120;
 
 /// Unfencing immediately follows the configuration change that adds a device, which peers may not
 /// have applied yet. They are queried again this many times, at this interval, before it fails.
-const REQUERIES: u32 = 8;
-const REQUERY_MS: u64 = 250;
+const MAX_REQUERIES: u32 = 8;
+const REQUERY_INTERVAL_MS: u64 = 250;
 
 fn with_margin(ms: u64) -> u64 {
     ms.saturating_mul(MARGIN_PERCENT) / 100
 }
 
-fn query(request: &Request, ask: AskId) -> Message {
-    Message::Query(Query {
+fn query_message(request: &Request, ask: PeerRequestId) -> Message {
+    Message::Query(DeviceQuery {
         ask,
         term: request.term,
         target: request.target.clone(),
@@ -58,10 +58,10 @@ pub(super) struct Operation {
     /// Identical later requests, which get the same result.
     pub(super) waiters: Vec<Request>,
     phase: Phase,
-    answers: Answers,
+    answers: PeerCapabilities,
     /// The fencer incarnation of each peer's response.
-    lives: BTreeMap<NodeName, Life>,
-    unanswered: BTreeMap<NodeName, AskId>,
+    lives: BTreeMap<NodeName, FencerIncarnation>,
+    unanswered: BTreeMap<NodeName, PeerRequestId>,
     query_until: Mono,
     requery_at: Option<Mono>,
     requeries_left: u32,
@@ -69,15 +69,15 @@ pub(super) struct Operation {
     levels: Option<VecDeque<Vec<RscId>>>,
     steps: VecDeque<Step>,
     failed: BTreeSet<(NodeName, RscId)>,
-    current: Option<Current>,
+    current: Option<RunningStep>,
     total_until: Option<Mono>,
     /// The requested delay, which applies only to the first device.
-    delay: Delay,
+    delay: PriorityDelay,
     delegate: Option<NodeName>,
     last: Option<Failure>,
     watchdog_ms: u64,
     /// The query for the target's fencer incarnation, which watchdog self-fencing needs.
-    target_ask: Option<AskId>,
+    target_ask: Option<PeerRequestId>,
     /// The self-fence command has yet to be sent, or is due again.
     self_fence_due: bool,
     /// The target's run lease is still being renewed.
@@ -93,12 +93,12 @@ pub(super) struct Operation {
 enum Phase {
     Querying,
     Executing,
-    Watchdog(Wait),
+    Watchdog(WatchdogWait),
 }
 
 #[derive(Debug)]
-struct Current {
-    ask: AskId,
+struct RunningStep {
+    ask: PeerRequestId,
     peer: NodeName,
     step: Step,
     until: Mono,
@@ -113,7 +113,7 @@ impl Operation {
         peers: &BTreeSet<NodeName>,
         levels: Vec<Vec<RscId>>,
         watchdog_ms: u64,
-        out: &mut Out,
+        out: &mut StepOutput,
     ) -> Self {
         let mut unanswered = BTreeMap::new();
         // A dead node does not respond, so the target is queried only if it may take part.
@@ -125,13 +125,13 @@ impl Operation {
             if is_target && !may_end_itself {
                 continue;
             }
-            let ask = out.next_ask();
+            let ask = out.next_request_id();
             if is_target {
                 target_ask = Some(ask);
             } else {
                 unanswered.insert(peer.clone(), ask);
             }
-            out.send(peer, query(&request, ask));
+            out.send(peer, query_message(&request, ask));
         }
         Self {
             id,
@@ -139,11 +139,11 @@ impl Operation {
             delay: request.delay,
             query_until: now.mono.plus(with_margin(request.timeout_ms)),
             requery_at: None,
-            requeries_left: REQUERIES,
+            requeries_left: MAX_REQUERIES,
             request,
             waiters: Vec::new(),
             phase: Phase::Querying,
-            answers: Answers::new(),
+            answers: PeerCapabilities::new(),
             lives: BTreeMap::new(),
             unanswered,
             levels: (!levels.is_empty()).then(|| levels.into()),
@@ -164,27 +164,27 @@ impl Operation {
     }
 
     /// Handles a peer's response. Returns true if it belongs to this operation.
-    pub(super) fn answer(
+    pub(super) fn on_response(
         &mut self,
         now: Now,
         from: &NodeName,
-        ask: AskId,
-        answer: &Answer,
+        ask: PeerRequestId,
+        answer: &FencerResponse,
     ) -> bool {
         if self.unanswered.get(from) == Some(&ask) {
             self.unanswered.remove(from);
             match answer {
-                Answer::Capable(life, all) => {
+                FencerResponse::Capable(life, all) => {
                     self.lives.insert(from.clone(), *life);
                     self.answers.insert(from.clone(), all.clone());
                 }
-                Answer::OldTerm(newest) => self.old_term(*newest),
-                Answer::Ran(_) => {}
+                FencerResponse::OldTerm(newest) => self.fail_for_stale_term(*newest),
+                FencerResponse::Ran(_) => {}
             }
             return true;
         }
         if self.target_ask == Some(ask) {
-            if let Answer::Capable(life, _) = answer {
+            if let FencerResponse::Capable(life, _) = answer {
                 let known = self.lives.insert(from.clone(), *life);
                 self.self_fence_due |= known != Some(*life);
             }
@@ -198,35 +198,35 @@ impl Operation {
             return false;
         }
         match answer {
-            Answer::Ran(Ok(())) => self.step_done(now),
-            Answer::Ran(Err(failure)) if failure.is_withdrawn() => self.step_cancelled(),
-            Answer::Ran(Err(failure)) => self.step_failed(failure.clone()),
-            Answer::OldTerm(newest) => self.old_term(*newest),
-            Answer::Capable(..) => {}
+            FencerResponse::Ran(Ok(())) => self.on_step_done(now),
+            FencerResponse::Ran(Err(failure)) if failure.is_withdrawn() => self.on_step_cancelled(),
+            FencerResponse::Ran(Err(failure)) => self.on_step_failed(failure.clone()),
+            FencerResponse::OldTerm(newest) => self.fail_for_stale_term(*newest),
+            FencerResponse::Capable(..) => {}
         }
         true
     }
 
     /// Handles a peer that is unreachable or has left.
-    pub(super) fn unreachable(&mut self, peer: &NodeName) {
+    pub(super) fn on_peer_unreachable(&mut self, peer: &NodeName) {
         self.unanswered.remove(peer);
         if self
             .current
             .as_ref()
             .is_some_and(|current| current.peer == *peer)
         {
-            self.step_failed(Failure::Unreachable(peer.clone()));
+            self.on_step_failed(Failure::Unreachable(peer.clone()));
         }
     }
 
     /// Fails the operation because a newer term has begun.
-    pub(super) fn old_term(&mut self, newest: crate::terms::Term) {
+    pub(super) fn fail_for_stale_term(&mut self, newest: crate::terms::Term) {
         let got = self.request.term.unwrap_or(newest);
         self.fail(Failure::OldTerm { got, newest });
     }
 
     /// Completes the operation on an operator's confirmation.
-    pub(super) fn confirmed(&mut self) {
+    pub(super) fn on_manual_confirmation(&mut self) {
         self.end = Some(Outcome {
             delegate: Some(A_HUMAN.to_owned()),
             result: Ok(()),
@@ -234,13 +234,13 @@ impl Operation {
     }
 
     /// Adds an equal request. It needs a result, so an earlier withdrawal no longer applies.
-    pub(super) fn join(&mut self, request: Request) {
+    pub(super) fn merge_request(&mut self, request: Request) {
         self.withdrawn = false;
         self.waiters.push(request);
     }
 
     /// Cancels the operation as far as that is still possible; see [`super::Event::Withdraw`].
-    pub(super) fn withdraw(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn withdraw(&mut self, now: Now, out: &mut StepOutput) {
         if self.end.is_some() || std::mem::replace(&mut self.withdrawn, true) || self.level_begun {
             return;
         }
@@ -249,7 +249,7 @@ impl Operation {
         };
         // Only the node that has the job knows whether its agent is running. Its response ends the
         // step.
-        let notice = Notice {
+        let notice = OperationUpdate {
             record: self.record(now),
             cancel: Some(current.ask),
         };
@@ -257,9 +257,9 @@ impl Operation {
     }
 
     /// Advances the operation as far as possible.
-    pub(super) fn settle(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn advance(&mut self, now: Now, out: &mut StepOutput) {
         if self.end.is_none() {
-            self.time(now);
+            self.check_timeouts(now);
         }
         if self.phase == Phase::Querying && self.end.is_none() {
             if self.requery_at.take_if(|at| *at <= now.mono).is_some() {
@@ -270,7 +270,7 @@ impl Operation {
             }
         }
         while self.phase == Phase::Executing && self.current.is_none() && self.end.is_none() {
-            self.next(now, out);
+            self.start_next_step(now, out);
         }
         if let Phase::Watchdog(wait) = &mut self.phase
             && self.end.is_none()
@@ -279,39 +279,39 @@ impl Operation {
                 self.self_fence_due = true;
                 self.query_target(out);
             }
-            self.tell_target(out);
+            self.send_self_fence(out);
         }
     }
 
     /// Asks the target again for its incarnation, without which it rejects the self-fence command. A
     /// target that has answered and does not renew is left alone: it may have been reset already.
-    fn query_target(&mut self, out: &mut Out) {
+    fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         let is_unanswered = self.target_ask.is_some() && !self.lives.contains_key(target);
         if !self.target_renews && !is_unanswered {
             return;
         }
-        let ask = *self.target_ask.get_or_insert_with(|| out.next_ask());
-        out.send(target, query(&self.request, ask));
+        let ask = *self.target_ask.get_or_insert_with(|| out.next_request_id());
+        out.send(target, query_message(&self.request, ask));
     }
 
     /// Sends the self-fence command. A reachable target must reset immediately, or it would keep
     /// running while considered dead. // rules/cluster §16.9
-    fn tell_target(&mut self, out: &mut Out) {
+    fn send_self_fence(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         if let Some(life) = self.lives.get(target).copied()
             && std::mem::take(&mut self.self_fence_due)
         {
-            let run = PeerRun {
-                ask: out.next_ask(),
+            let run = DeviceRunRequest {
+                ask: out.next_request_id(),
                 term: self.request.term,
                 life,
                 op: self.id.clone(),
-                device: WATCHDOG.into(),
+                device: WATCHDOG_DEVICE.into(),
                 target: target.clone(),
                 action: self.request.action,
                 timeout_ms: self.request.timeout_ms,
-                delay: Delay::None,
+                delay: PriorityDelay::None,
             };
             out.send(target, Message::Run(run));
         }
@@ -349,28 +349,28 @@ impl Operation {
         }
     }
 
-    fn time(&mut self, now: Now) {
+    fn check_timeouts(&mut self, now: Now) {
         if self.total_until.is_some_and(|until| until <= now.mono) {
-            return self.fail(Failure::TimedOut(TOTAL.to_owned()));
+            return self.fail(Failure::TimedOut(TOTAL_TIMEOUT_REASON.to_owned()));
         }
         match self.phase {
             Phase::Querying if self.query_until <= now.mono && !self.unanswered.is_empty() => {
                 self.unanswered.clear();
                 if self.answers.values().all(Vec::is_empty) && self.watchdog_ms == 0 {
-                    self.fail(Failure::TimedOut(NO_REPLY.to_owned()));
+                    self.fail(Failure::TimedOut(NO_REPLY_REASON.to_owned()));
                 }
             }
             Phase::Watchdog(ref mut wait) => match wait.advance(now.mono, self.target_renews) {
-                Progress::Waiting => {}
-                Progress::Reset => self.watchdog_done(now),
-                Progress::StillRenewing => self.fail(Failure::Failed(format!(
+                WatchdogProgress::Waiting => {}
+                WatchdogProgress::Reset => self.on_watchdog_done(now),
+                WatchdogProgress::StillRenewing => self.fail(Failure::Failed(format!(
                     "watchdog fencing of {} failed: the node did not reset itself and still renews \
                      its run lease",
                     self.request.target
                 ))),
             },
             Phase::Executing if self.current.as_ref().is_some_and(|c| c.until <= now.mono) => {
-                self.step_failed(Failure::TimedOut(NO_RESULT.to_owned()));
+                self.on_step_failed(Failure::TimedOut(NO_RESULT_REASON.to_owned()));
             }
             _ => {}
         }
@@ -383,7 +383,7 @@ impl Operation {
             // All devices that unfence the node take part, so all must be known.
             if complete && !self.can_unfence() && self.requeries_left > 0 {
                 self.requeries_left -= 1;
-                self.requery_at = Some(now.mono.plus(REQUERY_MS));
+                self.requery_at = Some(now.mono.plus(REQUERY_INTERVAL_MS));
             } else if complete {
                 self.add_unfencing();
                 self.execute(now);
@@ -392,21 +392,21 @@ impl Operation {
         }
         let first: Option<Vec<RscId>> = self.levels.as_ref().and_then(|all| all.front().cloned());
         let ready = match first {
-            Some(devices) => devices
-                .iter()
-                .all(|device| device.as_str() == WATCHDOG || self.choose(Some(device)).is_some()),
-            None => self.choose(None).is_some(),
+            Some(devices) => devices.iter().all(|device| {
+                device.as_str() == WATCHDOG_DEVICE || self.select_peer(Some(device)).is_some()
+            }),
+            None => self.select_peer(None).is_some(),
         };
         if ready || complete {
             self.execute(now);
         }
     }
 
-    fn requery(&mut self, now: Now, out: &mut Out) {
+    fn requery(&mut self, now: Now, out: &mut StepOutput) {
         self.query_until = now.mono.plus(with_margin(self.request.timeout_ms));
         for peer in std::mem::take(&mut self.answers).into_keys() {
-            let ask = out.next_ask();
-            out.send(&peer, query(&self.request, ask));
+            let ask = out.next_request_id();
+            out.send(&peer, query_message(&self.request, ask));
             self.unanswered.insert(peer, ask);
         }
     }
@@ -420,7 +420,10 @@ impl Operation {
     /// Whether there is a device, and a node to run each one that is required.
     fn can_unfence(&self) -> bool {
         let required = self.unfencing_devices();
-        self.choose(None).is_some() && required.iter().all(|id| self.choose(Some(id)).is_some())
+        self.select_peer(None).is_some()
+            && required
+                .iter()
+                .all(|id| self.select_peer(Some(id)).is_some())
     }
 
     fn add_unfencing(&mut self) {
@@ -442,7 +445,7 @@ impl Operation {
 
     fn execute(&mut self, now: Now) {
         let nobody = self.answers.values().all(Vec::is_empty);
-        let by_watchdog = |level: &Vec<RscId>| level.iter().any(|d| d.as_str() == WATCHDOG);
+        let by_watchdog = |level: &Vec<RscId>| level.iter().any(|d| d.as_str() == WATCHDOG_DEVICE);
         let named = self
             .levels
             .as_ref()
@@ -456,30 +459,34 @@ impl Operation {
             return;
         }
         self.phase = Phase::Executing;
-        let total = with_margin(self.work_ms());
+        let total = with_margin(self.total_device_time_ms());
         self.total_until = Some(now.mono.plus(total));
     }
 
     fn await_watchdog(&mut self, now: Now) {
-        self.phase = Phase::Watchdog(Wait::new(now.mono, self.watchdog_ms, self.target_renews));
+        self.phase = Phase::Watchdog(WatchdogWait::new(
+            now.mono,
+            self.watchdog_ms,
+            self.target_renews,
+        ));
     }
 
     /// Returns the sum of the timeouts and delays of all devices that may take part.
-    fn work_ms(&self) -> u64 {
+    fn total_device_time_ms(&self) -> u64 {
         let action = self.request.action;
         let of = |device: &RscId, action: Action| {
-            if device.as_str() == WATCHDOG {
-                return Wait::longest_ms(self.watchdog_ms);
+            if device.as_str() == WATCHDOG_DEVICE {
+                return WatchdogWait::max_duration_ms(self.watchdog_ms);
             }
-            let Some(c) = capability(&self.answers, device) else {
+            let Some(c) = find_capability(&self.answers, device) else {
                 return 0;
             };
             let ms = |map: &BTreeMap<Action, u64>| map.get(&action).copied().unwrap_or(0);
             ms(&c.timeout_ms) + ms(&c.delay_ms)
         };
         let requested = match self.request.delay {
-            Delay::Add(ms) => ms,
-            Delay::None | Delay::Disabled => 0,
+            PriorityDelay::Add(ms) => ms,
+            PriorityDelay::None | PriorityDelay::Disabled => 0,
         };
         let devices: u64 = match &self.levels {
             Some(levels) => {
@@ -496,13 +503,13 @@ impl Operation {
     }
 
     fn steps_of(&self, level: &[RscId]) -> VecDeque<Step> {
-        topology::steps(self.request.action, level, |device| {
-            capability(&self.answers, device).cloned()
+        topology::level_steps(self.request.action, level, |device| {
+            find_capability(&self.answers, device).cloned()
         })
     }
 
     /// Advances to the next step; sets `current` or `end`.
-    fn next(&mut self, now: Now, out: &mut Out) {
+    fn start_next_step(&mut self, now: Now, out: &mut StepOutput) {
         if self.withdrawn && (!self.level_begun || self.steps.is_empty()) {
             // A device that failed is reported as such.
             let failure = self.last.take().unwrap_or_else(Failure::withdrawn);
@@ -514,12 +521,12 @@ impl Operation {
                 action: self.request.action,
                 must: true,
             };
-            match self.choose(None) {
+            match self.select_peer(None) {
                 Some((peer, c)) => {
                     let step = step(c.device.clone());
-                    self.run(now, peer, step, out);
+                    self.run_step(now, peer, step, out);
                 }
-                None => self.exhausted(ALL_NODES),
+                None => self.fail_exhausted(ALL_NODES_FAILED_REASON),
             }
             return;
         }
@@ -528,38 +535,38 @@ impl Operation {
             let level = self.levels.as_mut().and_then(VecDeque::pop_front);
             match level {
                 Some(level) => self.steps = self.steps_of(&level),
-                None => self.exhausted(ALL_LEVELS),
+                None => self.fail_exhausted(ALL_LEVELS_FAILED_REASON),
             }
             return;
         };
-        if step.device.as_str() == WATCHDOG && self.watchdog_ms > 0 {
+        if step.device.as_str() == WATCHDOG_DEVICE && self.watchdog_ms > 0 {
             self.await_watchdog(now);
             return;
         }
-        match self.choose_for(&step) {
-            Some(peer) => self.run(now, peer, step, out),
+        match self.select_peer_for_step(&step) {
+            Some(peer) => self.run_step(now, peer, step, out),
             None if step.must => {
                 let text = format!("no node can use device '{}'", step.device);
                 self.last.get_or_insert(Failure::Failed(text));
                 self.steps.clear();
             }
             // Failing to restore one of several power supplies does not undo the fencing.
-            None => self.after_step(),
+            None => self.finish_if_complete(),
         }
     }
 
-    fn choose(&self, device: Option<&RscId>) -> Option<(NodeName, super::types::Capability)> {
-        self.choice(self.request.action).next(device)
+    fn select_peer(&self, device: Option<&RscId>) -> Option<(NodeName, super::types::Capability)> {
+        self.peer_selector(self.request.action).select_peer(device)
     }
 
-    fn choose_for(&self, step: &Step) -> Option<NodeName> {
-        self.choice(step.action)
-            .next(Some(&step.device))
+    fn select_peer_for_step(&self, step: &Step) -> Option<NodeName> {
+        self.peer_selector(step.action)
+            .select_peer(Some(&step.device))
             .map(|(peer, _)| peer)
     }
 
-    fn choice(&self, action: Action) -> Choice<'_> {
-        Choice {
+    fn peer_selector(&self, action: Action) -> PeerSelector<'_> {
+        PeerSelector {
             target: &self.request.target,
             action,
             answers: &self.answers,
@@ -573,18 +580,22 @@ impl Operation {
         }
     }
 
-    fn run(&mut self, now: Now, peer: NodeName, step: Step, out: &mut Out) {
+    fn run_step(&mut self, now: Now, peer: NodeName, step: Step, out: &mut StepOutput) {
         let delay = std::mem::take(&mut self.delay);
-        let c = capability(&self.answers, &step.device);
+        let c = find_capability(&self.answers, &step.device);
         let ms = |map: Option<&BTreeMap<Action, u64>>| {
             map.and_then(|map| map.get(&step.action))
                 .copied()
                 .unwrap_or(0)
         };
-        let requested = if let Delay::Add(ms) = delay { ms } else { 0 };
+        let requested = if let PriorityDelay::Add(ms) = delay {
+            ms
+        } else {
+            0
+        };
         let work = ms(c.map(|c| &c.timeout_ms)) + ms(c.map(|c| &c.delay_ms)) + requested;
-        let ask = out.next_ask();
-        let run = PeerRun {
+        let ask = out.next_request_id();
+        let run = DeviceRunRequest {
             ask,
             term: self.request.term,
             life: self.lives.get(&peer).copied().unwrap_or_default(),
@@ -596,7 +607,7 @@ impl Operation {
             delay,
         };
         let until = now.mono.plus(with_margin(work.max(1)));
-        self.current = Some(Current {
+        self.current = Some(RunningStep {
             ask,
             peer: peer.clone(),
             step,
@@ -605,7 +616,7 @@ impl Operation {
         out.send(&peer, Message::Run(run));
     }
 
-    fn step_done(&mut self, _now: Now) {
+    fn on_step_done(&mut self, _now: Now) {
         let Some(current) = self.current.take() else {
             return;
         };
@@ -613,11 +624,11 @@ impl Operation {
             self.delegate = Some(current.peer);
         }
         self.level_begun = true;
-        self.after_step();
+        self.finish_if_complete();
     }
 
     /// The peer dropped the job without running the agent.
-    fn step_cancelled(&mut self) {
+    fn on_step_cancelled(&mut self) {
         let Some(current) = self.current.take() else {
             return;
         };
@@ -631,7 +642,7 @@ impl Operation {
         }
     }
 
-    fn after_step(&mut self) {
+    fn finish_if_complete(&mut self) {
         // Without a topology, the first success completes the operation; with one, a whole level
         // must succeed.
         if self.levels.is_none() || self.steps.is_empty() {
@@ -643,8 +654,8 @@ impl Operation {
         }
     }
 
-    fn step_failed(&mut self, failure: Failure) {
-        let Some(Current { peer, step, .. }) = self.current.take() else {
+    fn on_step_failed(&mut self, failure: Failure) {
+        let Some(RunningStep { peer, step, .. }) = self.current.take() else {
             return;
         };
         tracing::warn!(
@@ -660,9 +671,9 @@ impl Operation {
             return;
         }
         if !step.must {
-            return self.after_step();
+            return self.finish_if_complete();
         }
-        if elsewhere && self.choose_for(&step).is_some() {
+        if elsewhere && self.select_peer_for_step(&step).is_some() {
             // The node failed, not the device, so another node may try it.
             self.steps.push_front(step);
         } else {
@@ -672,20 +683,20 @@ impl Operation {
         }
     }
 
-    fn watchdog_done(&mut self, _now: Now) {
+    fn on_watchdog_done(&mut self, _now: Now) {
         self.delegate = None;
         self.phase = Phase::Executing;
         if self.levels.is_some() && !self.steps.is_empty() {
             return;
         }
-        let delegate = Some(WATCHDOG.to_owned());
+        let delegate = Some(WATCHDOG_DEVICE.to_owned());
         self.end = Some(Outcome {
             delegate,
             result: Ok(()),
         });
     }
 
-    fn exhausted(&mut self, text: &str) {
+    fn fail_exhausted(&mut self, text: &str) {
         let failure = match self.last.take() {
             // A timeout stays an unknown result: a device may have fenced the node after all.
             Some(Failure::TimedOut(why)) => Failure::TimedOut(format!("{text} ({why})")),
@@ -706,9 +717,9 @@ impl Operation {
 
 /// The delegate of a manually confirmed operation.
 pub const A_HUMAN: &str = "a human";
-const TOTAL: &str = "Fencing did not complete within a total timeout based on the configured timeout and \
+const TOTAL_TIMEOUT_REASON: &str = "Fencing did not complete within a total timeout based on the configured timeout and \
                      retries for any devices attempted";
-const NO_REPLY: &str = "No capable peers replied to device query within timeout";
-const NO_RESULT: &str = "Peer did not return fence result within timeout";
-const ALL_NODES: &str = "All nodes failed, or are unable, to fence target";
-const ALL_LEVELS: &str = "All topology levels failed";
+const NO_REPLY_REASON: &str = "No capable peers replied to device query within timeout";
+const NO_RESULT_REASON: &str = "Peer did not return fence result within timeout";
+const ALL_NODES_FAILED_REASON: &str = "All nodes failed, or are unable, to fence target";
+const ALL_LEVELS_FAILED_REASON: &str = "All topology levels failed";

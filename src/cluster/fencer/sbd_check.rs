@@ -15,7 +15,7 @@ pub const AGENT: &str = "fence_sbd";
 /// Returns why the agent's success would prove nothing. Returns `None` for other agents and for
 /// actions that fence no node. `name_on` returns the UUID of each disk, or `None` for one that
 /// cannot be read here.
-pub(super) fn refusal(
+pub(super) fn rejection_reason(
     run: &AgentRun,
     name_on: impl Fn(&[&str]) -> Vec<Option<Uuid>>,
 ) -> Option<String> {
@@ -47,7 +47,7 @@ pub(super) fn refusal(
         .map(str::trim);
     let devices: Vec<&str> = devices.filter(|device| !device.is_empty()).collect();
     let written = name_on(&devices);
-    (!are_read(*disks, &written)).then(|| {
+    (!disks_match(*disks, &written)).then(|| {
         format!(
             "{} writes to {}, which are not the disks on which {node} watches its slot ({disks}): \
              list the same disks in its `devices` parameter and in systole.toml",
@@ -59,7 +59,7 @@ pub(super) fn refusal(
 
 /// Whether the agent writes to the disks that the node reads. Either side may fail to reach some,
 /// as long as a majority is known to match.
-fn are_read(read: Disks, written: &[Option<Uuid>]) -> bool {
+fn disks_match(read: Disks, written: &[Option<Uuid>]) -> bool {
     let mut known: Vec<Uuid> = written.iter().copied().flatten().collect();
     known.sort_unstable();
     known.dedup();
@@ -71,7 +71,7 @@ fn are_read(read: Disks, written: &[Option<Uuid>]) -> bool {
 }
 
 /// Reads the UUID of each disk. Returns within [`sbd::IO_TIMEOUT`] even if disks hang.
-pub(super) fn name_on(devices: &[&str]) -> Vec<Option<Uuid>> {
+pub(super) fn read_disk_uuids(devices: &[&str]) -> Vec<Option<Uuid>> {
     let devices: Vec<PathBuf> = devices.iter().map(PathBuf::from).collect();
     let headers = sbd::read_headers(&devices, sbd::IO_TIMEOUT).into_iter();
     let uuids = headers.map(|header| {
@@ -106,7 +106,7 @@ mod tests {
             }),
         };
         let uuid = |device: &&str| id(device.trim_start_matches("/dev/").parse().ok()?);
-        refusal(&run, |devices| devices.iter().map(uuid).collect())
+        rejection_reason(&run, |devices| devices.iter().map(uuid).collect())
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::clock::Mono;
 use crate::terms::NodeName;
 
-use super::types::{AskId, Effect, Message};
+use super::types::{Effect, Message, PeerRequestId};
 
 /// Time and randomness, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,15 +19,15 @@ pub struct Now {
 }
 
 /// The outputs of a step. Messages to this node are processed within the same step.
-pub(super) struct Out<'a> {
+pub(super) struct StepOutput<'a> {
     pub(super) me: &'a NodeName,
     pub(super) effects: &'a mut Vec<Effect>,
     pub(super) own: &'a mut VecDeque<Message>,
     pub(super) next_ask: &'a mut u64,
 }
 
-impl Out<'_> {
-    pub(super) fn effect(&mut self, effect: Effect) {
+impl StepOutput<'_> {
+    pub(super) fn push_effect(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
 
@@ -39,8 +39,8 @@ impl Out<'_> {
         }
     }
 
-    pub(super) fn next_ask(&mut self) -> AskId {
+    pub(super) fn next_request_id(&mut self) -> PeerRequestId {
         *self.next_ask += 1;
-        AskId(*self.next_ask)
+        PeerRequestId(*self.next_ask)
     }
 }

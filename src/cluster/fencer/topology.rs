@@ -70,7 +70,7 @@ pub(super) struct Step {
 }
 
 /// The steps of a level.
-pub(super) fn steps(
+pub(super) fn level_steps(
     action: Action,
     devices: &[RscId],
     capability: impl Fn(&RscId) -> Option<Capability>,

@@ -1,6 +1,6 @@
 //! Types and protocol of the fencer. The fencer that receives a [`Request`] owns the operation. It
 //! queries its peers for capable devices ([`Message::Query`]) and has one of them run a device
-//! ([`Message::Run`]). Every operation ends with one [`Notice`], which all fencers store.
+//! ([`Message::Run`]). Every operation ends with one [`OperationUpdate`], which all fencers store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ pub struct Request {
     /// The timeout per device.
     pub timeout_ms: u64,
     /// Delay before the first device.
-    pub delay: Delay,
+    pub delay: PriorityDelay,
     /// The requester: the coordinator or an operator's tool.
     pub client: String,
     /// Whether the target may fence itself if no other node can.
@@ -52,7 +52,7 @@ pub struct Request {
 
 /// The request's `priority-fencing-delay`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Delay {
+pub enum PriorityDelay {
     /// Only the device's own delay applies.
     #[default]
     None,
@@ -81,15 +81,15 @@ impl std::fmt::Display for OpId {
 
 /// Identifies a request between fencers, within one incarnation of the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct AskId(pub u64);
+pub struct PeerRequestId(pub u64);
 
 /// A fencer incarnation, which scopes its device offers. A new one begins when the daemon starts
 /// and when the node loses its run lease. A request to run a device names the incarnation that
 /// offered it. Any other incarnation rejects the request, however late it arrives.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life(pub u64);
+pub struct FencerIncarnation(pub u64);
 
-impl Life {
+impl FencerIncarnation {
     /// Returns the next incarnation.
     pub fn next(self) -> Self {
         Self(self.0.wrapping_add(1))
@@ -100,13 +100,13 @@ impl Life {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// Query for capable devices.
-    Query(Query),
+    Query(DeviceQuery),
     /// Request to run a device.
-    Run(PeerRun),
+    Run(DeviceRunRequest),
     /// Response to a query or run request.
-    Answer(AskId, Answer),
+    Answer(PeerRequestId, FencerResponse),
     /// An operation started or finished.
-    Notice(Notice),
+    Notice(OperationUpdate),
     /// A fencer's full history, sent to a peer that joined or rejoined.
     History(Vec<Record>),
     /// Request for the full history.
@@ -117,9 +117,9 @@ pub enum Message {
 
 /// A query for the devices that can perform an action on a target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Query {
+pub struct DeviceQuery {
     /// The request id.
-    pub ask: AskId,
+    pub ask: PeerRequestId,
     /// Term of the operation.
     pub term: Option<Term>,
     /// The node to fence.
@@ -132,13 +132,13 @@ pub struct Query {
 
 /// A request to run a device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerRun {
+pub struct DeviceRunRequest {
     /// The request id.
-    pub ask: AskId,
+    pub ask: PeerRequestId,
     /// Term of the operation. A fencer that knows a newer term rejects the request.
     pub term: Option<Term>,
     /// The incarnation in which the receiving fencer offered the device.
-    pub life: Life,
+    pub life: FencerIncarnation,
     /// The operation.
     pub op: OpId,
     /// The device.
@@ -150,14 +150,14 @@ pub struct PeerRun {
     /// The requested timeout.
     pub timeout_ms: u64,
     /// Requested delay.
-    pub delay: Delay,
+    pub delay: PriorityDelay,
 }
 
 /// A response between fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum FencerResponse {
     /// The capable devices, and the fencer incarnation that offers them.
-    Capable(Life, Vec<Capability>),
+    Capable(FencerIncarnation, Vec<Capability>),
     /// The result of running the device.
     Ran(Result<(), Failure>),
     /// The request came from a deposed leader.
@@ -218,16 +218,16 @@ pub enum Failure {
 
 /// Text of a withdrawn operation. It is not a variant of [`Failure`], which older peers could not
 /// decode.
-const WITHDRAWN: &str = "fencing was cancelled because the node responds again";
+const WITHDRAWN_REASON: &str = "fencing was cancelled because the node responds again";
 
 impl Failure {
     pub(super) fn withdrawn() -> Self {
-        Self::Failed(WITHDRAWN.to_owned())
+        Self::Failed(WITHDRAWN_REASON.to_owned())
     }
 
     /// Whether the operation was cancelled by [`Event::Withdraw`] before it affected the node.
     pub fn is_withdrawn(&self) -> bool {
-        matches!(self, Self::Failed(text) if text == WITHDRAWN)
+        matches!(self, Self::Failed(text) if text == WITHDRAWN_REASON)
     }
 }
 
@@ -242,13 +242,13 @@ pub struct Outcome {
 
 /// An operation update sent to all fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Notice {
+pub struct OperationUpdate {
     /// The operation's history record.
     pub record: Record,
-    /// Cancels the [`PeerRun`] of this operation with this number. Older peers ignore the field and
+    /// Cancels the [`DeviceRunRequest`] of this operation with this number. Older peers ignore the field and
     /// finish the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cancel: Option<AskId>,
+    pub cancel: Option<PeerRequestId>,
 }
 
 /// One entry of the history. // rules/cluster §16.11
@@ -276,7 +276,7 @@ pub struct Record {
 
 impl Record {
     pub(super) fn is_withdrawn(&self) -> bool {
-        self.reason.as_deref() == Some(WITHDRAWN)
+        self.reason.as_deref() == Some(WITHDRAWN_REASON)
     }
 }
 
@@ -330,7 +330,7 @@ impl std::fmt::Debug for Device {
 
 /// An agent's capabilities, from its metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Features {
+pub struct FenceAgentFeatures {
     /// Names of its actions.
     pub actions: BTreeSet<String>,
     /// Has parameter `plug`.
@@ -442,7 +442,7 @@ pub type Ticket = u64;
 
 /// A request from a tool, encoded as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+pub enum FencerToolRequest {
     /// Fence a node and return the result. The daemon handles this request and waits for
     /// completion.
     Fence {
@@ -453,7 +453,7 @@ pub enum Question {
         /// The timeout per device.
         timeout_ms: u64,
         /// Delay before the first device.
-        delay: Delay,
+        delay: PriorityDelay,
         /// Skip the request if the same action succeeded within this time.
         tolerance_ms: u64,
         /// The requester.
@@ -505,7 +505,7 @@ pub enum Event {
     /// A command arrived.
     Command(Box<Command>),
     /// A tool request, answered by [`Effect::Reply`].
-    Asked(Ticket, Question),
+    Asked(Ticket, FencerToolRequest),
     /// Devices and levels of the configuration changed.
     Configured {
         /// Devices that this node may use.
@@ -551,7 +551,7 @@ pub enum Event {
         output: String,
     },
     /// Metadata was read, or reading it failed.
-    Features(String, Option<Features>),
+    Features(String, Option<FenceAgentFeatures>),
     /// A timer expired.
     Tick,
 }

@@ -8,11 +8,11 @@ use crate::clock::Mono;
 /// How long after the wait a target may still renew its lease before the operation fails.
 const RENEWAL_GRACE_MS: u64 = 15_000;
 /// Interval at which the self-fence command is repeated.
-const RESEND_MS: u64 = 1_000;
+const RESEND_INTERVAL_MS: u64 = 1_000;
 
 /// The wait for one target's watchdog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Wait {
+pub(super) struct WatchdogWait {
     wait_ms: u64,
     /// When the target has certainly been reset; none while it renews its lease.
     reset_at: Option<Mono>,
@@ -20,47 +20,47 @@ pub(super) struct Wait {
     resend_at: Mono,
 }
 
-/// The state of a [`Wait`].
+/// The state of a [`WatchdogWait`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum WatchdogProgress {
     Waiting,
     Reset,
     StillRenewing,
 }
 
-impl Wait {
+impl WatchdogWait {
     pub(super) fn new(now: Mono, wait_ms: u64, is_renewing: bool) -> Self {
         Self {
             wait_ms,
             reset_at: (!is_renewing).then(|| now.plus(wait_ms)),
             give_up_at: now.plus(wait_ms + RENEWAL_GRACE_MS),
-            resend_at: now.plus(RESEND_MS),
+            resend_at: now.plus(RESEND_INTERVAL_MS),
         }
     }
 
     /// The longest time that a wait can take.
-    pub(super) fn longest_ms(wait_ms: u64) -> u64 {
+    pub(super) fn max_duration_ms(wait_ms: u64) -> u64 {
         2 * wait_ms + RENEWAL_GRACE_MS
     }
 
     /// Must be called whenever `is_renewing` changes, and at [`Self::next_wake`].
-    pub(super) fn advance(&mut self, now: Mono, is_renewing: bool) -> Progress {
+    pub(super) fn advance(&mut self, now: Mono, is_renewing: bool) -> WatchdogProgress {
         if is_renewing {
             self.reset_at = None;
             if self.give_up_at <= now {
-                return Progress::StillRenewing;
+                return WatchdogProgress::StillRenewing;
             }
         } else if *self.reset_at.get_or_insert(now.plus(self.wait_ms)) <= now {
-            return Progress::Reset;
+            return WatchdogProgress::Reset;
         }
-        Progress::Waiting
+        WatchdogProgress::Waiting
     }
 
     /// Returns true once per resend interval.
     pub(super) fn take_resend(&mut self, now: Mono) -> bool {
         let is_due = self.resend_at <= now;
         if is_due {
-            self.resend_at = now.plus(RESEND_MS);
+            self.resend_at = now.plus(RESEND_INTERVAL_MS);
         }
         is_due
     }

@@ -2,14 +2,14 @@
 //! has applied all entries from before its term.
 
 use crate::clock::Mono;
-use crate::coordinator::Authority;
+use crate::coordinator::CommandAuthority;
 use crate::raft::Leadership;
 use crate::seeded::{Bug, seeded};
 use crate::terms::Term;
 
 /// The inputs that determine the authority.
 #[derive(Debug, Clone)]
-pub(crate) struct Knowledge {
+pub(crate) struct AuthorityInputs {
     /// When this daemon started.
     pub(crate) started: Mono,
     /// Whether the lease is held; `None` before the first lease.
@@ -32,9 +32,9 @@ pub(crate) struct Knowledge {
     pub(crate) undecided: bool,
 }
 
-impl Knowledge {
+impl AuthorityInputs {
     /// Returns the resulting authority.
-    pub(crate) fn authority(&self, now: Mono) -> Authority {
+    pub(crate) fn authority(&self, now: Mono) -> CommandAuthority {
         let term = self.leadership.term;
         let cut_off = match self.held {
             Some(held) => !held,
@@ -42,19 +42,19 @@ impl Knowledge {
             None => now.since(self.started) >= self.patience_ms,
         };
         if cut_off && self.undecided && !self.leaving_alone {
-            return Authority::None;
+            return CommandAuthority::None;
         }
         if self.leaving_alone || cut_off && !seeded(Bug::AloneKeepsRunning) {
             return if self.runs_resources {
-                Authority::Alone(term)
+                CommandAuthority::Alone(term)
             } else {
-                Authority::None
+                CommandAuthority::None
             };
         }
         if self.held == Some(true) && self.leadership.mine && self.caught_up == Some(term) {
-            return Authority::Leader(term);
+            return CommandAuthority::Leader(term);
         }
-        Authority::None
+        CommandAuthority::None
     }
 }
 
@@ -62,8 +62,8 @@ impl Knowledge {
 mod tests {
     use super::*;
 
-    fn knowledge() -> Knowledge {
-        Knowledge {
+    fn knowledge() -> AuthorityInputs {
+        AuthorityInputs {
             started: Mono(1_000),
             held: None,
             life: None,
@@ -80,9 +80,9 @@ mod tests {
     fn partitioned_node_in_two_node_mode_waits_for_proof() {
         let mut k = knowledge();
         (k.held, k.undecided) = (Some(false), true);
-        assert_eq!(k.authority(Mono(1_100)), Authority::None);
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
         k.leaving_alone = true;
-        assert_eq!(k.authority(Mono(1_100)), Authority::Alone(Term(0)));
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Alone(Term(0)));
     }
 
     #[test]
@@ -94,11 +94,11 @@ mod tests {
             leader: None,
             mine: true,
         };
-        assert_eq!(k.authority(Mono(1_100)), Authority::None);
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
         k.caught_up = Some(Term(3));
-        assert_eq!(k.authority(Mono(1_100)), Authority::None);
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
         k.caught_up = Some(Term(4));
-        assert_eq!(k.authority(Mono(1_100)), Authority::Leader(Term(4)));
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Leader(Term(4)));
     }
 
     #[test]
@@ -111,14 +111,14 @@ mod tests {
         };
         k.caught_up = Some(Term(4));
         k.held = Some(false);
-        assert_eq!(k.authority(Mono(1_100)), Authority::Alone(Term(4)));
+        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Alone(Term(4)));
     }
 
     #[test]
     fn daemon_without_first_lease_acts_alone_after_timeout() {
         let k = knowledge();
-        assert_eq!(k.authority(Mono(2_900)), Authority::None);
-        assert_eq!(k.authority(Mono(3_000)), Authority::Alone(Term(0)));
+        assert_eq!(k.authority(Mono(2_900)), CommandAuthority::None);
+        assert_eq!(k.authority(Mono(3_000)), CommandAuthority::Alone(Term(0)));
     }
 
     #[test]
@@ -126,6 +126,6 @@ mod tests {
         let mut k = knowledge();
         k.runs_resources = false;
         k.held = Some(false);
-        assert_eq!(k.authority(Mono(9_000)), Authority::None);
+        assert_eq!(k.authority(Mono(9_000)), CommandAuthority::None);
     }
 }

@@ -2,7 +2,7 @@
 //! reports.
 
 use super::stop_rules::StopRules;
-use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::cib::{Cib, Command, Op};
 use crate::coordinator::{self, ownership};
 use crate::executor::{Execution, Report};
@@ -10,26 +10,31 @@ use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 use crate::xml::{Element, xpath::literal};
 
 /// Turns the reports of one node into changes of the record.
-pub(super) struct Claims<'a> {
+pub(super) struct OwnershipClaims<'a> {
     /// The local copy of the CIB, which may be slightly behind.
     pub(super) cib: &'a Cib,
-    pub(super) place: &'a Place,
+    pub(super) place: &'a NodeIdentity,
     pub(super) incarnation: Option<u64>,
     pub(super) rules: Option<&'a StopRules>,
 }
 
-impl Claims<'_> {
+impl OwnershipClaims<'_> {
     /// The writes that belong in the same transaction as this report.
     pub(super) fn commands(&self, report: &Report) -> Vec<Command> {
         match report {
-            Report::Pending(execution) => self.pending(execution).into_iter().collect(),
-            Report::Result(execution) => self.result(execution, "").into_iter().collect(),
+            Report::Pending(execution) => self.command_for_pending(execution).into_iter().collect(),
+            Report::Result(execution) => {
+                self.command_for_result(execution, "").into_iter().collect()
+            }
             // Repeated results may be older than a pending start.
             Report::Known(all) => {
-                let is_settled =
-                    |it: &&Execution| !self.find(&it.op.rsc).is_some_and(|it| it.is_pending());
+                let is_settled = |it: &&Execution| {
+                    !self
+                        .find_owner(&it.op.rsc)
+                        .is_some_and(|it| it.is_pending())
+                };
                 let all = all.iter().filter(is_settled);
-                all.filter_map(|it| self.result(it, "[@pending='']"))
+                all.filter_map(|it| self.command_for_result(it, "[@pending='']"))
                     .collect()
             }
             // An earlier incarnation may have been killed in the middle of this start.
@@ -44,7 +49,7 @@ impl Claims<'_> {
         }
     }
 
-    fn pending(&self, execution: &Execution) -> Option<Command> {
+    fn command_for_pending(&self, execution: &Execution) -> Option<Command> {
         let rsc = is_tracked(execution).then_some(&execution.op.rsc)?;
         let key = execution.key.to_string();
         let owner = match execution.op.task {
@@ -55,20 +60,20 @@ impl Claims<'_> {
                 let (_, target) = execution.migrate.as_ref()?;
                 let states = NodeState::all(self.cib);
                 let state = states.iter().find(|state| state.name == *target)?;
-                ownership::key(&state.id, rsc.as_str()).with("node", target)
+                ownership::identity_element(&state.id, rsc.as_str()).with("node", target)
             }
             _ => return None,
         };
         Some(ownership::merge(owner.with("pending", key)))
     }
 
-    fn result(&self, execution: &Execution, condition: &str) -> Option<Command> {
+    fn command_for_result(&self, execution: &Execution, condition: &str) -> Option<Command> {
         let rsc = is_tracked(execution).then_some(&execution.op.rsc)?;
         let is_done = execution.status == ExecStatus::Done;
         let rc = execution.rc.effective();
         let is_missing =
             execution.status == ExecStatus::NotInstalled || rc == OcfExit::NOT_INSTALLED;
-        let is_claimed = self.find(rsc).is_some();
+        let is_claimed = self.find_owner(rsc).is_some();
         let settled = || self.claim(rsc).with("pending", "");
         let in_role = |role| settled().with("role", role).with("stop-failed", "false");
         let owner = match &execution.op.task {
@@ -94,7 +99,7 @@ impl Claims<'_> {
         Some(ownership::merge(owner))
     }
 
-    fn find(&self, rsc: &RscId) -> Option<ownership::Owner<'_>> {
+    fn find_owner(&self, rsc: &RscId) -> Option<ownership::OwnershipEntry<'_>> {
         ownership::find(self.cib, &self.place.id, rsc.as_str())
     }
 
@@ -106,15 +111,20 @@ impl Claims<'_> {
     /// guard has the new one.
     fn claim(&self, rsc: &RscId) -> Element {
         let id = self.place.id.as_str();
-        let is_guest =
-            self.place.remote && !coordinator::remotes(self.cib).any(|remote| remote == id);
-        let owner = ownership::key(id, rsc.as_str())
+        let is_guest = self.place.remote
+            && !coordinator::remote_node_names(self.cib).any(|remote| remote == id);
+        let owner = ownership::identity_element(id, rsc.as_str())
             .with("node", self.place.name.as_str())
             .with_some("incarnation", self.incarnation.map(|it| it.to_string()))
             .with_some("guest", is_guest.then_some("true"));
-        let recorded = self.find(rsc).and_then(ownership::Owner::undertaking);
-        match (recorded, self.rules.and_then(|it| it.initial(rsc.base()))) {
-            (None, Some(initial)) => initial.written_to(owner),
+        let recorded = self
+            .find_owner(rsc)
+            .and_then(ownership::OwnershipEntry::commitment);
+        match (
+            recorded,
+            self.rules.and_then(|it| it.initial_commitment(rsc.base())),
+        ) {
+            (None, Some(initial)) => initial.write_to(owner),
             _ => owner,
         }
     }

@@ -3,43 +3,43 @@
 
 use super::devices;
 use crate::cib::Cib;
-use crate::coordinator::{self, Lost, Peer};
-use crate::executor::{self, Pending};
+use crate::coordinator::{self, FencingFailureReason, PeerLiveness};
+use crate::executor::{self, PendingWriteMode};
 use crate::fencer;
 use crate::graph::Task;
-use crate::presence::{PeerState, Startup, View};
+use crate::presence::{LeaseSnapshot, PeerState, Startup};
 use crate::seeded::{Bug, seeded};
-use crate::terms::{Disks, NodeId, NodeName, Pledge, Term, TransitionKey, Verb};
+use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName, Term, TransitionKey, Verb};
 
 /// The coordinator's name as a client of the fencer and of the CIB.
-pub(crate) const COORDINATOR: &str = "coordinator";
+pub(crate) const COORDINATOR_CLIENT: &str = "coordinator";
 
 /// Converts a failure detector state for the coordinator.
-pub(crate) fn peer(state: PeerState) -> Peer {
+pub(crate) fn convert_peer_state(state: PeerState) -> PeerLiveness {
     match state {
-        PeerState::Alive { incarnation } => Peer::Alive { incarnation },
-        PeerState::Suspect { heard } => Peer::Suspect { heard },
-        PeerState::Lost { .. } if seeded(Bug::SilenceIsProof) => Peer::Expired,
-        PeerState::Lost { heard } => Peer::Silent { heard },
-        PeerState::Expired => Peer::Expired,
+        PeerState::Alive { incarnation } => PeerLiveness::Alive { incarnation },
+        PeerState::Suspect { heard } => PeerLiveness::Suspect { heard },
+        PeerState::Lost { .. } if seeded(Bug::SilenceIsProof) => PeerLiveness::Expired,
+        PeerState::Lost { heard } => PeerLiveness::Silent { heard },
+        PeerState::Expired => PeerLiveness::Expired,
     }
 }
 
 /// How a node's incarnation began, for the coordinator.
-pub(crate) fn started(id: NodeId, Startup { boot, resumed }: Startup) -> coordinator::Event {
+pub(crate) fn startup_event(id: NodeId, Startup { boot, resumed }: Startup) -> coordinator::Event {
     coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
 }
 
 /// Whether resources keep running without a lease. The CIB must allow it, and the leader that
 /// granted the lease must have known that.
-pub(crate) fn keeps(cib: &Cib, may_keep: bool) -> bool {
-    may_keep && devices::goes_on_without_quorum(cib)
+pub(crate) fn keeps_running_without_lease(cib: &Cib, may_keep: bool) -> bool {
+    may_keep && devices::runs_without_quorum(cib)
 }
 
 /// Returns this node's lease-expiry policy for the leader. The guard must be told first.
-pub(crate) fn pledge(cib: &Cib, watchdog_ms: u64, disks: Disks) -> Pledge {
-    Pledge {
-        lets_go: !devices::goes_on_without_quorum(cib),
+pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> LeaseExpiryPolicy {
+    LeaseExpiryPolicy {
+        lets_go: !devices::runs_without_quorum(cib),
         watchdog_ms,
         disks,
     }
@@ -48,7 +48,7 @@ pub(crate) fn pledge(cib: &Cib, watchdog_ms: u64, disks: Disks) -> Pledge {
 /// Whether the local CIB shows that this incarnation has joined. Only then does the node's history
 /// describe this incarnation: an earlier one may have been fenced since and its resources recovered
 /// elsewhere.
-pub fn belongs(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
+pub fn has_joined(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
     let Some(life) = life.map(|life| life.to_string()) else {
         return false;
     };
@@ -60,9 +60,9 @@ pub fn belongs(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
 
 /// Returns the overlay for a node without quorum. Its resources keep running only if the leader
 /// expects that.
-pub(crate) fn alone(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
+pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
     let alone = coordinator::alone(cib, me);
-    if devices::goes_on_without_quorum(cib) && !may_keep {
+    if devices::runs_without_quorum(cib) && !may_keep {
         coordinator::stopping(&alone)
     } else {
         alone
@@ -72,7 +72,7 @@ pub(crate) fn alone(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
 /// Returns the states of all nodes for a coordinator with a new authority. This node is included:
 /// the coordinator has discarded its earlier peer states and plans nothing until it knows every
 /// node.
-pub(crate) fn everybody(me: NodeId, view: &View) -> Vec<(NodeId, PeerState)> {
+pub(crate) fn all_peer_states(me: NodeId, view: &LeaseSnapshot) -> Vec<(NodeId, PeerState)> {
     let own = PeerState::Alive {
         incarnation: view.incarnation,
     };
@@ -90,8 +90,8 @@ pub(crate) fn fence_request(
     delay_ms: u64,
 ) -> fencer::Request {
     let delay = match delay_ms {
-        0 => fencer::Delay::None,
-        ms => fencer::Delay::Add(ms),
+        0 => fencer::PriorityDelay::None,
+        ms => fencer::PriorityDelay::Add(ms),
     };
     fencer::Request {
         term: Some(term),
@@ -99,7 +99,7 @@ pub(crate) fn fence_request(
         action,
         timeout_ms,
         delay,
-        client: COORDINATOR.into(),
+        client: COORDINATOR_CLIENT.into(),
         allow_self: false,
         tag: key.to_string(),
         tolerance_ms: 0,
@@ -108,7 +108,7 @@ pub(crate) fn fence_request(
 
 /// Converts the result of fencing that the coordinator requested. Returns `None` for other clients'
 /// requests.
-pub(crate) fn fenced(
+pub(crate) fn fencing_result_event(
     request: &fencer::Request,
     outcome: fencer::Outcome,
 ) -> Option<coordinator::Event> {
@@ -116,31 +116,35 @@ pub(crate) fn fenced(
     let result = match outcome.result {
         Err(_) if seeded(Bug::FenceFailureIsSuccess) => Ok("nobody".into()),
         Ok(()) => Ok(outcome.delegate.unwrap_or_else(|| "a fence device".into())),
-        Err(why @ fencer::Failure::NoDevice(_)) => Err(Lost::NoDevice(why.to_string())),
-        Err(why) => Err(Lost::Failed(why.to_string())),
+        Err(why @ fencer::Failure::NoDevice(_)) => {
+            Err(FencingFailureReason::NoDevice(why.to_string()))
+        }
+        Err(why) => Err(FencingFailureReason::Failed(why.to_string())),
     };
     Some(coordinator::Event::Fenced { key, result })
 }
 
 /// Converts a node-level request to an executor command, or returns `None` if the executor does not
 /// handle it.
-pub(crate) fn deed_command(
+pub(crate) fn node_action_command(
     term: Term,
     key: TransitionKey,
-    deed: coordinator::Deed,
+    deed: coordinator::NodeLevelAction,
 ) -> Option<executor::Command> {
     match deed {
-        coordinator::Deed::Shutdown => None,
-        coordinator::Deed::Forget(rsc) => {
+        coordinator::NodeLevelAction::Shutdown => None,
+        coordinator::NodeLevelAction::Forget(rsc) => {
             let rsc = rsc.into();
             Some(executor::Command::Forget { term, rsc, key })
         }
-        coordinator::Deed::Account(op) => Some(executor::Command::Account { term, op, key }),
+        coordinator::NodeLevelAction::Account(op) => {
+            Some(executor::Command::Account { term, op, key })
+        }
     }
 }
 
 /// Converts a graph action to an executor command.
-pub(crate) fn executor_command(order: &coordinator::Order) -> Option<executor::Command> {
+pub(crate) fn executor_command(order: &coordinator::ActionCommand) -> Option<executor::Command> {
     let action = &order.action;
     if action.task == Verb::Cancel {
         return Some(executor::Command::Cancel {
@@ -151,10 +155,10 @@ pub(crate) fn executor_command(order: &coordinator::Order) -> Option<executor::C
     }
     // A new coordinator must know which operations may have started. Monitors change nothing.
     let pending = match action.task {
-        Task::Resource(Verb::Monitor | Verb::Notify) => Pending::None,
-        _ => Pending::Report,
+        Task::Resource(Verb::Monitor | Verb::Notify) => PendingWriteMode::None,
+        _ => PendingWriteMode::Report,
     };
-    executor::Order::from_action(order.term, order.key.clone(), action, pending)
+    executor::OperationCommand::from_action(order.term, order.key.clone(), action, pending)
         .map(executor::Command::Execute)
 }
 
@@ -167,24 +171,24 @@ mod tests {
         let text = r#"<cib><configuration/><status>
             <node_state id="2" uname="h2" incarnation="7" fenced-incarnation="6"/></status></cib>"#;
         let cib = Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
-        let belongs = |life| belongs(&cib, NodeId(2), life);
+        let belongs = |life| has_joined(&cib, NodeId(2), life);
         assert!(belongs(Some(7)));
         assert!(!belongs(Some(8)), "it has a lease, but has not joined");
         assert!(!belongs(None), "it has never had a lease");
         let shot = text.replace("\"6\"", "\"7\"");
         let cib = Cib::parse(&shot, &crate::xml::Limits::default()).expect("a CIB");
-        assert!(!super::belongs(&cib, NodeId(2), Some(7)), "it is dead");
+        assert!(!super::has_joined(&cib, NodeId(2), Some(7)), "it is dead");
     }
 
     #[test]
     fn new_authority_gets_state_of_local_node() {
-        let view = View {
+        let view = LeaseSnapshot {
             incarnation: 7,
             peers: vec![(NodeId(2), PeerState::Expired, 900)],
-            ..View::default()
+            ..LeaseSnapshot::default()
         };
         let own = PeerState::Alive { incarnation: 7 };
-        let told = everybody(NodeId(1), &view);
+        let told = all_peer_states(NodeId(1), &view);
         assert_eq!(told, [(NodeId(1), own), (NodeId(2), PeerState::Expired)]);
     }
 }

@@ -11,17 +11,17 @@ use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span, text};
 use crate::xml::Element;
 
 /// Returns the devices, levels and node attributes for this node's fencer. // rules/cluster §16.1
-pub(crate) fn configured(
+pub(crate) fn fencer_config_event(
     cib: &Cib,
     me: &NodeName,
     input: &policy::Input,
     lease_ms: impl Fn(&NodeName) -> u64,
 ) -> fencer::Event {
-    let devices = usable(cib, me, input);
+    let devices = usable_devices(cib, me, input);
     // The built-in watchdog device has no agent: nodes reset themselves. // rules/cluster §16.9
     let (built_in, devices): (Vec<Device>, Vec<Device>) =
         devices.partition(|device: &Device| device.agent == fencer::WATCHDOG_AGENT);
-    let mut watchdogs = watchdogs(cib, lease_ms);
+    let mut watchdogs = watchdog_deadlines(cib, lease_ms);
     if let Some(device) = built_in.first() {
         let only = device.fixed_targets();
         let named = |name: &NodeName| only.iter().any(|n| n.eq_ignore_ascii_case(name.as_str()));
@@ -32,14 +32,14 @@ pub(crate) fn configured(
         .filter(|t| t.is("fencing-topology"))
         .into_iter()
         .flat_map(|t| t.children_named("fencing-level"))
-        .filter_map(level)
+        .filter_map(parse_fencing_level)
         .collect();
     let node_attributes = cib
         .section("nodes")
         .into_iter()
         .flat_map(|n| n.children_named("node"))
         .filter_map(|node| {
-            let pairs = pairs(node, "instance_attributes");
+            let pairs = read_nvpairs(node, "instance_attributes");
             Some((NodeName::from(node.get("uname").or(node.id())?), pairs))
         })
         .collect();
@@ -48,12 +48,16 @@ pub(crate) fn configured(
         levels,
         node_attributes,
         watchdogs,
-        slots: slots(cib),
+        slots: sbd_slots(cib),
     }
 }
 
 /// The devices that a node may use.
-fn usable(cib: &Cib, node: &NodeName, input: &policy::Input) -> impl Iterator<Item = Device> {
+fn usable_devices(
+    cib: &Cib,
+    node: &NodeName,
+    input: &policy::Input,
+) -> impl Iterator<Item = Device> {
     let devices = policy::fence_devices(cib.root(), input, node.as_str());
     devices.into_iter().map(|device| Device {
         id: device.id.into(),
@@ -64,7 +68,7 @@ fn usable(cib: &Cib, node: &NodeName, input: &policy::Input) -> impl Iterator<It
 }
 
 /// Whether another node can use a fence device that lists this node or has no fixed target list.
-pub(crate) fn prove_loss_of<'a>(
+pub(crate) fn can_be_fenced_by_peer<'a>(
     cib: &Cib,
     me: &NodeName,
     mut others: impl Iterator<Item = &'a NodeName>,
@@ -75,7 +79,7 @@ pub(crate) fn prove_loss_of<'a>(
         let named = only.iter().any(|n| n.eq_ignore_ascii_case(me.as_str()));
         device.agent != fencer::WATCHDOG_AGENT && (only.is_empty() || named)
     };
-    others.any(|other| usable(cib, other, input).any(reaches))
+    others.any(|other| usable_devices(cib, other, input).any(reaches))
 }
 
 /// Returns, per node, the time after it becomes unresponsive by which its watchdog has certainly
@@ -83,9 +87,12 @@ pub(crate) fn prove_loss_of<'a>(
 /// own. Excludes nodes without a watchdog, and nodes that keep their resources without a lease,
 /// since these keep feeding their watchdog. Empty while `stonith-watchdog-timeout` is disabled.
 /// // rules/cluster §16.9; rules/safety §2
-pub(crate) fn watchdogs(cib: &Cib, lease_ms: impl Fn(&NodeName) -> u64) -> BTreeMap<NodeName, u64> {
+pub(crate) fn watchdog_deadlines(
+    cib: &Cib,
+    lease_ms: impl Fn(&NodeName) -> u64,
+) -> BTreeMap<NodeName, u64> {
     let names = ["fencing-watchdog-timeout", "stonith-watchdog-timeout"];
-    let text = option(cib, &names).unwrap_or_default();
+    let text = read_cluster_option(cib, &names).unwrap_or_default();
     let twice = text.trim_start().starts_with('-');
     let wanted_ms = span::ms_or_zero(Some(&text));
     if !twice && wanted_ms == 0 {
@@ -111,7 +118,7 @@ pub(crate) fn watchdogs(cib: &Cib, lease_ms: impl Fn(&NodeName) -> u64) -> BTree
 
 /// Returns each node's incarnation and the shared disks on which it watches its SBD slot. For a
 /// lost node, its last report applies.
-pub(crate) fn slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
+pub(crate) fn sbd_slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
     let states = cib.status().into_iter();
     states
         .flat_map(|status| status.children_named("node_state"))
@@ -124,7 +131,7 @@ pub(crate) fn slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
         .collect()
 }
 
-fn level(element: &Element) -> Option<Level> {
+fn parse_fencing_level(element: &Element) -> Option<Level> {
     let target = if let Some(node) = element.get("target") {
         LevelTarget::Node(node.to_owned())
     } else if let Some(pattern) = element.get("target-pattern") {
@@ -155,7 +162,7 @@ fn level(element: &Element) -> Option<Level> {
 
 /// Returns the name-value pairs in an element's sets of one kind. The first occurrence of a name
 /// wins.
-fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
+fn read_nvpairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     for pair in element
         .children_named(tag)
@@ -171,11 +178,11 @@ fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
 
 /// Whether fencing is enabled. // rules/cluster §16
 pub fn fencing_enabled(cib: &Cib) -> bool {
-    let value = option(cib, &["fencing-enabled", "stonith-enabled"]);
+    let value = read_cluster_option(cib, &["fencing-enabled", "stonith-enabled"]);
     value.as_deref().and_then(text::boolean).unwrap_or(true)
 }
 
-pub fn option(cib: &Cib, names: &[&str]) -> Option<String> {
+pub fn read_cluster_option(cib: &Cib, names: &[&str]) -> Option<String> {
     cib.section("crm_config")?
         .children_named("cluster_property_set")
         .flat_map(|set| set.children_named("nvpair"))
@@ -185,15 +192,15 @@ pub fn option(cib: &Cib, names: &[&str]) -> Option<String> {
 }
 
 /// Whether resources keep running when quorum is lost.
-pub(crate) fn goes_on_without_quorum(cib: &Cib) -> bool {
-    let policy = option(cib, &["no-quorum-policy"]);
-    let maintenance = option(cib, &["maintenance-mode"]);
+pub(crate) fn runs_without_quorum(cib: &Cib) -> bool {
+    let policy = read_cluster_option(cib, &["no-quorum-policy"]);
+    let maintenance = read_cluster_option(cib, &["maintenance-mode"]);
     let policy = policy.unwrap_or_default().to_ascii_lowercase();
     matches!(policy.as_str(), "ignore" | "freeze") || text::is_true(maintenance.as_deref())
 }
 
 /// Converts a start, stop or monitor of a fence device into a fencer event.
-pub fn call(run: RunId, task: &DeviceTask) -> fencer::Event {
+pub fn device_call_event(run: RunId, task: &DeviceTask) -> fencer::Event {
     let verb = match task.task {
         Verb::Start => DeviceVerb::Start,
         Verb::Stop => DeviceVerb::Stop,
@@ -216,7 +223,7 @@ pub fn call(run: RunId, task: &DeviceTask) -> fencer::Event {
 }
 
 /// Converts the result of a device call into an executor event. // rules/cluster §14.2
-pub fn ended(call: u64, result: Result<i32, Failure>) -> executor::Event {
+pub fn device_result_event(call: u64, result: Result<i32, Failure>) -> executor::Event {
     let outcome = match result {
         Ok(rc) => executor::Outcome::done(rc),
         Err(why @ Failure::TimedOut(_)) => {
@@ -265,7 +272,7 @@ mod tests {
         let bans = r#"<rsc_location id="l" rsc="c" node="h1" score="-INFINITY"/>"#;
         let cib = cib(resources, bans);
         assert_eq!(
-            names(&configured(
+            names(&fencer_config_event(
                 &cib,
                 &"h1".into(),
                 &policy::Input::at(0),
@@ -274,7 +281,7 @@ mod tests {
             ["a"]
         );
         assert_eq!(
-            names(&configured(
+            names(&fencer_config_event(
                 &cib,
                 &"h2".into(),
                 &policy::Input::at(0),
@@ -303,7 +310,7 @@ mod tests {
         let proves = |cib: &Cib, me: &str| {
             let others = ["h1", "h2"].map(NodeName::from);
             let others = others.iter().filter(|n| n.as_str() != me);
-            prove_loss_of(cib, &me.into(), others, &policy::Input::at(0))
+            can_be_fenced_by_peer(cib, &me.into(), others, &policy::Input::at(0))
         };
         assert!(proves(&device(""), "h1"));
         assert!(proves(&device("h1"), "h1"));
@@ -324,7 +331,7 @@ mod tests {
                  <node_state id=\"4\" uname=\"h4\" watchdog-ms=\"5000\" lets-go=\"false\"/></status></cib>"
             );
             let cib = Cib::parse(text, &Limits::default()).expect("the test's XML is right");
-            match configured(&cib, &"h1".into(), &policy::Input::at(0), |_| 1_000) {
+            match fencer_config_event(&cib, &"h1".into(), &policy::Input::at(0), |_| 1_000) {
                 fencer::Event::Configured {
                     watchdogs, devices, ..
                 } => {

@@ -15,32 +15,32 @@ mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::authority::Knowledge;
+use super::authority::AuthorityInputs;
 use super::stop_rules::LocalResources;
 use super::types::{Effect, Event, Member, Now, Settings};
 use super::{convert, devices};
 use crate::attributes;
 use crate::cib::{self, Cib, Command};
 use crate::clock::Mono;
-use crate::coordinator::{self, Authority};
+use crate::coordinator::{self, CommandAuthority};
 use crate::executor;
 use crate::fencer;
 use crate::presence::{self, PeerState};
 use crate::raft::Leadership;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{Disks, NodeId, NodeName, Pledge, Term};
+use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName, Term};
 
 #[doc(hidden)]
 pub use takeover::loss_timeout_ms;
-use takeover::{Fencing, Takeover};
+use takeover::{FencingContext, TakeoverState};
 
 /// A node's own state, and what it has sent to its components.
 #[derive(Debug)]
 pub struct Machine {
     settings: Settings,
     members: Vec<Member>,
-    knowledge: Knowledge,
-    authority: Authority,
+    knowledge: AuthorityInputs,
+    authority: CommandAuthority,
     /// The CIB as this node sees it: the replicated one, or the overlay while it acts without
     /// quorum.
     cib: Cib,
@@ -59,7 +59,7 @@ pub struct Machine {
     /// The newest term sent to the executor and fencer.
     term_told: Term,
     /// The lease-expiry policy last sent to the lease module.
-    pledged: Option<Pledge>,
+    pledged: Option<LeaseExpiryPolicy>,
     /// Maximum lease length in the cluster.
     longest_lease_ms: u64,
     /// Whether a fence device can prove the loss of this node.
@@ -77,8 +77,8 @@ pub struct Machine {
     /// The shared disks on which the guard watches its SBD slot.
     disks: Disks,
     /// None below cluster level 3.
-    takeover: Option<Takeover>,
-    fencing: Fencing,
+    takeover: Option<TakeoverState>,
+    fencing: FencingContext,
     local: LocalResources,
 }
 
@@ -87,7 +87,7 @@ impl Machine {
     pub fn new(settings: Settings, now: Mono, cib: Cib, index: u64) -> Self {
         let timing = settings.timing;
         Self {
-            knowledge: Knowledge {
+            knowledge: AuthorityInputs {
                 started: now,
                 held: None,
                 life: None,
@@ -100,7 +100,7 @@ impl Machine {
             },
             settings,
             members: Vec::new(),
-            authority: Authority::None,
+            authority: CommandAuthority::None,
             cib,
             alone: false,
             index,
@@ -120,13 +120,13 @@ impl Machine {
             watchdog_ms: 0,
             disks: Disks::NONE,
             takeover: None,
-            fencing: Fencing::default(),
+            fencing: FencingContext::default(),
             local: LocalResources::new(),
         }
     }
 
     /// Returns the coordinator's authority.
-    pub fn authority(&self) -> Authority {
+    pub fn authority(&self) -> CommandAuthority {
         self.authority
     }
 
@@ -164,26 +164,26 @@ impl Machine {
     /// must be performed.
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Began => self.began(now, effects),
-            Event::Members(members) => self.members_changed(members, effects),
+            Event::Began => self.on_start(now, effects),
+            Event::Members(members) => self.on_members_changed(members, effects),
             Event::Leadership(leadership, voters) => {
-                self.leadership_changed(now, leadership, voters, effects);
+                self.on_leadership_changed(now, leadership, voters, effects);
             }
             Event::CaughtUp(term) => {
                 if now.index > self.index && !self.alone {
-                    self.replicated(now, now.index, now.cib.clone(), effects);
+                    self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
                 self.knowledge.caught_up = Some(term);
             }
-            Event::TermSeen(term) => self.term_seen(term, effects),
+            Event::TermSeen(term) => self.on_term_seen(term, effects),
             Event::Changed(index, cib) => {
                 if index >= self.index {
-                    self.replicated(now, index, cib, effects);
+                    self.on_replicated_cib(now, index, cib, effects);
                 }
             }
             Event::Missed => {
                 if now.index >= self.index {
-                    self.replicated(now, now.index, now.cib.clone(), effects);
+                    self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
                 // A result may have been written and overwritten, so an action could wait for it
                 // forever.
@@ -193,26 +193,26 @@ impl Machine {
             }
             Event::Presence(effect) => self.on_presence(now, effect, effects),
             Event::Coordinator(effect) => self.on_coordinator(now, effect, effects),
-            Event::Written(takeover::UNDERTAKINGS, result) => {
-                self.undertakings_written(result.is_ok())
+            Event::Written(takeover::STOP_PLAN_WRITE_ID, result) => {
+                self.on_stop_plan_written(result.is_ok())
             }
             Event::Written(id, result) => {
                 let written = coordinator::Event::Written { id, result };
                 effects.push(Effect::Coordinator(written));
             }
             Event::Reports(reports) => self.on_reports(now, reports, effects),
-            Event::Fenced(request, outcome) => fenced(&request, outcome, effects),
+            Event::Fenced(request, outcome) => route_fencing_result(&request, outcome, effects),
             Event::FencingEnded(record) => {
                 if self.fencing_applies(&record) {
-                    fencing_ended(record, effects);
+                    notify_external_fencing(record, effects);
                 }
-                self.tell_renewing(effects);
+                self.report_renewing_nodes(effects);
             }
             Event::FencingHistory(history) => self.on_fencing_history(&history),
-            Event::PoweredOff(name) => self.powered_off(now, &name, effects),
+            Event::PoweredOff(name) => self.on_powered_off(now, &name, effects),
             Event::OwnershipKept => self.begin_takeover(now, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
-            Event::Want(want) => self.on_want(now, want, effects),
+            Event::Want(want) => self.on_two_node_request(now, want, effects),
             Event::PeerReturned => self.on_peer_returned(effects),
             Event::Attributes(id, command) if self.alone => {
                 let result = self.write_overlay(now, &command, effects);
@@ -222,34 +222,34 @@ impl Machine {
             Event::Watchdog(timeout_ms, disks) => {
                 self.watchdog_ms = timeout_ms;
                 self.disks = disks;
-                self.pledge(now, effects);
+                self.publish_expiry_policy(now, effects);
             }
-            Event::LeaveAlone => self.leave_alone(now, effects),
+            Event::LeaveAlone => self.shut_down_without_cluster(now, effects),
             Event::Tick { active, busy } => self.tick(now, active, busy, effects),
         }
-        self.review_authority(now, effects);
+        self.update_authority(now, effects);
     }
 
-    fn began(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.watchdogs = devices::watchdogs(&self.cib, self.leases(None));
-        self.slots = devices::slots(&self.cib);
-        self.look_for_devices(now);
-        self.pledge(now, effects);
+    fn on_start(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        self.watchdogs = devices::watchdog_deadlines(&self.cib, self.remaining_lease_lookup(None));
+        self.slots = devices::sbd_slots(&self.cib);
+        self.check_fence_devices(now);
+        self.publish_expiry_policy(now, effects);
         self.configure_fencer(now, effects);
-        self.tell_renewing(effects);
-        self.review_takeover(now, true, effects);
+        self.report_renewing_nodes(effects);
+        self.update_takeover_config(now, true, effects);
         effects.push(Effect::Configured(self.cib.clone()));
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
-    fn members_changed(&mut self, members: Vec<Member>, effects: &mut Vec<Effect>) {
+    fn on_members_changed(&mut self, members: Vec<Member>, effects: &mut Vec<Effect>) {
         let running = members.iter().filter(|m| m.runs_resources);
         let running = running.map(|m| (m.id, m.name.clone())).collect();
         effects.push(Effect::Coordinator(coordinator::Event::Members(running)));
         self.members = members;
     }
 
-    fn leadership_changed(
+    fn on_leadership_changed(
         &mut self,
         now: &Now,
         leadership: Leadership,
@@ -264,14 +264,14 @@ impl Machine {
             voters,
             members: self.members.iter().map(|m| m.id).collect(),
         }));
-        self.look_for_devices(now);
-        self.tell_fencer_peers(now, effects);
+        self.check_fence_devices(now);
+        self.update_fencer_peers(now, effects);
         if leadership.mine && (!before.mine || before.term != leadership.term) {
             effects.push(Effect::CatchUp(leadership.term));
         }
     }
 
-    fn term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
+    fn on_term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
         if term > self.term_told {
             self.term_told = term;
             if !seeded(Bug::TermNotTold) {
@@ -283,45 +283,48 @@ impl Machine {
     }
 
     /// Handles a change of the replicated CIB. A node without quorum reads it once it has rejoined.
-    fn replicated(&mut self, now: &Now, index: u64, cib: Cib, effects: &mut Vec<Effect>) {
+    fn on_replicated_cib(&mut self, now: &Now, index: u64, cib: Cib, effects: &mut Vec<Effect>) {
         self.index = index;
         if !self.alone {
             let before = std::mem::replace(&mut self.cib, cib);
-            self.cib_changed(now, before, effects);
+            self.on_cib_changed(now, before, effects);
         }
     }
 
-    fn cib_changed(&mut self, now: &Now, before: Cib, effects: &mut Vec<Effect>) {
+    fn on_cib_changed(&mut self, now: &Now, before: Cib, effects: &mut Vec<Effect>) {
         let after = self.cib.clone();
         let configured = match (before.configuration(), after.configuration()) {
             (Some(b), Some(a)) => !b.ptr_eq(a),
             (b, a) => b.is_some() != a.is_some(),
         };
         if !coordinator::ownership::is_unchanged(&before, &after) {
-            self.ownership_changed();
+            self.on_ownership_changed();
         }
         let changed = coordinator::Event::CibChanged { before, after };
         effects.push(Effect::Coordinator(changed));
         if configured {
             effects.push(Effect::Configured(self.cib.clone()));
-            self.look_for_devices(now);
-            self.pledge(now, effects);
-            self.review_takeover(now, true, effects);
+            self.check_fence_devices(now);
+            self.publish_expiry_policy(now, effects);
+            self.update_takeover_config(now, true, effects);
         }
-        let watchdogs = devices::watchdogs(&self.cib, self.leases(None));
-        let slots = devices::slots(&self.cib);
+        let watchdogs = devices::watchdog_deadlines(&self.cib, self.remaining_lease_lookup(None));
+        let slots = devices::sbd_slots(&self.cib);
         if configured || watchdogs != self.watchdogs || slots != self.slots {
             self.watchdogs = watchdogs;
             self.slots = slots;
             self.configure_fencer(now, effects);
         }
-        self.tell_renewing(effects);
+        self.report_renewing_nodes(effects);
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
     /// Returns how long a fencing target may still hold a lease, with a margin. With `now`, the
     /// lease module's current value is used; otherwise the maximum lease length.
-    fn leases<'a>(&'a self, now: Option<&'a Now>) -> impl Fn(&NodeName) -> u64 + 'a {
+    fn remaining_lease_lookup<'a>(
+        &'a self,
+        now: Option<&'a Now>,
+    ) -> impl Fn(&NodeName) -> u64 + 'a {
         let drift_ms = self.settings.timing.drift_ms;
         move |name| {
             let id = self.members.iter().find(|m| m.name == *name).map(|m| m.id);
@@ -338,11 +341,11 @@ impl Machine {
     }
 
     /// Determines whether a fence device could prove the loss of this node.
-    fn look_for_devices(&mut self, now: &Now) {
+    fn check_fence_devices(&mut self, now: &Now) {
         let me = &self.settings.name;
         let others = self.members.iter().map(|m| &m.name).filter(|n| *n != me);
         self.has_device = devices::fencing_enabled(&self.cib)
-            && devices::prove_loss_of(&self.cib, me, others, &now.input());
+            && devices::can_be_fenced_by_peer(&self.cib, me, others, &now.policy_input());
     }
 
     pub(super) fn configure_fencer(&self, now: &Now, effects: &mut Vec<Effect>) {
@@ -356,11 +359,16 @@ impl Machine {
 
     fn configure_fencer_for(&self, now: &Now, leases: Option<&Now>, effects: &mut Vec<Effect>) {
         let name = &self.settings.name;
-        let mut event = devices::configured(&self.cib, name, &now.input(), self.leases(leases));
+        let mut event = devices::fencer_config_event(
+            &self.cib,
+            name,
+            &now.policy_input(),
+            self.remaining_lease_lookup(leases),
+        );
         // In two-node mode each node keeps running until it is fenced, so its watchdog does not
         // reset it.
         if let (fencer::Event::Configured { watchdogs, .. }, Some(_)) =
-            (&mut event, self.two_node(now))
+            (&mut event, self.two_node_phase(now))
         {
             watchdogs.clear();
         }
@@ -369,7 +377,7 @@ impl Machine {
 
     /// Tells the fencer which peers are reachable: those that renew their lease. Only the leader
     /// knows that, so other nodes list all members.
-    fn tell_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
+    fn update_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
         let alive = |id: NodeId| {
             let is = |(peer, state, _): &(NodeId, PeerState, u64)| {
                 *peer == id && matches!(state, PeerState::Alive { .. })
@@ -384,8 +392,8 @@ impl Machine {
     }
 
     /// Recomputes the authority. This is the only place where it changes.
-    fn review_authority(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.knowledge.undecided = self.goes_on(now);
+    fn update_authority(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        self.knowledge.undecided = self.keeps_running_in_two_node(now);
         let authority = self.knowledge.authority(now.mono);
         if authority == self.authority {
             return;
@@ -393,14 +401,14 @@ impl Machine {
         // Peer states are resent under each authority, so the coordinator must get the authority
         // first.
         let was = std::mem::replace(&mut self.authority, authority);
-        let alone = matches!(authority, Authority::Alone(_));
-        if alone && !matches!(was, Authority::Alone(_)) {
+        let alone = matches!(authority, CommandAuthority::Alone(_));
+        if alone && !matches!(was, CommandAuthority::Alone(_)) {
             effects.push(Effect::Abandon);
             self.alone = true;
             let me = self.settings.me;
-            let belonged = convert::belongs(&now.cib, me, self.knowledge.life);
+            let belonged = convert::has_joined(&now.cib, me, self.knowledge.life);
             let may_keep = now.presence.may_keep && belonged;
-            self.cib = convert::alone(&now.cib, me, may_keep);
+            self.cib = convert::no_quorum_overlay(&now.cib, me, may_keep);
             if self.knowledge.leaving_alone {
                 self.cib = coordinator::stopping(&self.cib);
             }
@@ -410,9 +418,9 @@ impl Machine {
             self.alone = false;
             self.index = now.index;
             self.cib = now.cib.clone();
-            self.pledge(now, effects);
-            self.review_takeover(now, true, effects);
-            self.ownership_changed();
+            self.publish_expiry_policy(now, effects);
+            self.update_takeover_config(now, true, effects);
+            self.on_ownership_changed();
         }
         effects.push(Effect::Overlay(self.alone.then(|| self.cib.clone())));
         self.unheard += 1;
@@ -421,22 +429,22 @@ impl Machine {
             effects.push(Effect::Coordinator(heard));
         }
         effects.push(Effect::Shown(self.cib.clone()));
-        let writes = !matches!(authority, Authority::None);
+        let writes = !matches!(authority, CommandAuthority::None);
         effects.push(Effect::Attributes(attributes::Event::Writer(writes)));
-        if let Authority::Leader(_) = authority {
+        if let CommandAuthority::Leader(_) = authority {
             for (id, pledge) in &now.presence.pledges {
                 let pledged = coordinator::Event::Pledged(*id, *pledge);
                 effects.push(Effect::Coordinator(pledged));
             }
             for (id, startup) in &now.presence.startups {
-                effects.push(Effect::Coordinator(convert::started(*id, *startup)));
+                effects.push(Effect::Coordinator(convert::startup_event(*id, *startup)));
             }
-            for (id, state) in convert::everybody(self.settings.me, &now.presence) {
-                let peer = coordinator::Event::Peer(id, convert::peer(state));
+            for (id, state) in convert::all_peer_states(self.settings.me, &now.presence) {
+                let peer = coordinator::Event::Peer(id, convert::convert_peer_state(state));
                 effects.push(Effect::Coordinator(peer));
             }
-            self.tell_fencer_peers(now, effects);
-            self.tell_lost_peer(now, effects);
+            self.update_fencer_peers(now, effects);
+            self.report_lost_peer(now, effects);
             if seeded(Bug::PeersTooEarly) {
                 let is_late = |effect: &Effect| {
                     matches!(
@@ -451,13 +459,13 @@ impl Machine {
 
     /// Stops the local resources for a shutdown without the cluster. An existing overlay is changed
     /// too, since it might let them keep running.
-    fn leave_alone(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+    fn shut_down_without_cluster(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.knowledge.leaving_alone = true;
         // If the cluster becomes reachable again, it must not start anything here.
         effects.push(Effect::TakeOrders(false));
         if self.alone {
             let stopping = coordinator::stopping(&self.cib);
-            self.overlay_changed(now, stopping, effects);
+            self.on_overlay_changed(now, stopping, effects);
         }
     }
 
@@ -469,31 +477,35 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let applied = cib::apply(&self.cib, command);
-        self.overlay_changed(now, applied.cib, effects);
+        self.on_overlay_changed(now, applied.cib, effects);
         applied.answer.map(|_| ()).map_err(|e| e.to_string())
     }
 
-    fn overlay_changed(&mut self, now: &Now, cib: Cib, effects: &mut Vec<Effect>) {
+    fn on_overlay_changed(&mut self, now: &Now, cib: Cib, effects: &mut Vec<Effect>) {
         let before = std::mem::replace(&mut self.cib, cib);
         effects.push(Effect::Overlay(Some(self.cib.clone())));
-        self.cib_changed(now, before, effects);
+        self.on_cib_changed(now, before, effects);
     }
 }
 
 /// Routes the result of locally requested fencing to Raft or to the coordinator.
-fn fenced(request: &fencer::Request, outcome: fencer::Outcome, effects: &mut Vec<Effect>) {
-    if let Some((number, result, human)) = super::two_node::ended(request, &outcome) {
+fn route_fencing_result(
+    request: &fencer::Request,
+    outcome: fencer::Outcome,
+    effects: &mut Vec<Effect>,
+) {
+    if let Some((number, result, human)) = super::two_node::raft_fencing_result(request, &outcome) {
         effects.push(Effect::PeerFenced(number, result, human));
-    } else if let Some(event) = convert::fenced(request, outcome) {
+    } else if let Some(event) = convert::fencing_result_event(request, outcome) {
         effects.push(Effect::Coordinator(event));
     }
 }
 
 /// Notifies the coordinator of successful fencing that it did not request.
-fn fencing_ended(record: fencer::Record, effects: &mut Vec<Effect>) {
+fn notify_external_fencing(record: fencer::Record, effects: &mut Vec<Effect>) {
     if record.state == fencer::State::Done
         && record.action.kills()
-        && record.client != convert::COORDINATOR
+        && record.client != convert::COORDINATOR_CLIENT
     {
         let by = record.delegate.unwrap_or_else(|| "a fence device".into());
         let target = record.target;

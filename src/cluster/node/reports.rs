@@ -4,35 +4,35 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::claims::Claims;
+use super::claims::OwnershipClaims;
 use super::stop_rules::StopRules;
-use crate::cib::status::node_state::Place;
-use crate::cib::status::record::{self, Counting};
+use crate::cib::status::node_state::NodeIdentity;
+use crate::cib::status::record::{self, FailCountOffsets};
 use crate::cib::{self, Cib, Command};
 use crate::executor::{Event, Execution, Report};
 use crate::terms::{NodeId, NodeName, TransitionKey};
 
 /// The reports in one write.
 #[derive(Debug, Clone)]
-pub struct Batch {
-    place: Place,
+pub struct ReportBatch {
+    place: NodeIdentity,
     reports: Vec<Report>,
     /// For the undertakings in new claims; a remote node makes none.
     rules: Option<Arc<StopRules>>,
 }
 
-impl Batch {
+impl ReportBatch {
     /// Takes the next reports that can be written together from the front of the queue. Returns
     /// `None` if it is empty.
-    pub fn next(waiting: &mut VecDeque<Report>, me: NodeId, name: &NodeName) -> Option<Self> {
-        Self::next_at(waiting, &Place::new(me, name.clone()))
+    pub fn take_next(waiting: &mut VecDeque<Report>, me: NodeId, name: &NodeName) -> Option<Self> {
+        Self::take_next_for(waiting, &NodeIdentity::new(me, name.clone()))
     }
 
     /// Like `next`, for any node, including a remote one.
-    pub fn next_at(waiting: &mut VecDeque<Report>, place: &Place) -> Option<Self> {
+    pub fn take_next_for(waiting: &mut VecDeque<Report>, place: &NodeIdentity) -> Option<Self> {
         let mut reports = Vec::new();
         let mut told = BTreeSet::new();
-        while let Some(report) = waiting.pop_front_if(|next| !hides(next, &told)) {
+        while let Some(report) = waiting.pop_front_if(|next| !would_hide_result(next, &told)) {
             if let Report::Result(execution) = &report {
                 told.insert(execution.op.rsc.clone());
             }
@@ -49,12 +49,14 @@ impl Batch {
     /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
     /// that has since been fenced or reprobed. // rules/safety S10
     pub fn command(&self, cib: &Cib, life: Option<u64>) -> Option<Command> {
-        let rules = Counting::of(cib);
+        let rules = FailCountOffsets::of(cib);
         let place = &self.place;
         let commands = self.reports.iter().filter_map(|report| {
             Some(match report {
-                Report::Pending(execution) => record::pending(place, &recorded(execution)),
-                Report::Result(execution) => record::result(place, &recorded(execution), rules),
+                Report::Pending(execution) => record::pending(place, &to_history_record(execution)),
+                Report::Result(execution) => {
+                    record::result(place, &to_history_record(execution), rules)
+                }
                 // A recurring operation cancelled implicitly by a stop or promotion keeps its
                 // entry: no action requested the cancellation.
                 Report::Cancelled { by: None, .. } => return None,
@@ -64,13 +66,13 @@ impl Batch {
                 Report::Withdrawn { op, key } => record::withdrawn(place, op, key),
                 Report::Forgotten { rsc, .. } => record::forgotten(place, rsc),
                 Report::Known(all) => {
-                    let all: Vec<_> = all.iter().map(recorded).collect();
+                    let all: Vec<_> = all.iter().map(to_history_record).collect();
                     record::known(place, &all)
                 }
                 Report::NotDone { .. } => return None,
             })
         });
-        let claims = Claims {
+        let claims = OwnershipClaims {
             cib,
             place,
             incarnation: life,
@@ -80,7 +82,7 @@ impl Batch {
             .reports
             .iter()
             .flat_map(|report| claims.commands(report));
-        let mut commands = flatten(commands.chain(claims).collect());
+        let mut commands = flatten_transactions(commands.chain(claims).collect());
         if commands.is_empty() {
             return None;
         }
@@ -100,7 +102,7 @@ impl Batch {
     }
 
     /// Returns the actions whose results are lost if the write is rejected.
-    pub fn unread(&self) -> impl Iterator<Item = (&TransitionKey, String)> {
+    pub fn unrecorded_actions(&self) -> impl Iterator<Item = (&TransitionKey, String)> {
         self.reports.iter().filter_map(|report| match report {
             Report::Result(e) => {
                 Some((&e.key, format!("{}: the cluster rejected its result", e.op)))
@@ -111,23 +113,23 @@ impl Batch {
 }
 
 /// The number of times the node had lost quorum when a report was made, and its incarnation then.
-pub type Life = (u64, Option<u64>);
+pub type ReportIncarnation = (u64, Option<u64>);
 
 /// Queue of unwritten reports from one incarnation. Reports of an earlier incarnation are
 /// discarded, since a new one is probed again.
 #[derive(Debug)]
-pub struct Waiting {
-    place: Place,
-    life: Life,
+pub struct ReportQueue {
+    place: NodeIdentity,
+    life: ReportIncarnation,
     reports: VecDeque<Report>,
     /// The node's current stop rules; none below cluster level 3.
     pub rules: Option<Arc<StopRules>>,
 }
 
-impl Waiting {
+impl ReportQueue {
     pub fn new(me: NodeId, name: &NodeName) -> Self {
         Self {
-            place: Place::new(me, name.clone()),
+            place: NodeIdentity::new(me, name.clone()),
             life: (0, None),
             reports: VecDeque::new(),
             rules: None,
@@ -135,7 +137,7 @@ impl Waiting {
     }
 
     /// Returns the incarnation of the current or most recent reports.
-    pub fn life(&self) -> Life {
+    pub fn incarnation(&self) -> ReportIncarnation {
         self.life
     }
 
@@ -145,10 +147,10 @@ impl Waiting {
 
     /// Queues reports and discards those of another incarnation. Returns the resulting executor
     /// events.
-    pub fn take(&mut self, life: Life, reports: Vec<Report>) -> Vec<Event> {
+    pub fn enqueue(&mut self, life: ReportIncarnation, reports: Vec<Report>) -> Vec<Event> {
         let lost = match life == self.life {
             true => Vec::new(),
-            false => self.give_up(),
+            false => self.discard_all(),
         };
         self.life = life;
         self.reports.extend(reports);
@@ -156,18 +158,18 @@ impl Waiting {
     }
 
     /// Discards all queued reports.
-    pub fn give_up(&mut self) -> Vec<Event> {
+    pub fn discard_all(&mut self) -> Vec<Event> {
         let mut lost = Vec::new();
-        while let Some(batch) = Batch::next_at(&mut self.reports, &self.place) {
+        while let Some(batch) = ReportBatch::take_next_for(&mut self.reports, &self.place) {
             lost.extend(batch.confirmations(false));
         }
         lost
     }
 
     /// Returns the next batch and its write, or `None` if no queued report affects the CIB.
-    pub fn next(&mut self, cib: &Cib) -> Option<(Batch, Command)> {
+    pub fn next_batch(&mut self, cib: &Cib) -> Option<(ReportBatch, Command)> {
         loop {
-            let mut batch = Batch::next_at(&mut self.reports, &self.place)?;
+            let mut batch = ReportBatch::take_next_for(&mut self.reports, &self.place)?;
             batch.rules.clone_from(&self.rules);
             if let Some(command) = batch.command(cib, self.life.1) {
                 return Some((batch, command));
@@ -177,7 +179,7 @@ impl Waiting {
 }
 
 /// Whether a report would hide a result of one of these resources if they were written together.
-fn hides(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
+fn would_hide_result(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
     match report {
         Report::Pending(e) | Report::Result(e) => told.contains(&e.op.rsc),
         Report::Cancelled { op, .. } | Report::Withdrawn { op, .. } => told.contains(&op.rsc),
@@ -188,7 +190,7 @@ fn hides(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
 }
 
 /// Returns the actions that are complete once reported, regardless of the CIB.
-pub fn done(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
+pub fn completed_actions(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
     reports.iter().filter_map(|report| match report {
         Report::Cancelled {
             by: Some(by),
@@ -200,7 +202,7 @@ pub fn done(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
 }
 
 /// Returns the actions that will not be executed, with the reasons.
-pub fn not_done(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &str)> {
+pub fn rejected_actions(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &str)> {
     reports.iter().filter_map(|report| match report {
         Report::NotDone { key, why } => Some((key, why.as_str())),
         _ => None,
@@ -208,7 +210,7 @@ pub fn not_done(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &st
 }
 
 /// Converts an executor result to a CIB history record.
-fn recorded(e: &Execution) -> record::Execution {
+fn to_history_record(e: &Execution) -> record::Execution {
     record::Execution {
         agent: e.agent.clone(),
         op: e.op.clone(),
@@ -236,11 +238,11 @@ fn recorded(e: &Execution) -> record::Execution {
 }
 
 /// Flattens transactions, which cannot be nested.
-pub fn flatten(commands: Vec<Command>) -> Vec<Command> {
+pub fn flatten_transactions(commands: Vec<Command>) -> Vec<Command> {
     commands
         .into_iter()
         .flat_map(|command| match command.op {
-            cib::Op::CommitTransaction(inner) => flatten(inner),
+            cib::Op::CommitTransaction(inner) => flatten_transactions(inner),
             _ => vec![command],
         })
         .collect()

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::stop_rules::{LocalResources, StopRules};
 use crate::cib::{Cib, Command};
-use crate::coordinator::ownership::{self, OnLoss, Undertaking};
+use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
@@ -19,7 +19,7 @@ use crate::terms::RscId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopStep {
     /// The action and its deadline.
-    pub undertaking: Undertaking,
+    pub undertaking: ExpiryCommitment,
     /// Resources that stop before it.
     pub after: Vec<RscId>,
     /// Timeout of its demote operation.
@@ -37,7 +37,7 @@ pub struct StopStep {
 
 impl StopStep {
     /// The step that applies when this one arrives after `earlier`.
-    pub fn following(mut self, earlier: Option<&Self>) -> Self {
+    pub fn merged_after(mut self, earlier: Option<&Self>) -> Self {
         let keeps_earlier = self.is_provisional && !seeded(Bug::PlanWeakened);
         if let Some(earlier) = earlier.filter(|_| keeps_earlier) {
             self.undertaking = self.undertaking.strictest(earlier.undertaking);
@@ -52,30 +52,30 @@ pub type StopPlan = BTreeMap<RscId, StopStep>;
 
 /// Keeps plan and record in line with the rules and with what runs on the node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Planner {
+pub(super) struct StopPlanner {
     pub(super) rules: Arc<StopRules>,
     pub(super) local: LocalResources,
     pub(super) plan: Arc<StopPlan>,
     /// Undertakings that were proposed and may have been committed, by resource.
-    unconfirmed: BTreeMap<RscId, Undertaking>,
+    unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
     is_writing: bool,
     /// The local CIB has shown this daemon's join, and so everything that earlier daemons recorded.
     /// After a restart the log is applied only up to the commit index that had reached the disk.
     pub(super) has_caught_up: bool,
 }
 
-impl Planner {
+impl StopPlanner {
     /// Recomputes the plan; true if it changed.
-    pub(super) fn review(&mut self, cib: &Cib, node_id: &str) -> bool {
-        let wanted = self.rules.undertakings(&self.local);
-        let mut recorded: BTreeMap<RscId, Undertaking> = BTreeMap::new();
+    pub(super) fn recompute(&mut self, cib: &Cib, node_id: &str) -> bool {
+        let wanted = self.rules.commitments(&self.local);
+        let mut recorded: BTreeMap<RscId, ExpiryCommitment> = BTreeMap::new();
         let mut incoming = BTreeSet::new();
         for owner in ownership::owners_on(cib, node_id) {
             if owner.is_incoming() {
-                incoming.insert(owner.base());
+                incoming.insert(owner.base_resource());
             }
-            if let Some(new) = owner.undertaking() {
-                let entry = recorded.entry(owner.base().into());
+            if let Some(new) = owner.commitment() {
+                let entry = recorded.entry(owner.base_resource().into());
                 entry
                     .and_modify(|it| *it = it.strictest(new))
                     .or_insert(new);
@@ -86,7 +86,7 @@ impl Planner {
             // Without an entry, a claim with the initial undertaking may be in flight.
             let relied_on = recorded
                 .remove(id)
-                .or_else(|| self.rules.initial(id.as_str()));
+                .or_else(|| self.rules.initial_commitment(id.as_str()));
             let all = [
                 relied_on,
                 wanted.get(id).copied(),
@@ -100,7 +100,10 @@ impl Planner {
                 is_incoming: incoming.contains(id.as_str()),
                 is_provisional: !self.has_caught_up,
             };
-            let strictest = all.into_iter().flatten().reduce(Undertaking::strictest);
+            let strictest = all
+                .into_iter()
+                .flatten()
+                .reduce(ExpiryCommitment::strictest);
             plan.extend(strictest.map(|it| (id.clone(), step(it))));
         }
         // Resources that have left the configuration keep their last undertaking.
@@ -122,31 +125,31 @@ impl Planner {
         changed
     }
 
-    /// The writes that bring the record up to date, one batch at a time. Call it after [`Self::review`].
-    pub(super) fn updates(&mut self, cib: &Cib, node_id: &str) -> Vec<Command> {
+    /// The writes that bring the record up to date, one batch at a time. Call it after [`Self::recompute`].
+    pub(super) fn next_writes(&mut self, cib: &Cib, node_id: &str) -> Vec<Command> {
         if self.is_writing {
             return Vec::new();
         }
-        let wanted = self.rules.undertakings(&self.local);
+        let wanted = self.rules.commitments(&self.local);
         let earlier = std::mem::take(&mut self.unconfirmed);
         let mut commands = Vec::new();
         for owner in ownership::owners_on(cib, node_id) {
             // The guard can stop only what the executor has told it about.
             let is_guarded = self.local.contains_key(&RscId::from(owner.resource()));
-            let id = RscId::from(owner.base());
+            let id = RscId::from(owner.base_resource());
             let is_expected = self.plan.get(&id).is_some_and(|step| step.is_incoming);
             if is_expected && owner.is_incoming() && !owner.resets_on_loss() {
-                commands.push(owner.promise_reset());
+                commands.push(owner.commit_to_reset_command());
             }
             let Some(wanted) = wanted.get(&id).copied().filter(|_| is_guarded) else {
                 continue;
             };
             let earlier = earlier.get(&id).copied();
-            if owner.undertaking() != Some(wanted) || earlier.is_some() {
+            if owner.commitment() != Some(wanted) || earlier.is_some() {
                 self.unconfirmed
                     .insert(id, earlier.map_or(wanted, |it| it.strictest(wanted)));
-                let key = ownership::key(node_id, owner.resource());
-                commands.push(ownership::update(wanted.written_to(key)));
+                let key = ownership::identity_element(node_id, owner.resource());
+                commands.push(ownership::update(wanted.write_to(key)));
             }
         }
         self.is_writing = !commands.is_empty();
@@ -154,7 +157,7 @@ impl Planner {
     }
 
     /// The last batch has ended. After an error it may still have been committed.
-    pub(super) fn written(&mut self, is_committed: bool) {
+    pub(super) fn on_written(&mut self, is_committed: bool) {
         self.is_writing = false;
         if is_committed {
             self.unconfirmed.clear();
@@ -162,15 +165,18 @@ impl Planner {
     }
 
     /// The local resources whose step meets a condition.
-    pub(super) fn local_where(&self, meets: impl Fn(Undertaking) -> bool) -> Vec<RscId> {
+    pub(super) fn local_resources_where(
+        &self,
+        meets: impl Fn(ExpiryCommitment) -> bool,
+    ) -> Vec<RscId> {
         let step = |id: &RscId| self.plan.get(&RscId::from(id.base()));
         let meets = |id: &&RscId| step(id).is_some_and(|step| meets(step.undertaking));
         self.local.keys().filter(meets).cloned().collect()
     }
 
     /// The resources that the node must stop or demote when its lease ends.
-    pub(super) fn bound(&self) -> Vec<RscId> {
-        let bound = |step: &StopStep| step.undertaking.on_loss <= OnLoss::Demote;
+    pub(super) fn lease_bound_resources(&self) -> Vec<RscId> {
+        let bound = |step: &StopStep| step.undertaking.on_loss <= LeaseExpiryAction::Demote;
         let steps = self.plan.iter().filter(|(_, step)| bound(step));
         steps.map(|(id, _)| id.clone()).collect()
     }

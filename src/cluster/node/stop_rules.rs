@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::{Cib, upgrade};
-use crate::coordinator::ownership::{OnLoss, Undertaking};
+use crate::coordinator::ownership::{ExpiryCommitment, LeaseExpiryAction};
 use crate::graph;
 use crate::policy::constraints::{self, Constraints, OrderEnd, OrderItem};
 use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
@@ -13,16 +13,16 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
 
 /// The meta attribute that sets the time for a clean stop of a contained resource.
-const STOP_GRACE: &str = "stop-grace";
+const STOP_GRACE_ATTRIBUTE: &str = "stop-grace";
 const DEFAULT_GRACE_MS: u64 = 2_000;
 /// The end of each budget is reserved for killing what is left.
-pub const KILL_MS: u64 = 200;
+pub const KILL_RESERVE_MS: u64 = 200;
 /// The time for removing one address, and for each further one on the node.
-const ADDRESS_MS: (u64, u64) = (140, 10);
+const ADDRESS_REMOVAL_MS: (u64, u64) = (140, 10);
 
 /// Agents whose resources are kernel state or children of another daemon, whatever helper
 /// processes they leave in our cgroup.
-pub const NEVER_CONTAINED: [&str; 17] = [
+pub const NEVER_CONTAINED_AGENTS: [&str; 17] = [
     "docker",
     "docker-compose",
     "drbd",
@@ -47,7 +47,7 @@ pub type LocalResources = BTreeMap<RscId, bool>;
 
 /// What besides the configuration decides the rules of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Protection {
+pub(crate) struct NodeProtection {
     /// Whether a fence device proves the node's loss. Recovery then waits for no stop budget, so
     /// nothing is killed early.
     pub(crate) has_device: bool,
@@ -70,8 +70,8 @@ enum Containment {
 
 /// The rule for one primitive; the instances of a clone share it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Rule {
-    on_loss: OnLoss,
+pub(super) struct StopRule {
+    on_loss: LeaseExpiryAction,
     containment: Containment,
     grace_ms: u64,
     pub(super) demote_ms: u64,
@@ -87,7 +87,7 @@ pub(super) struct Rule {
 /// The rules of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StopRules {
-    pub(super) rules: BTreeMap<RscId, Rule>,
+    pub(super) rules: BTreeMap<RscId, StopRule>,
     /// Each resource comes after those that stop before it.
     order: Vec<RscId>,
     short_lease_ms: Option<u64>,
@@ -97,7 +97,12 @@ pub struct StopRules {
 
 impl StopRules {
     /// Evaluates the configuration for one node.
-    pub(crate) fn read(cib: &Cib, input: &Input, node: &NodeName, protection: Protection) -> Self {
+    pub(crate) fn evaluate(
+        cib: &Cib,
+        input: &Input,
+        node: &NodeName,
+        protection: NodeProtection,
+    ) -> Self {
         let mut root = upgrade::understood(cib.root());
         for state in root.child_or_new("status").children_mut() {
             state.retain_children(|part| !part.is("lrm"));
@@ -112,14 +117,14 @@ impl StopRules {
         for index in facts.rscs.indexes() {
             let rsc = &facts.rscs[index];
             if rsc.is_primitive() && !rsc.flags.fence_device && !rsc.flags.connection {
-                let entry = rules.entry(name(rsc));
-                entry.or_insert_with(|| rule(&facts, index, in_maintenance, protection));
+                let entry = rules.entry(primitive_id(rsc));
+                entry.or_insert_with(|| build_rule(&facts, index, in_maintenance, protection));
             }
         }
         add_orderings(&facts, &constraints, &mut rules);
-        find_independent(&facts, &constraints, &mut rules);
+        mark_independent_addresses(&facts, &constraints, &mut rules);
         Self {
-            order: sorted(&mut rules),
+            order: sort_topologically(&mut rules),
             rules,
             short_lease_ms: protection.short_lease_ms,
             recheck_by: facts.recheck_by(),
@@ -128,13 +133,13 @@ impl StopRules {
 
     /// The undertaking for a resource that is about to start: nothing is known to be contained, and
     /// nothing that depends on it runs yet.
-    pub(crate) fn initial(&self, resource: &str) -> Option<Undertaking> {
+    pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
-        Some(self.undertaking(rule, rule.own_ms(false), 1))
+        Some(self.commitment(rule, rule.own_budget_ms(false), 1))
     }
 
     /// The undertaking for each resource that may run on the node. Times add up along the ordering chain.
-    pub(crate) fn undertakings(&self, local: &LocalResources) -> BTreeMap<RscId, Undertaking> {
+    pub(crate) fn commitments(&self, local: &LocalResources) -> BTreeMap<RscId, ExpiryCommitment> {
         let mut contained: BTreeMap<&str, bool> = BTreeMap::new();
         for (id, is_contained) in local {
             *contained.entry(id.base()).or_insert(true) &= is_contained;
@@ -152,41 +157,41 @@ impl StopRules {
             let before = rule.after.iter().filter_map(|other| done_by.get(other));
             let mut end = before.copied().max().unwrap_or(0);
             if let Some(is_contained) = contained.get(id.as_str()) {
-                end += rule.own_ms(*is_contained);
-                undertakings.insert(id.clone(), self.undertaking(rule, end, addresses));
+                end += rule.own_budget_ms(*is_contained);
+                undertakings.insert(id.clone(), self.commitment(rule, end, addresses));
             }
             done_by.insert(id, end);
         }
         undertakings
     }
 
-    fn undertaking(&self, rule: &Rule, done_by_ms: u64, addresses: usize) -> Undertaking {
-        let is_short = rule.is_independent && rule.on_loss == OnLoss::Stop;
+    fn commitment(&self, rule: &StopRule, done_by_ms: u64, addresses: usize) -> ExpiryCommitment {
+        let is_short = rule.is_independent && rule.on_loss == LeaseExpiryAction::Stop;
         let short_lease_ms = self.short_lease_ms.filter(|_| is_short);
         // Under the short lease all addresses are removed at once.
-        let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_MS.0);
+        let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_REMOVAL_MS.0);
         let crowd_ms = match rule.containment {
-            Containment::Address => ADDRESS_MS.1 * addresses as u64,
+            Containment::Address => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             _ => 0,
         };
-        Undertaking {
+        ExpiryCommitment {
             on_loss: rule.on_loss,
-            budget_ms: done_by_ms + crowd_ms + KILL_MS,
+            budget_ms: done_by_ms + crowd_ms + KILL_RESERVE_MS,
             short_lease_ms,
         }
     }
 }
 
-impl Rule {
+impl StopRule {
     /// How long the resource itself may take.
-    fn own_ms(&self, is_contained: bool) -> u64 {
+    fn own_budget_ms(&self, is_contained: bool) -> u64 {
         let timeouts = match self.on_loss {
-            OnLoss::Stop => self.demote_ms + self.stop_ms + self.notify_ms,
-            OnLoss::Demote => self.demote_ms + self.notify_ms,
-            OnLoss::Keep | OnLoss::Ignore => return 0,
+            LeaseExpiryAction::Stop => self.demote_ms + self.stop_ms + self.notify_ms,
+            LeaseExpiryAction::Demote => self.demote_ms + self.notify_ms,
+            LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore => return 0,
         };
         match self.containment {
-            Containment::Address => ADDRESS_MS.0,
+            Containment::Address => ADDRESS_REMOVAL_MS.0,
             Containment::Always => timeouts.min(self.grace_ms),
             Containment::IfObserved if is_contained || seeded(Bug::AllContained) => {
                 timeouts.min(self.grace_ms)
@@ -196,13 +201,18 @@ impl Rule {
     }
 }
 
-fn name(rsc: &Rsc) -> RscId {
+fn primitive_id(rsc: &Rsc) -> RscId {
     rsc.id.base().into()
 }
 
 /// Builds one resource's rule. `freeze` and `ignore` are not handled here: they apply to the whole
 /// node, through its lease-expiry policy.
-fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protection) -> Rule {
+fn build_rule(
+    facts: &Facts,
+    index: RscIdx,
+    in_maintenance: bool,
+    protection: NodeProtection,
+) -> StopRule {
     let rsc = &facts.rscs[index];
     let timeout = |verb: Verb| {
         facts
@@ -211,20 +221,20 @@ fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protecti
     };
     let demotes = facts.options.no_quorum_policy == QuorumPolicy::Demote;
     let on_loss = if (in_maintenance || !rsc.flags.managed) && !seeded(Bug::UnmanagedStopped) {
-        OnLoss::Keep
+        LeaseExpiryAction::Keep
     } else if rsc
         .meta
         .get("requires")
         .is_some_and(|it| it.eq_ignore_ascii_case("nothing"))
     {
-        OnLoss::Ignore
+        LeaseExpiryAction::Ignore
     } else if demotes && rsc.flags.promotable {
-        OnLoss::Demote
+        LeaseExpiryAction::Demote
     } else {
-        OnLoss::Stop
+        LeaseExpiryAction::Stop
     };
     let kind = &*rsc.agent.kind;
-    let containment = if protection.has_device || NEVER_CONTAINED.contains(&kind) {
+    let containment = if protection.has_device || NEVER_CONTAINED_AGENTS.contains(&kind) {
         Containment::Never
     } else if matches!(kind, "IPaddr" | "IPaddr2") {
         Containment::Address
@@ -234,10 +244,10 @@ fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protecti
         Containment::IfObserved
     };
     // An unreadable value was probably meant to give the resource more time: no early kill.
-    let grace = rsc.meta.get(STOP_GRACE);
+    let grace = rsc.meta.get(STOP_GRACE_ATTRIBUTE);
     let grace = grace.map(|text| span::parse_ms(text).unwrap_or(u64::MAX));
     let rounds = 2 * u64::from(rsc.flags.notify) * (1 + u64::from(rsc.flags.promotable));
-    Rule {
+    StopRule {
         on_loss,
         containment,
         grace_ms: grace.unwrap_or(DEFAULT_GRACE_MS),
@@ -262,12 +272,12 @@ fn is_cloned(facts: &Facts, rsc: RscIdx) -> bool {
     root.clone_facts().is_some() || root.bundle().is_some()
 }
 
-fn primitives(facts: &Facts, rsc: RscIdx) -> BTreeSet<RscId> {
+fn collect_primitives(facts: &Facts, rsc: RscIdx) -> BTreeSet<RscId> {
     let leaves = facts.leaves(rsc).into_iter();
-    leaves.map(|leaf| name(&facts.rscs[leaf])).collect()
+    leaves.map(|leaf| primitive_id(&facts.rscs[leaf])).collect()
 }
 
-fn pairs(constraints: &Constraints) -> impl Iterator<Item = &constraints::Ordering> {
+fn ordering_pairs(constraints: &Constraints) -> impl Iterator<Item = &constraints::Ordering> {
     constraints.orderings.iter().filter_map(|item| match item {
         OrderItem::Pair(pair) => Some(pair),
         OrderItem::Unfencing(_) | OrderItem::Load(_) => None,
@@ -275,18 +285,21 @@ fn pairs(constraints: &Constraints) -> impl Iterator<Item = &constraints::Orderi
 }
 
 /// Orderings between stops and demotions, configured or implied by a group.
-fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, Rule>) {
+fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, StopRule>) {
     let going_down = |end: OrderEnd| match end {
         OrderEnd::Task(rsc, task) if matches!(task.folded(), Task::STOP | Task::DEMOTE) => {
             Some(rsc)
         }
         _ => None,
     };
-    for pair in pairs(constraints) {
+    for pair in ordering_pairs(constraints) {
         let (Some(first), Some(then)) = (going_down(pair.first), going_down(pair.then)) else {
             continue;
         };
-        let (first, then) = (primitives(facts, first), primitives(facts, then));
+        let (first, then) = (
+            collect_primitives(facts, first),
+            collect_primitives(facts, then),
+        );
         // A collective's own stop, and orderings among the instances of a clone.
         if !first.is_disjoint(&then) {
             continue;
@@ -301,7 +314,11 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
 
 /// Addresses lose their independence through a tie to any other resource, directly or by way of
 /// another address. Following a plain anonymous clone is no such tie: that already runs elsewhere.
-fn find_independent(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, Rule>) {
+fn mark_independent_addresses(
+    facts: &Facts,
+    constraints: &Constraints,
+    rules: &mut BTreeMap<RscId, StopRule>,
+) {
     let is_plain_clone = |rsc: RscIdx| {
         let root = &facts.rscs[facts.root_of(rsc)];
         root.clone_facts().is_some() && !root.flags.unique && !root.flags.promotable
@@ -309,18 +326,18 @@ fn find_independent(facts: &Facts, constraints: &Constraints, rules: &mut BTreeM
     let mut ties: Vec<BTreeSet<RscId>> = facts
         .top
         .iter()
-        .map(|top| primitives(facts, *top))
+        .map(|top| collect_primitives(facts, *top))
         .collect();
     let mut tie = |dependent: RscIdx, primary: RscIdx| {
         if facts.root_of(dependent) != facts.root_of(primary) && !is_plain_clone(primary) {
-            ties.push(&primitives(facts, dependent) | &primitives(facts, primary));
+            ties.push(&collect_primitives(facts, dependent) | &collect_primitives(facts, primary));
         }
     };
     for colocation in constraints.colocations.iter() {
         tie(colocation.dependent, colocation.primary);
     }
     let mut gated = BTreeSet::new();
-    for pair in pairs(constraints) {
+    for pair in ordering_pairs(constraints) {
         match (pair.first, pair.then) {
             (OrderEnd::Task(first, task), OrderEnd::Task(then, _)) => match task.folded() {
                 Task::STOP | Task::DEMOTE => tie(first, then),
@@ -328,7 +345,7 @@ fn find_independent(facts: &Facts, constraints: &Constraints, rules: &mut BTreeM
                 _ => {}
             },
             (OrderEnd::Task(rsc, _), _) | (_, OrderEnd::Task(rsc, _)) => {
-                gated.extend(primitives(facts, rsc));
+                gated.extend(collect_primitives(facts, rsc));
             }
             _ => {}
         }
@@ -349,7 +366,7 @@ fn find_independent(facts: &Facts, constraints: &Constraints, rules: &mut BTreeM
 }
 
 /// Sorts topologically. Orderings in or after a cycle are dropped, so that everything does stop.
-fn sorted(rules: &mut BTreeMap<RscId, Rule>) -> Vec<RscId> {
+fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
     let known: BTreeSet<RscId> = rules.keys().cloned().collect();
     let mut followers: BTreeMap<RscId, Vec<RscId>> = BTreeMap::new();
     let mut open = BTreeMap::new();

@@ -14,17 +14,17 @@ use crate::xml::Element;
 use super::devices;
 
 /// The client name that Raft uses with the fencer.
-const CLIENT: &str = "two-node";
+const RAFT_FENCING_CLIENT: &str = "two-node";
 /// Fencing delay in milliseconds that lets the former leader win a fence race, unless the
 /// configuration sets its own delays. It must exceed the time that a real device takes to log in
 /// and cut the power.
 const HEAD_START_MS: u64 = 10_000;
 /// Default fencing timeout, in milliseconds.
-const USUAL_MS: u64 = 60_000;
+const DEFAULT_FENCING_TIMEOUT_MS: u64 = 60_000;
 
 /// Builds the fencing request that the policy engine would schedule if the peer were lost,
 /// including its delay.
-pub(crate) fn request(
+pub(crate) fn build_fence_request(
     cib: &Cib,
     input: &policy::Input,
     peer: NodeId,
@@ -41,7 +41,7 @@ pub(crate) fn request(
     let meta = |name| wanted.and_then(|action| action.meta(name));
     let action = wanted.and_then(|action| action.fencing_op());
     let delay_ms = match crate::terms::span::ms_or_zero(meta("priority_fencing_delay")) {
-        0 if led && !race_is_decided(cib) => HEAD_START_MS,
+        0 if led && !has_fence_race_delays(cib) => HEAD_START_MS,
         ms => ms,
     };
     fencer::Request {
@@ -49,23 +49,23 @@ pub(crate) fn request(
         target: name.clone(),
         action: action.unwrap_or(fencer::Action::Reboot),
         timeout_ms: match graph.fencing_timeout.ms {
-            0 => USUAL_MS,
+            0 => DEFAULT_FENCING_TIMEOUT_MS,
             ms => ms,
         },
         delay: match delay_ms {
-            0 => fencer::Delay::None,
-            ms => fencer::Delay::Add(ms),
+            0 => fencer::PriorityDelay::None,
+            ms => fencer::PriorityDelay::Add(ms),
         },
-        client: CLIENT.into(),
+        client: RAFT_FENCING_CLIENT.into(),
         allow_self: false,
-        tag: format!("{CLIENT}-{number}"),
+        tag: format!("{RAFT_FENCING_CLIENT}-{number}"),
         tolerance_ms: 0,
     }
 }
 
 /// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
-fn race_is_decided(cib: &Cib) -> bool {
-    let by_priority = devices::option(cib, &["priority-fencing-delay"]);
+fn has_fence_race_delays(cib: &Cib) -> bool {
+    let by_priority = devices::read_cluster_option(cib, &["priority-fencing-delay"]);
     let named = |pair: &Element| {
         let name = pair.get("name").unwrap_or_default();
         matches!(name, "pcmk_delay_base" | "pcmk_delay_max")
@@ -82,11 +82,11 @@ fn race_is_decided(cib: &Cib) -> bool {
 
 /// Returns the result of fencing that Raft requested: the request number, the delegate or error,
 /// and whether it was confirmed manually. Returns `None` for other clients' requests.
-pub fn ended(
+pub fn raft_fencing_result(
     request: &fencer::Request,
     outcome: &fencer::Outcome,
 ) -> Option<(u64, Result<String, String>, bool)> {
-    let number = request.tag.strip_prefix(CLIENT)?;
+    let number = request.tag.strip_prefix(RAFT_FENCING_CLIENT)?;
     let number = number.strip_prefix('-')?.parse().ok()?;
     let by = outcome.delegate.as_deref();
     let result = match &outcome.result {
@@ -99,7 +99,7 @@ pub fn ended(
 /// Whether a node keeps its resources running without a lease: while it is unknown which of the two
 /// nodes is down, and as the only voter. The peer takes over nothing before it has fenced this
 /// node.
-pub(crate) fn goes_on(phase: Phase) -> bool {
+pub(crate) fn keeps_resources_running(phase: Phase) -> bool {
     matches!(
         phase,
         Phase::Together | Phase::Fencing | Phase::Deciding | Phase::Alone
@@ -131,7 +131,7 @@ mod tests {
     }
 
     fn asked(cib: &Cib, led: bool) -> fencer::Request {
-        request(
+        build_fence_request(
             cib,
             &policy::Input::at(1_700_000_000),
             NodeId(2),
@@ -143,13 +143,16 @@ mod tests {
     #[test]
     fn former_leader_fences_first_unless_delays_are_configured() {
         let plain = cib("", "");
-        assert_eq!(asked(&plain, false).delay, fencer::Delay::None);
+        assert_eq!(asked(&plain, false).delay, fencer::PriorityDelay::None);
         let later = asked(&plain, true);
-        assert_eq!(later.delay, fencer::Delay::Add(HEAD_START_MS));
+        assert_eq!(later.delay, fencer::PriorityDelay::Add(HEAD_START_MS));
         assert_eq!(later.tag, "two-node-7");
         let by_device = "<instance_attributes id=\"i\"><nvpair id=\"d\" name=\"pcmk_delay_base\" value=\"2s\"/>\
                          </instance_attributes>";
-        assert_eq!(asked(&cib("", by_device), true).delay, fencer::Delay::None);
+        assert_eq!(
+            asked(&cib("", by_device), true).delay,
+            fencer::PriorityDelay::None
+        );
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::executor;
 use crate::fencer;
 use crate::policy;
 use crate::presence;
-use crate::raft::{Leadership, Loss, TwoNodePhase, Want};
+use crate::raft::{Leadership, PeerLoss, TwoNodePhase, TwoNodeRequest};
 use crate::terms::{Disks, NodeId, NodeName, Term, TransitionKey};
 
 /// Settings that are fixed while the daemon runs.
@@ -46,11 +46,11 @@ pub struct Now {
     /// The log index of its latest change.
     pub index: u64,
     /// The lease and failure detector state.
-    pub presence: presence::View,
+    pub presence: presence::LeaseSnapshot,
     /// The phase in two-node mode; `None` in other clusters.
     pub two_node: Option<TwoNodePhase>,
     /// Two-node mode: the peer loss after which this node continued alone.
-    pub lost_peer: Option<Loss>,
+    pub lost_peer: Option<PeerLoss>,
 }
 
 /// A node of the cluster.
@@ -66,7 +66,7 @@ pub struct Member {
 
 impl Now {
     /// Returns the policy engine's input settings.
-    pub(super) fn input(&self) -> policy::Input {
+    pub(super) fn policy_input(&self) -> policy::Input {
         policy::Input {
             causes: false,
             utc_offset_s: self.utc_offset_s,
@@ -114,7 +114,7 @@ pub enum Event {
     /// The resources that may run on this node have changed.
     LocalResources(LocalResources),
     /// A request from Raft.
-    Want(Want),
+    Want(TwoNodeRequest),
     /// Two-node mode: the peer whose fencing is pending answers again.
     PeerReturned,
     /// A write requested by the attribute manager.

@@ -9,33 +9,36 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
-use super::quorum_lease::Roll;
-use super::types::{Answer, Event, Grant, Question, Refusal, Renewal, Startup, Word};
-use crate::terms::{Disks, NodeId, Pledge, Term};
+use super::quorum_lease::VoterConfigId;
+use super::types::{
+    AdvertisedPolicy, Event, LeaderGrant, LeaseRefusal, QuorumHeartbeat, RenewalRequest, Startup,
+    VoterResponse,
+};
+use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, Term};
 use crate::wire::lease;
 
 /// Flag in the length field of a protobuf frame.
-const NUMBERED: u16 = 1 << 15;
+const PROTOBUF_FLAG: u16 = 1 << 15;
 /// Size limit for postcard messages, which are a few dozen bytes in practice.
-const MAX_OLD: usize = 512;
+const MAX_POSTCARD_BYTES: usize = 512;
 
 /// A lease request.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Asked {
-    Renewal(Renewal),
-    Question(Question),
+pub(super) enum LeaseRequest {
+    Renewal(RenewalRequest),
+    Question(QuorumHeartbeat),
 }
 
 /// A response to a lease request.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Answered {
-    Grant(Grant),
-    Answer(Answer),
+pub(super) enum LeaseResponse {
+    Grant(LeaderGrant),
+    Answer(VoterResponse),
 }
 
-impl Asked {
+impl LeaseRequest {
     /// Returns the sender named in the message.
-    pub(super) fn node(&self) -> NodeId {
+    pub(super) fn sender(&self) -> NodeId {
         match self {
             Self::Renewal(renewal) => renewal.node,
             Self::Question(question) => question.node,
@@ -50,7 +53,7 @@ impl Asked {
     }
 }
 
-impl Answered {
+impl LeaseResponse {
     pub(super) fn event(self, from: NodeId) -> Event {
         match self {
             Self::Grant(grant) => Event::Grant { from, grant },
@@ -67,14 +70,16 @@ pub(super) trait Form: Sized {
     fn read_numbered(body: &[u8]) -> io::Result<Self>;
 }
 
-impl Form for Asked {
+impl Form for LeaseRequest {
     fn write(&self) -> io::Result<(u16, Vec<u8>)> {
         match self {
             Self::Renewal(renewal) => {
                 let body = postcard::to_stdvec(renewal).map_err(io::Error::other)?;
                 Ok((0, body))
             }
-            Self::Question(question) => Ok((NUMBERED, from_question(question).encode_to_vec())),
+            Self::Question(question) => {
+                Ok((PROTOBUF_FLAG, encode_heartbeat(question).encode_to_vec()))
+            }
         }
     }
 
@@ -85,18 +90,18 @@ impl Form for Asked {
 
     fn read_numbered(body: &[u8]) -> io::Result<Self> {
         let question = lease::Question::decode(body).map_err(io::Error::other)?;
-        Ok(Self::Question(to_question(question)))
+        Ok(Self::Question(decode_heartbeat(question)))
     }
 }
 
-impl Form for Answered {
+impl Form for LeaseResponse {
     fn write(&self) -> io::Result<(u16, Vec<u8>)> {
         match self {
             Self::Grant(grant) => {
                 let body = postcard::to_stdvec(grant).map_err(io::Error::other)?;
                 Ok((0, body))
             }
-            Self::Answer(answer) => Ok((NUMBERED, from_answer(answer).encode_to_vec())),
+            Self::Answer(answer) => Ok((PROTOBUF_FLAG, encode_response(answer).encode_to_vec())),
         }
     }
 
@@ -107,15 +112,20 @@ impl Form for Answered {
 
     fn read_numbered(body: &[u8]) -> io::Result<Self> {
         let answer = lease::Answer::decode(body).map_err(io::Error::other)?;
-        Ok(Self::Answer(to_answer(answer)))
+        Ok(Self::Answer(decode_response(answer)))
     }
 }
 
 /// Writes one frame.
-pub(super) async fn send<W: AsyncWriteExt + Unpin>(to: &mut W, word: &impl Form) -> io::Result<()> {
+pub(super) async fn write_frame<W: AsyncWriteExt + Unpin>(
+    to: &mut W,
+    word: &impl Form,
+) -> io::Result<()> {
     let (mark, body) = word.write()?;
-    let length = u16::try_from(body.len()).ok().filter(|n| n & NUMBERED == 0);
-    let length = length.ok_or_else(|| too_long(body.len()))?;
+    let length = u16::try_from(body.len())
+        .ok()
+        .filter(|n| n & PROTOBUF_FLAG == 0);
+    let length = length.ok_or_else(|| frame_too_long_error(body.len()))?;
     let mut frame = Vec::with_capacity(body.len() + 2);
     frame.extend_from_slice(&(length | mark).to_be_bytes());
     frame.extend_from_slice(&body);
@@ -124,12 +134,12 @@ pub(super) async fn send<W: AsyncWriteExt + Unpin>(to: &mut W, word: &impl Form)
 }
 
 /// Reads one frame.
-pub(super) async fn receive<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<T> {
+pub(super) async fn read_frame<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<T> {
     let head = from.read_u16().await?;
-    let length = usize::from(head & !NUMBERED);
-    let is_numbered = head & NUMBERED != 0;
-    if !is_numbered && length > MAX_OLD {
-        return Err(too_long(length));
+    let length = usize::from(head & !PROTOBUF_FLAG);
+    let is_numbered = head & PROTOBUF_FLAG != 0;
+    if !is_numbered && length > MAX_POSTCARD_BYTES {
+        return Err(frame_too_long_error(length));
     }
     let mut body = vec![0; length];
     from.read_exact(&mut body).await?;
@@ -139,11 +149,11 @@ pub(super) async fn receive<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> 
     }
 }
 
-fn too_long(length: usize) -> io::Error {
+fn frame_too_long_error(length: usize) -> io::Error {
     io::Error::other(format!("lease message is too long ({length} bytes)"))
 }
 
-fn from_question(question: &Question) -> lease::Question {
+fn encode_heartbeat(question: &QuorumHeartbeat) -> lease::Question {
     let life = |(node, life): &(NodeId, u64)| lease::Life {
         node: node.0,
         life: *life,
@@ -159,26 +169,29 @@ fn from_question(question: &Question) -> lease::Question {
         number: question.number,
         heard: question.heard,
         term: question.term.0,
-        roll: Some(from_roll(question.roll)),
+        roll: Some(encode_voter_config_id(question.roll)),
         wanted_ms: question.wanted_ms,
-        word: Some(from_word(question.word)),
+        word: Some(encode_advertised_policy(question.word)),
         doubts: question.doubts.iter().map(|node| node.0).collect(),
         dead: question.dead.iter().map(life).collect(),
     }
 }
 
-fn to_question(question: lease::Question) -> Question {
+fn decode_heartbeat(question: lease::Question) -> QuorumHeartbeat {
     let suspects = question.suspects.iter();
-    Question {
+    QuorumHeartbeat {
         suspects: suspects.map(|it| (NodeId(it.node), it.silent_ms)).collect(),
         node: NodeId(question.node),
         life: question.life,
         number: question.number,
         heard: question.heard,
         term: Term(question.term),
-        roll: to_roll(question.roll),
+        roll: decode_voter_config_id(question.roll),
         wanted_ms: question.wanted_ms,
-        word: question.word.map(to_word).unwrap_or_default(),
+        word: question
+            .word
+            .map(decode_advertised_policy)
+            .unwrap_or_default(),
         doubts: question.doubts.into_iter().map(NodeId).collect(),
         dead: question
             .dead
@@ -188,11 +201,11 @@ fn to_question(question: lease::Question) -> Question {
     }
 }
 
-fn from_answer(answer: &Answer) -> lease::Answer {
-    let refusal = |refusal: &Refusal| lease::Refusal {
+fn encode_response(answer: &VoterResponse) -> lease::Answer {
+    let refusal = |refusal: &LeaseRefusal| lease::Refusal {
         node: refusal.node.0,
         ends_in_ms: refusal.ends_in_ms,
-        said: refusal.said.map(|(word, _)| from_word(word)),
+        said: refusal.said.map(|(word, _)| encode_advertised_policy(word)),
         said_ago_ms: refusal.said.map_or(0, |(_, ago_ms)| ago_ms),
         renewed_ago_ms: refusal.renewed_ago_ms,
     };
@@ -205,52 +218,52 @@ fn from_answer(answer: &Answer) -> lease::Answer {
         promise_ms: answer.promise_ms,
         is_over: answer.is_over,
         refusals: answer.refusals.iter().map(refusal).collect(),
-        roll: Some(from_roll(answer.roll)),
+        roll: Some(encode_voter_config_id(answer.roll)),
         voters: answer.voters.iter().map(set).collect(),
     }
 }
 
-fn to_answer(answer: lease::Answer) -> Answer {
-    let refusal = |refusal: lease::Refusal| Refusal {
+fn decode_response(answer: lease::Answer) -> VoterResponse {
+    let refusal = |refusal: lease::Refusal| LeaseRefusal {
         node: NodeId(refusal.node),
         ends_in_ms: refusal.ends_in_ms,
         said: refusal
             .said
-            .map(|word| (to_word(word), refusal.said_ago_ms)),
+            .map(|word| (decode_advertised_policy(word), refusal.said_ago_ms)),
         renewed_ago_ms: refusal.renewed_ago_ms,
     };
     let set = |set: lease::VoterSet| set.nodes.into_iter().map(NodeId).collect();
-    Answer {
+    VoterResponse {
         number: answer.number,
         term: Term(answer.term),
         promise_ms: answer.promise_ms,
         is_over: answer.is_over,
         refusals: answer.refusals.into_iter().map(refusal).collect(),
-        roll: to_roll(answer.roll),
+        roll: decode_voter_config_id(answer.roll),
         voters: answer.voters.into_iter().map(set).collect(),
     }
 }
 
-pub(super) fn from_roll(roll: Roll) -> lease::Roll {
+pub(super) fn encode_voter_config_id(roll: VoterConfigId) -> lease::Roll {
     lease::Roll {
         term: roll.term,
         index: roll.index,
     }
 }
 
-pub(super) fn to_roll(roll: Option<lease::Roll>) -> Roll {
-    roll.map_or_else(Roll::default, |roll| Roll {
+pub(super) fn decode_voter_config_id(roll: Option<lease::Roll>) -> VoterConfigId {
+    roll.map_or_else(VoterConfigId::default, |roll| VoterConfigId {
         term: roll.term,
         index: roll.index,
     })
 }
 
-fn from_word(word: Word) -> lease::Word {
+fn encode_advertised_policy(word: AdvertisedPolicy) -> lease::Word {
     lease::Word {
         pledge: word.pledge.map(|pledge| lease::Pledge {
             lets_go: pledge.lets_go,
             watchdog_ms: pledge.watchdog_ms,
-            disks: from_disks(pledge.disks),
+            disks: encode_disks(pledge.disks),
         }),
         drift_ms: word.drift_ms,
         stop_ms: word.stop_ms,
@@ -261,23 +274,23 @@ fn from_word(word: Word) -> lease::Word {
     }
 }
 
-fn from_disks(disks: Disks) -> Vec<Vec<u8>> {
+fn encode_disks(disks: Disks) -> Vec<Vec<u8>> {
     let ids = disks.all().map(|id| id.unwrap_or(Uuid::max()));
     ids.map(|id| id.as_bytes().to_vec()).collect()
 }
 
 /// An invalid UUID counts as an unreadable disk.
-fn to_disks(disks: &[Vec<u8>]) -> Disks {
+fn decode_disks(disks: &[Vec<u8>]) -> Disks {
     let id = |bytes: &Vec<u8>| Uuid::from_slice(bytes).ok().filter(|id| !id.is_max());
     Disks::new(disks.iter().map(id))
 }
 
-fn to_word(word: lease::Word) -> Word {
-    Word {
-        pledge: word.pledge.map(|pledge| Pledge {
+fn decode_advertised_policy(word: lease::Word) -> AdvertisedPolicy {
+    AdvertisedPolicy {
+        pledge: word.pledge.map(|pledge| LeaseExpiryPolicy {
             lets_go: pledge.lets_go,
             watchdog_ms: pledge.watchdog_ms,
-            disks: to_disks(&pledge.disks),
+            disks: decode_disks(&pledge.disks),
         }),
         drift_ms: word.drift_ms,
         stop_ms: word.stop_ms,
@@ -294,8 +307,8 @@ fn to_word(word: lease::Word) -> Word {
 mod tests {
     use super::*;
 
-    const WORD: Word = Word {
-        pledge: Some(Pledge {
+    const WORD: AdvertisedPolicy = AdvertisedPolicy {
+        pledge: Some(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 5_000,
             disks: Disks::NONE,
@@ -312,15 +325,19 @@ mod tests {
 
     async fn travelled<T: Form>(word: &T) -> (Vec<u8>, T) {
         let mut frame = Vec::new();
-        send(&mut frame, word).await.expect("fits into a frame");
-        let read = receive(&mut frame.as_slice()).await.expect("is understood");
+        write_frame(&mut frame, word)
+            .await
+            .expect("fits into a frame");
+        let read = read_frame(&mut frame.as_slice())
+            .await
+            .expect("is understood");
         (frame, read)
     }
 
     #[tokio::test]
     async fn quorum_lease_messages_round_trip() {
-        let roll = Roll { term: 3, index: 77 };
-        let question = Asked::Question(Question {
+        let roll = VoterConfigId { term: 3, index: 77 };
+        let question = LeaseRequest::Question(QuorumHeartbeat {
             node: NodeId(2),
             life: u64::MAX,
             number: 9_000,
@@ -334,18 +351,20 @@ mod tests {
             suspects: vec![(NodeId(4), 4_800)],
         });
         assert_eq!(travelled(&question).await.1, question);
-        let refusal = |node, ends_in_ms, said| Refusal {
+        let refusal = |node, ends_in_ms, said| LeaseRefusal {
             node: NodeId(node),
             ends_in_ms,
             said,
             renewed_ago_ms: said.map(|_| 0),
         };
         let disks = Disks::new([Some(Uuid::from_u128(7)), None]);
-        let obeys = Word {
-            pledge: WORD.pledge.map(|pledge| Pledge { disks, ..pledge }),
+        let obeys = AdvertisedPolicy {
+            pledge: WORD
+                .pledge
+                .map(|pledge| LeaseExpiryPolicy { disks, ..pledge }),
             ..WORD
         };
-        let answer = Answered::Answer(Answer {
+        let answer = LeaseResponse::Answer(VoterResponse {
             number: 9_000,
             term: Term(4),
             promise_ms: 10_000,
@@ -359,7 +378,7 @@ mod tests {
 
     #[tokio::test]
     async fn legacy_encoding_is_unchanged() {
-        let renewal = Asked::Renewal(Renewal {
+        let renewal = LeaseRequest::Renewal(RenewalRequest {
             term: Term(2),
             node: NodeId(3),
             incarnation: 300,
@@ -370,7 +389,7 @@ mod tests {
         let (frame, read) = travelled(&renewal).await;
         assert_eq!(read, renewal);
         assert_eq!(frame, [0, 11, 2, 3, 172, 2, 5, 1, 4, 1, 1, 136, 39]);
-        let grant = Answered::Grant(Grant {
+        let grant = LeaseResponse::Grant(LeaderGrant {
             term: Term(2),
             ask: 5,
             grant: 6,

@@ -16,26 +16,26 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::codec::{Answered, Asked, Form};
+use super::codec::{Form, LeaseRequest, LeaseResponse};
 use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
 
 /// A session outlives its connection by more than the longest lease.
-const LINGER: Duration = Duration::from_secs(30);
+const SESSION_LINGER: Duration = Duration::from_secs(30);
 /// Longer messages go over TCP only, so that no datagram is fragmented.
-const LONGEST: usize = 1_200;
-const LABEL: &[u8] = b"EXPORTER-systole-heartbeat";
+const MAX_DATAGRAM_BYTES: usize = 1_200;
+const TLS_EXPORTER_LABEL: &[u8] = b"EXPORTER-systole-heartbeat";
 
 type SessionId = [u8; 8];
 
 /// The session id, the sender's key, and the voter's key.
-pub(super) struct Secret([u8; 72]);
+pub(super) struct SessionSecret([u8; 72]);
 
-impl Secret {
+impl SessionSecret {
     pub(super) fn export<T>(connection: &rustls::ConnectionCommon<T>) -> Option<Self> {
         connection
-            .export_keying_material([0; 72], LABEL, None)
+            .export_keying_material([0; 72], TLS_EXPORTER_LABEL, None)
             .ok()
             .map(Self)
     }
@@ -58,7 +58,7 @@ fn nonce(counter: u64) -> Nonce {
 
 impl Cipher {
     /// Returns the ciphers of the heartbeat sender and of the voter.
-    fn pair(Secret(secret): &Secret) -> (Self, Self) {
+    fn pair(SessionSecret(secret): &SessionSecret) -> (Self, Self) {
         let key = |at: usize| {
             let key = UnboundKey::new(&CHACHA20_POLY1305, &secret[at..at + 32]);
             LessSafeKey::new(key.expect("the key has 32 bytes"))
@@ -77,7 +77,7 @@ impl Cipher {
         let (_, mut body) = message
             .write()
             .ok()
-            .filter(|(_, body)| body.len() <= LONGEST)?;
+            .filter(|(_, body)| body.len() <= MAX_DATAGRAM_BYTES)?;
         self.sent += 1;
         let sealed =
             self.sealing
@@ -119,10 +119,15 @@ thread_local! {
 }
 
 /// Keeps a voter's session until some time after it is dropped.
-pub(super) struct Accepted(SessionId);
+pub(super) struct SessionGuard(SessionId);
 
-impl Accepted {
-    pub(super) fn new(secret: &Secret, node: NodeId, certificate: &[u8], revision: u64) -> Self {
+impl SessionGuard {
+    pub(super) fn new(
+        secret: &SessionSecret,
+        node: NodeId,
+        certificate: &[u8],
+        revision: u64,
+    ) -> Self {
         let (_, cipher) = Cipher::pair(secret);
         let id = cipher.id;
         let session = Session {
@@ -136,10 +141,10 @@ impl Accepted {
         Self(id)
     }
 
-    /// Ends the session after [`LINGER`].
+    /// Ends the session after [`SESSION_LINGER`].
     pub(super) fn expire(self) {
         tokio::task::spawn_local(async move {
-            tokio::time::sleep(LINGER).await;
+            tokio::time::sleep(SESSION_LINGER).await;
             SESSIONS.with_borrow_mut(|sessions| sessions.remove(&self.0));
         });
     }
@@ -155,21 +160,21 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
             );
         }
     };
-    let mut buffer = [0; LONGEST + 32];
+    let mut buffer = [0; MAX_DATAGRAM_BYTES + 32];
     loop {
         let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
             continue;
         };
         let asked = SESSIONS.with_borrow_mut(|sessions| {
             let session = sessions.get_mut(buffer[..length].first_chunk()?)?;
-            let asked: Asked = session.cipher.open(&mut buffer[..length])?;
+            let asked: LeaseRequest = session.cipher.open(&mut buffer[..length])?;
             let revision = (tls.revision)();
             if session.revision != revision {
                 (tls.peer_of)(&session.certificate)?;
                 session.revision = revision;
             }
             session.asked_from = Some((Rc::clone(&socket), from));
-            Some(asked).filter(|asked| asked.node() == session.node)
+            Some(asked).filter(|asked| asked.sender() == session.node)
         });
         if let Some(asked) = asked
             && events.send(asked.event()).await.is_err()
@@ -180,7 +185,7 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
 }
 
 /// Sends a response to every address from which the node sent a heartbeat datagram.
-pub(super) fn answer(to: NodeId, answer: &Answered) {
+pub(super) fn send_response(to: NodeId, answer: &LeaseResponse) {
     SESSIONS.with_borrow_mut(|sessions| {
         for session in sessions.values_mut().filter(|session| session.node == to) {
             if let Some((socket, address)) = session.asked_from.take()
@@ -194,15 +199,15 @@ pub(super) fn answer(to: NodeId, answer: &Answered) {
 
 /// The heartbeat sender's end, for one connection. Each new connection replaces the session.
 #[derive(Clone, Default)]
-pub(super) struct Client(Rc<RefCell<Option<Connected>>>);
+pub(super) struct Client(Rc<RefCell<Option<ClientSession>>>);
 
-struct Connected {
+struct ClientSession {
     socket: Rc<UdpSocket>,
     cipher: Rc<RefCell<Cipher>>,
     reader: AbortHandle,
 }
 
-impl Drop for Connected {
+impl Drop for ClientSession {
     fn drop(&mut self) {
         self.reader.abort();
     }
@@ -211,7 +216,7 @@ impl Drop for Connected {
 impl Client {
     pub(super) async fn connect(
         &self,
-        secret: &Secret,
+        secret: &SessionSecret,
         (to, address): (NodeId, SocketAddr),
         events: mpsc::Sender<Event>,
     ) -> std::io::Result<()> {
@@ -224,11 +229,11 @@ impl Client {
         let cipher = Rc::new(RefCell::new(Cipher::pair(secret).0));
         let (from, opener) = (Rc::clone(&socket), Rc::clone(&cipher));
         let reader = tokio::task::spawn_local(async move {
-            let mut buffer = [0; LONGEST + 32];
+            let mut buffer = [0; MAX_DATAGRAM_BYTES + 32];
             loop {
                 // An error is the ICMP reply to an earlier datagram.
                 let length = from.recv(&mut buffer).await.unwrap_or(0);
-                let answer: Option<Answered> = opener.borrow_mut().open(&mut buffer[..length]);
+                let answer: Option<LeaseResponse> = opener.borrow_mut().open(&mut buffer[..length]);
                 if let Some(answer) = answer
                     && events.send(answer.event(to)).await.is_err()
                 {
@@ -236,7 +241,7 @@ impl Client {
                 }
             }
         });
-        self.0.replace(Some(Connected {
+        self.0.replace(Some(ClientSession {
             socket,
             cipher,
             reader: reader.abort_handle(),
@@ -245,8 +250,8 @@ impl Client {
     }
 
     /// Sends a heartbeat, if there is a session. Those of cluster level 1 go over TCP only.
-    pub(super) fn send(&self, asked: &Asked) {
-        if let (Some(connected), Asked::Question(_)) = (&*self.0.borrow(), asked)
+    pub(super) fn send(&self, asked: &LeaseRequest) {
+        if let (Some(connected), LeaseRequest::Question(_)) = (&*self.0.borrow(), asked)
             && let Some(datagram) = connected.cipher.borrow_mut().seal(asked)
         {
             let _ = connected.socket.try_send(&datagram);
@@ -257,25 +262,36 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::presence::Question;
+    use crate::presence::QuorumHeartbeat;
 
     #[test]
     fn only_fresh_intact_datagram_from_peer_is_accepted() {
-        let secret = Secret(std::array::from_fn(|at| at as u8));
+        let secret = SessionSecret(std::array::from_fn(|at| at as u8));
         let (mut node, mut voter) = Cipher::pair(&secret);
-        let asked = Asked::Question(Question {
+        let asked = LeaseRequest::Question(QuorumHeartbeat {
             number: 7,
-            ..Question::default()
+            ..QuorumHeartbeat::default()
         });
         let datagram = node.seal(&asked).expect("it is short");
         for at in 0..datagram.len() {
             let mut damaged = datagram.clone();
             damaged[at] ^= 1;
-            assert_eq!(voter.open::<Asked>(&mut damaged), None, "byte {at}");
-            assert_eq!(voter.open::<Asked>(&mut datagram.clone()[..at]), None);
+            assert_eq!(voter.open::<LeaseRequest>(&mut damaged), None, "byte {at}");
+            assert_eq!(
+                voter.open::<LeaseRequest>(&mut datagram.clone()[..at]),
+                None
+            );
         }
-        assert_eq!(node.open::<Asked>(&mut datagram.clone()), None, "reflected");
+        assert_eq!(
+            node.open::<LeaseRequest>(&mut datagram.clone()),
+            None,
+            "reflected"
+        );
         assert_eq!(voter.open(&mut datagram.clone()), Some(asked));
-        assert_eq!(voter.open::<Asked>(&mut datagram.clone()), None, "replayed");
+        assert_eq!(
+            voter.open::<LeaseRequest>(&mut datagram.clone()),
+            None,
+            "replayed"
+        );
     }
 }

@@ -10,15 +10,15 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use tokio::sync::{mpsc, watch};
 
-use super::codec::{Answered, Asked};
-use super::lease_store::Notebook;
-use super::links::{self, Entrances};
+use super::codec::{LeaseRequest, LeaseResponse};
+use super::lease_store::VoterRecordStore;
+use super::links::{self, LeaseListeners};
 use super::machine::Machine;
-use super::paths::Paths;
-use super::quorum_lease::{Note, Roll};
+use super::paths::HeartbeatPaths;
+use super::quorum_lease::{VoterConfigId, VoterRecord};
 use super::tcp_probe;
 use super::timing::Timing;
-use super::types::{Effect, Event, View};
+use super::types::{Effect, Event, LeaseSnapshot};
 use crate::clock::Mono;
 use crate::counts;
 use crate::process::cannot_listen;
@@ -27,9 +27,9 @@ use crate::terms::{NodeId, Term};
 /// How long connections made with the previous certificate are used alongside the new ones.
 pub const OVERLAP_MS: u64 = 2_000;
 /// Retry interval after a failed note write.
-const NOTE_AGAIN: Duration = Duration::from_secs(1);
+const PERSIST_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Capacity of the event queue. The daemon waits when it is full.
-const QUEUE: usize = 256;
+const EVENT_QUEUE_CAPACITY: usize = 256;
 
 /// TLS configuration and peer authentication.
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub struct Settings {
     /// The incarnation, chosen at random by the daemon.
     pub incarnation: u64,
     /// The voter's persistent state.
-    pub notebook: Notebook,
+    pub notebook: VoterRecordStore,
     /// The timing profile.
     pub timing: Timing,
     /// The current listen addresses.
@@ -75,12 +75,12 @@ pub struct Handle {
     events: mpsc::Sender<Event>,
     /// The lease protocol addresses of each node.
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
-    view: watch::Receiver<View>,
-    on_renewal: Arc<OnceLock<OnRenewal>>,
+    view: watch::Receiver<LeaseSnapshot>,
+    on_renewal: Arc<OnceLock<RenewalCallback>>,
 }
 
 /// Called on the presence thread with each view that extends the lease. It must not block.
-type OnRenewal = Box<dyn Fn(&View) + Send + Sync>;
+type RenewalCallback = Box<dyn Fn(&LeaseSnapshot) + Send + Sync>;
 
 impl Handle {
     /// Sends an event to the thread, waiting while its queue is full.
@@ -97,12 +97,12 @@ impl Handle {
     /// Registers a callback for each renewal. It runs on the presence thread, however busy the rest
     /// of the daemon is.
     #[doc(hidden)]
-    pub fn on_renewal(&self, call: impl Fn(&View) + Send + Sync + 'static) {
+    pub fn on_renewal(&self, call: impl Fn(&LeaseSnapshot) + Send + Sync + 'static) {
         let _ = self.on_renewal.set(Box::new(call));
     }
 
     /// Returns the latest status.
-    pub fn view(&self) -> View {
+    pub fn view(&self) -> LeaseSnapshot {
         self.view.borrow().clone()
     }
 }
@@ -124,9 +124,9 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         let why = format!("failed to listen for leases: {}", failed.join("; "));
         return Err(std::io::Error::other(why));
     }
-    let (events, events_in) = mpsc::channel(QUEUE);
+    let (events, events_in) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (effects, effects_out) = mpsc::unbounded_channel();
-    let (view_in, view) = watch::channel(View::default());
+    let (view_in, view) = watch::channel(LeaseSnapshot::default());
     let handle = Handle {
         events: events.clone(),
         addresses: Arc::default(),
@@ -157,8 +157,8 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             };
             let local = tokio::task::LocalSet::new();
             local.block_on(&runtime, async move {
-                let entrances = Entrances::new(settings.tls.clone(), events.clone(), opened);
-                tokio::task::spawn_local(entrances.keep(settings.listen.clone()));
+                let entrances = LeaseListeners::new(settings.tls.clone(), events.clone(), opened);
+                tokio::task::spawn_local(entrances.maintain(settings.listen.clone()));
                 run(settings, events_in, events, effects, view_in, addresses).await;
             });
         })?;
@@ -170,15 +170,15 @@ async fn run(
     mut events_in: mpsc::Receiver<Event>,
     events: mpsc::Sender<Event>,
     effects_out: mpsc::UnboundedSender<Effect>,
-    (view, on_renewal): (watch::Sender<View>, Arc<OnceLock<OnRenewal>>),
+    (view, on_renewal): (watch::Sender<LeaseSnapshot>, Arc<OnceLock<RenewalCallback>>),
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
 ) {
     let machine = Machine::new(settings.node, settings.incarnation, settings.timing);
     let mut machine = machine.with_note(settings.notebook.read());
-    let mut paths = Paths::new(settings.tls.clone(), settings.timing, events.clone());
+    let mut paths = HeartbeatPaths::new(settings.tls.clone(), settings.timing, events.clone());
     let mut effects = Vec::new();
     let mut seen_term = 0;
-    let mut seen_roll = Roll::default();
+    let mut seen_roll = VoterConfigId::default();
     let known = |node: NodeId| {
         let addresses = addresses.lock().expect("no panic while held");
         addresses.get(&node).cloned().unwrap_or_default()
@@ -201,33 +201,36 @@ async fn run(
             machine.step(now, Event::TermSeen(Term(term)), &mut effects);
         }
         let (term, index) = *settings.newest_voters.lock().expect("no panic while held");
-        let roll = Roll { term, index };
+        let roll = VoterConfigId { term, index };
         if roll != seen_roll {
             seen_roll = roll;
             machine.step(now, Event::RollSeen(roll), &mut effects);
         }
         if let Event::Grant { from, .. } | Event::Answer { from, .. } = event {
-            paths.answered(from);
+            paths.record_response(from);
         }
         if let Event::HungUp(node) = event
             && knocking.get(&node).is_none_or(|task| task.is_finished())
         {
-            let asking = tcp_probe::watch(node, known(node), settings.timing, events.clone());
+            let asking = tcp_probe::probe_node(node, known(node), settings.timing, events.clone());
             knocking.insert(node, tokio::task::spawn_local(asking));
         }
         machine.step(now, event, &mut effects);
         for effect in effects.drain(..) {
             match effect {
                 Effect::Ask(to, renewal) => {
-                    paths.ask(now, to, known(to), &Asked::Renewal(renewal));
+                    paths.send_heartbeat(now, to, known(to), &LeaseRequest::Renewal(renewal));
                 }
                 Effect::Question(to, question) => {
-                    paths.ask(now, to, known(to), &Asked::Question(question));
+                    paths.send_heartbeat(now, to, known(to), &LeaseRequest::Question(question));
                 }
-                Effect::Answer(to, grant) => links::answer(to, &Answered::Grant(grant)),
-                Effect::Reply(to, answer) => links::answer(to, &Answered::Answer(answer)),
+                Effect::Answer(to, grant) => links::send_response(to, &LeaseResponse::Grant(grant)),
+                Effect::Reply(to, answer) => {
+                    links::send_response(to, &LeaseResponse::Answer(answer))
+                }
                 Effect::Note(note) => {
-                    let writing = note_down(settings.notebook.clone(), note, events.clone());
+                    let writing =
+                        persist_voter_record(settings.notebook.clone(), note, events.clone());
                     tokio::task::spawn_local(writing);
                 }
                 other => {
@@ -236,7 +239,7 @@ async fn run(
             }
         }
         let seen = machine.view(now);
-        count(&view.borrow(), &seen, now);
+        record_lease_metrics(&view.borrow(), &seen, now);
         let is_renewed = seen.held && seen.heard > view.borrow().heard;
         if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
             call(&seen);
@@ -246,7 +249,7 @@ async fn run(
 }
 
 /// Updates the metrics for lease losses and for the margin left at each renewal.
-fn count(before: &View, after: &View, now: Mono) {
+fn record_lease_metrics(before: &LeaseSnapshot, after: &LeaseSnapshot, now: Mono) {
     if before.held && !after.held {
         counts::LEASE_LOSSES.add();
     } else if before.held && after.until > before.until {
@@ -258,7 +261,11 @@ fn count(before: &View, after: &View, now: Mono) {
 
 /// Writes a note, retrying until it succeeds: the disk may be full or stalled. Leases are renewed
 /// meanwhile.
-async fn note_down(notebook: Notebook, note: Note, events: mpsc::Sender<Event>) {
+async fn persist_voter_record(
+    notebook: VoterRecordStore,
+    note: VoterRecord,
+    events: mpsc::Sender<Event>,
+) {
     let mut told = false;
     loop {
         let notebook = notebook.clone();
@@ -270,7 +277,7 @@ async fn note_down(notebook: Notebook, note: Note, events: mpsc::Sender<Event>) 
             }
             _ => {}
         }
-        tokio::time::sleep(NOTE_AGAIN).await;
+        tokio::time::sleep(PERSIST_RETRY_INTERVAL).await;
     }
     let _ = events.send(Event::Noted).await;
 }

@@ -6,15 +6,15 @@ use std::collections::VecDeque;
 
 /// Number of earlier incarnations remembered. Their delayed heartbeats arrive within seconds, if at
 /// all.
-const FORMER: usize = 16;
+const MAX_FORMER_INCARNATIONS: usize = 16;
 
 /// Range of incarnations attributed to one process, which picks its first at random and increments
 /// it from there.
-const OF_ONE_PROCESS: u64 = 1 << 32;
+const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 
 /// The incarnations seen of a node, and the latest sequence number.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Lives {
+pub(super) struct SeenIncarnations {
     /// The newest incarnation seen; 0 if none.
     newest: u64,
     question: u64,
@@ -22,10 +22,10 @@ pub(super) struct Lives {
     former: VecDeque<u64>,
 }
 
-impl Lives {
+impl SeenIncarnations {
     /// Records a heartbeat and returns whether it is new. `recent` is true if the node was heard a
     /// moment ago.
-    pub(super) fn is_told(&mut self, life: u64, question: u64, recent: bool) -> bool {
+    pub(super) fn record_heartbeat(&mut self, life: u64, question: u64, recent: bool) -> bool {
         let older = question <= self.question;
         if life != self.newest {
             // A new incarnation uses higher sequence numbers unless its machine rebooted, which
@@ -35,13 +35,13 @@ impl Lives {
             }
             // A receiver that has just restarted remembers no earlier incarnations, but their
             // heartbeats may still arrive late by another path.
-            if self.newest.wrapping_sub(life) < OF_ONE_PROCESS && self.newest != 0 {
+            if self.newest.wrapping_sub(life) < INCARNATIONS_PER_PROCESS && self.newest != 0 {
                 return false;
             }
             if self.newest != 0 {
                 self.former.push_back(self.newest);
             }
-            if self.former.len() > FORMER {
+            if self.former.len() > MAX_FORMER_INCARNATIONS {
                 self.former.pop_front();
             }
         } else if older {
@@ -59,13 +59,16 @@ mod tests {
     #[test]
     fn delayed_heartbeat_does_not_revive_earlier_incarnation() {
         // A receiver that restarted in between has seen only one incarnation.
-        let mut lives = Lives::default();
+        let mut lives = SeenIncarnations::default();
         let (former, now) = (7 << 40, (7 << 40) + 1);
-        assert!(lives.is_told(now, 2_000, false));
-        assert!(!lives.is_told(former, 1_000, false));
-        assert!(lives.is_told(now, 2_100, false), "it is heard as before");
+        assert!(lives.record_heartbeat(now, 2_000, false));
+        assert!(!lives.record_heartbeat(former, 1_000, false));
+        assert!(
+            lives.record_heartbeat(now, 2_100, false),
+            "it is heard as before"
+        );
         // Another process picks a new random number, which may be lower or higher.
-        assert!(lives.is_told(3 << 40, 10, false));
-        assert!(!lives.is_told(now, 2_200, false));
+        assert!(lives.record_heartbeat(3 << 40, 10, false));
+        assert!(!lives.record_heartbeat(now, 2_200, false));
     }
 }

@@ -1,4 +1,4 @@
-//! The file that stores a voter's [`Note`] across restarts.
+//! The file that stores a voter's [`VoterRecord`] across restarts.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,21 +6,21 @@ use std::path::{Path, PathBuf};
 use prost::Message as _;
 use uuid::Uuid;
 
-use super::codec::{from_roll, to_roll};
-use super::quorum_lease::Note;
+use super::codec::{decode_voter_config_id, encode_voter_config_id};
+use super::quorum_lease::VoterRecord;
 use crate::files::{self, seal, unseal};
 use crate::wire::lease;
 
 /// The note's path and owner.
 #[derive(Debug, Clone)]
-pub struct Notebook {
+pub struct VoterRecordStore {
     path: PathBuf,
     /// Included in the seal, so that a note left in the same directory by an earlier member is
     /// rejected.
     owner: String,
 }
 
-impl Notebook {
+impl VoterRecordStore {
     /// Returns the notebook in a node's data directory. `incarnation` was generated when the node
     /// joined.
     pub fn new(data: &Path, incarnation: Uuid) -> Self {
@@ -32,35 +32,35 @@ impl Notebook {
 
     /// Reads the previous daemon's note. If it is missing or unreadable, the voter assumes the
     /// worst case.
-    pub(super) fn read(&self) -> Option<Note> {
+    pub(super) fn read(&self) -> Option<VoterRecord> {
         let sealed = match std::fs::read(&self.path) {
             Ok(sealed) => sealed,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return None,
-            Err(e) => return self.unreadable(&e.to_string()),
+            Err(e) => return self.handle_unreadable(&e.to_string()),
         };
         let content = match unseal(&self.owner, &sealed) {
             Ok(content) => content,
-            Err(why) => return self.unreadable(&why),
+            Err(why) => return self.handle_unreadable(&why),
         };
         match lease::Note::decode(content) {
-            Ok(note) => Some(Note {
+            Ok(note) => Some(VoterRecord {
                 longest_ms: note.longest_ms,
-                settled: note.settled.map(|roll| to_roll(Some(roll))),
+                settled: note.settled.map(|roll| decode_voter_config_id(Some(roll))),
             }),
-            Err(e) => self.unreadable(&e.to_string()),
+            Err(e) => self.handle_unreadable(&e.to_string()),
         }
     }
 
-    fn unreadable(&self, why: &str) -> Option<Note> {
+    fn handle_unreadable(&self, why: &str) -> Option<VoterRecord> {
         let file = self.path.display();
         tracing::warn!("failed to read {file} ({why}); the file will be recreated");
         None
     }
 
-    pub(super) fn write(&self, note: Note) -> io::Result<()> {
+    pub(super) fn write(&self, note: VoterRecord) -> io::Result<()> {
         let content = lease::Note {
             longest_ms: note.longest_ms,
-            settled: note.settled.map(from_roll),
+            settled: note.settled.map(encode_voter_config_id),
         };
         let sealed = seal(&self.owner, &content.encode_to_vec());
         files::replace(&self.path, &sealed)
@@ -70,22 +70,25 @@ impl Notebook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::presence::Roll;
+    use crate::presence::VoterConfigId;
 
     #[test]
     fn note_is_read_only_if_intact_and_owned() {
         let dir = tempfile::tempdir().unwrap();
-        let mine = Notebook::new(dir.path(), Uuid::from_u128(1));
+        let mine = VoterRecordStore::new(dir.path(), Uuid::from_u128(1));
         assert_eq!(mine.read(), None);
-        for settled in [None, Some(Roll { term: 2, index: 9 })] {
-            let note = Note {
+        for settled in [None, Some(VoterConfigId { term: 2, index: 9 })] {
+            let note = VoterRecord {
                 longest_ms: 1_100,
                 settled,
             };
             mine.write(note).unwrap();
             assert_eq!(mine.read(), Some(note));
         }
-        assert_eq!(Notebook::new(dir.path(), Uuid::from_u128(2)).read(), None);
+        assert_eq!(
+            VoterRecordStore::new(dir.path(), Uuid::from_u128(2)).read(),
+            None
+        );
         let mut torn = std::fs::read(&mine.path).unwrap();
         torn.pop();
         std::fs::write(&mine.path, torn).unwrap();

@@ -12,27 +12,27 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::codec::{Answered, Asked, receive, send};
-use super::datagrams::{self, Accepted, Client, Secret};
+use super::codec::{LeaseRequest, LeaseResponse, read_frame, write_frame};
+use super::datagrams::{self, Client, SessionGuard, SessionSecret};
 use super::driver::Tls;
 use super::types::Event;
 use crate::process::cannot_listen;
 use crate::terms::NodeId;
 
 /// Retry interval for listening on an unavailable address.
-const AGAIN: Duration = Duration::from_secs(2);
+const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// TCP user timeout, so that a dead host does not hold a connection for minutes of retransmissions.
-const SILENCE: Duration = Duration::from_secs(1);
+const LINK_USER_TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// Open incoming connections, by node.
-    static ASKERS: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<Answered>>>> =
+    static ASKERS: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<LeaseResponse>>>> =
         const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Sends a response to a node over all its open connections.
-pub(super) fn answer(to: NodeId, answer: &Answered) {
-    datagrams::answer(to, answer);
+pub(super) fn send_response(to: NodeId, answer: &LeaseResponse) {
+    datagrams::send_response(to, answer);
     ASKERS.with_borrow(|askers| {
         for asker in askers.get(&to).into_iter().flatten() {
             // A stalled path drops this response; the next one supersedes it.
@@ -42,14 +42,14 @@ pub(super) fn answer(to: NodeId, answer: &Answered) {
 }
 
 /// This node's lease protocol listeners.
-pub(super) struct Entrances {
+pub(super) struct LeaseListeners {
     tls: Tls,
     events: mpsc::Sender<Event>,
     open: BTreeMap<SocketAddr, AbortHandle>,
     told: BTreeMap<SocketAddr, String>,
 }
 
-impl Entrances {
+impl LeaseListeners {
     /// Takes listeners that are already bound, so that a daemon that cannot listen on any address
     /// fails at startup.
     pub(super) fn new(
@@ -64,29 +64,29 @@ impl Entrances {
             told: BTreeMap::new(),
         };
         for (address, listener) in opened {
-            entrances.enter(address, Ok(listener));
+            entrances.add_listener(address, Ok(listener));
         }
         entrances
     }
 
     /// Keeps the listeners in sync with the configured addresses, retrying those that cannot be
     /// bound.
-    pub(super) async fn keep(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
+    pub(super) async fn maintain(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
         loop {
             let addresses = wanted.borrow_and_update().clone();
-            self.adjust(&addresses);
+            self.reconcile(&addresses);
             let missing = !self.told.is_empty();
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() {
                     // The sender is gone, so the addresses can no longer change.
                     std::future::pending::<()>().await;
                 },
-                () = tokio::time::sleep(AGAIN), if missing => {}
+                () = tokio::time::sleep(BIND_RETRY_INTERVAL), if missing => {}
             }
         }
     }
 
-    fn adjust(&mut self, wanted: &[SocketAddr]) {
+    fn reconcile(&mut self, wanted: &[SocketAddr]) {
         self.open.retain(|address, entrance| {
             let stays = wanted.contains(address);
             if !stays {
@@ -97,12 +97,16 @@ impl Entrances {
         self.told.retain(|address, _| wanted.contains(address));
         for address in wanted {
             if !self.open.contains_key(address) {
-                self.enter(*address, listen(*address));
+                self.add_listener(*address, listen(*address));
             }
         }
     }
 
-    fn enter(&mut self, address: SocketAddr, listener: std::io::Result<std::net::TcpListener>) {
+    fn add_listener(
+        &mut self,
+        address: SocketAddr,
+        listener: std::io::Result<std::net::TcpListener>,
+    ) {
         match listener.and_then(TcpListener::from_std) {
             Ok(listener) => {
                 if self.told.remove(&address).is_some() {
@@ -157,7 +161,7 @@ async fn serve(
     tls: Tls,
     events: mpsc::Sender<Event>,
 ) -> Result<(), std::io::Error> {
-    tune(&stream)?;
+    configure_socket(&stream)?;
     let handshake = TlsAcceptor::from((tls.server)()).accept(stream);
     let stream = tokio::time::timeout(Duration::from_secs(2), handshake)
         .await
@@ -171,30 +175,30 @@ async fn serve(
     };
     let mut revision = (tls.revision)();
     let node = (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
-    let secret = Secret::export(stream.get_ref().1);
-    let session = secret.map(|secret| Accepted::new(&secret, node, &certificate, revision));
+    let secret = SessionSecret::export(stream.get_ref().1);
+    let session = secret.map(|secret| SessionGuard::new(&secret, node, &certificate, revision));
     let (mut read, mut write) = tokio::io::split(stream);
-    let (answers_in, mut answers) = mpsc::channel::<Answered>(8);
+    let (answers_in, mut answers) = mpsc::channel::<LeaseResponse>(8);
     let mine = answers_in.clone();
     ASKERS.with_borrow_mut(|askers| askers.entry(node).or_default().push(answers_in));
     let writing = async {
         while let Some(answer) = answers.recv().await {
-            send(&mut write, &answer).await?;
+            write_frame(&mut write, &answer).await?;
         }
         Ok(())
     };
     let reading = async {
         loop {
-            let asked = receive::<Asked>(&mut read).await?;
+            let asked = read_frame::<LeaseRequest>(&mut read).await?;
             if (tls.revision)() != revision {
                 revision = (tls.revision)();
                 (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
             }
             // The certificate, not the message, identifies the sender.
-            if asked.node() != node {
+            if asked.sender() != node {
                 return Err(std::io::Error::other(format!(
                     "node {node} sent a heartbeat claiming to be node {}",
-                    asked.node()
+                    asked.sender()
                 )));
             }
             if events.send(asked.event()).await.is_err() {
@@ -210,7 +214,7 @@ async fn serve(
     if let Some(session) = session {
         session.expire();
     }
-    if result.as_ref().is_err_and(is_hang_up) {
+    if result.as_ref().is_err_and(is_closed_by_peer) {
         let _ = events.send(Event::HungUp(node)).await;
     }
     ASKERS.with_borrow_mut(|askers| {
@@ -223,19 +227,19 @@ async fn serve(
 
 /// A link to one address of a node.
 pub(super) struct Link {
-    pub(super) stream: mpsc::Sender<Asked>,
+    pub(super) stream: mpsc::Sender<LeaseRequest>,
     pub(super) datagrams: Client,
 }
 
 /// Maintains a connection to one address of a node while there are heartbeats to send.
-pub(super) fn link(
+pub(super) fn spawn_link(
     to: NodeId,
     address: SocketAddr,
     tls: Tls,
     patience: Duration,
     events: mpsc::Sender<Event>,
 ) -> Link {
-    let (questions_in, mut questions) = mpsc::channel::<Asked>(2);
+    let (questions_in, mut questions) = mpsc::channel::<LeaseRequest>(2);
     let link = Link {
         stream: questions_in,
         datagrams: Client::default(),
@@ -254,7 +258,7 @@ pub(super) fn link(
                 }
                 Err(_) => continue,
             };
-            if let Some(secret) = Secret::export(stream.get_ref().1)
+            if let Some(secret) = SessionSecret::export(stream.get_ref().1)
                 && let Err(e) = datagrams
                     .connect(&secret, (to, address), events.clone())
                     .await
@@ -267,7 +271,7 @@ pub(super) fn link(
             let events = events.clone();
             let reader = tokio::task::spawn_local(async move {
                 let ended = loop {
-                    match receive::<Answered>(&mut read).await {
+                    match read_frame::<LeaseResponse>(&mut read).await {
                         Ok(answer) => {
                             if events.send(answer.event(to)).await.is_err() {
                                 return;
@@ -276,12 +280,12 @@ pub(super) fn link(
                         Err(e) => break e,
                     }
                 };
-                if is_hang_up(&ended) {
+                if is_closed_by_peer(&ended) {
                     let _ = events.send(Event::HungUp(to)).await;
                 }
             });
             loop {
-                let sent = tokio::time::timeout(patience, send(&mut write, &question)).await;
+                let sent = tokio::time::timeout(patience, write_frame(&mut write, &question)).await;
                 if !matches!(sent, Ok(Ok(()))) || reader.is_finished() {
                     break;
                 }
@@ -298,7 +302,7 @@ pub(super) fn link(
 
 /// Whether the peer's kernel closed the connection. A machine without power or with a cut cable
 /// sends nothing.
-fn is_hang_up(e: &std::io::Error) -> bool {
+fn is_closed_by_peer(e: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(e.kind(), UnexpectedEof | ConnectionReset)
 }
@@ -308,16 +312,16 @@ async fn connect(
     tls: &Tls,
 ) -> std::io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
     let stream = TcpStream::connect(address).await?;
-    tune(&stream)?;
+    configure_socket(&stream)?;
     TlsConnector::from((tls.client)())
         .connect(tls.server_name.clone(), stream)
         .await
 }
 
-fn tune(stream: &TcpStream) -> std::io::Result<()> {
+fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = socket2::SockRef::from(stream);
     // Retransmit at a constant short interval instead of backing off.
     let _ = socket.set_tcp_thin_linear_timeouts(true);
-    socket.set_tcp_user_timeout(Some(SILENCE))
+    socket.set_tcp_user_timeout(Some(LINK_USER_TIMEOUT))
 }

@@ -19,16 +19,19 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::incarnations::Lives;
-use super::quorum_lease::{Holder, Judge, Lengths, Note, Notes, Roll, Voter, of_majority};
+use super::incarnations::SeenIncarnations;
+use super::quorum_lease::{
+    LeaseDurations, LeaseHolder, RefusalTracker, Voter, VoterConfigId, VoterRecord,
+    VoterRecordTracker, majority_value,
+};
 use super::timing::Timing;
-use super::types::{Effect, Event, Grant, PeerState, Renewal, Startup, View};
+use super::types::{Effect, Event, LeaderGrant, LeaseSnapshot, PeerState, RenewalRequest, Startup};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{NodeId, Pledge, Term};
+use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 
 /// Number of requests and grants remembered: enough for the longest round trip within a lease.
-const REMEMBERED: usize = 64;
+const MAX_TRACKED_HEARTBEATS: usize = 64;
 
 /// The lease state of one node and, on the leader, the state of all peers.
 #[derive(Debug)]
@@ -60,7 +63,7 @@ pub struct Machine {
     asks: VecDeque<(u64, Mono)>,
     next_ask: u64,
     /// This node's lease-expiry policy.
-    pledge: Option<Pledge>,
+    pledge: Option<LeaseExpiryPolicy>,
     /// The newest heartbeat that promised to stop resources on expiry. A receiver may rely on it
     /// even if no response arrived.
     lets_go_since: u64,
@@ -68,14 +71,14 @@ pub struct Machine {
     granted: u64,
     ask_at: Mono,
     echo: Option<u64>,
-    reign: Option<Reign>,
+    reign: Option<LeaderLeaseState>,
     /// When each peer's daemon was last seen to exit. Cleared by its next heartbeat.
     hung_up: BTreeMap<NodeId, Mono>,
     near_misses: u64,
     longest_pause_ms: u64,
     /// Whether quorum leases are in use. The leader then grants none itself.
     promises: bool,
-    promised: Promised,
+    promised: QuorumLeaseState,
     /// Silence after which a suspected node is lost; 0 where suspicion is enough.
     loss_ms: u64,
     startup: Startup,
@@ -85,7 +88,7 @@ pub struct Machine {
 
 /// The leader's state for its current term.
 #[derive(Debug)]
-struct Reign {
+struct LeaderLeaseState {
     since: Mono,
     grants: VecDeque<(u64, Mono)>,
     next_grant: u64,
@@ -96,7 +99,7 @@ struct Reign {
     /// This node's last reported incarnation.
     myself: Option<u64>,
     /// This node's last reported lease-expiry policy.
-    own_pledge: Option<Pledge>,
+    own_pledge: Option<LeaseExpiryPolicy>,
 }
 
 #[derive(Debug)]
@@ -115,9 +118,9 @@ struct Peer {
     /// Upper bound on the expiry of the peer's leases.
     lease_bound: Mono,
     /// The lease-expiry policy in the peer's newest request.
-    pledge: Option<Pledge>,
+    pledge: Option<LeaseExpiryPolicy>,
     /// The peer's incarnations and sequence numbers, for deduplication.
-    lives: Lives,
+    lives: SeenIncarnations,
 }
 
 impl Machine {
@@ -152,7 +155,7 @@ impl Machine {
             near_misses: 0,
             longest_pause_ms: 0,
             promises: false,
-            promised: Promised::new(),
+            promised: QuorumLeaseState::new(),
             loss_ms: 0,
             startup: Startup::default(),
             lapsed_after: Mono(0),
@@ -160,25 +163,25 @@ impl Machine {
     }
 
     /// Restores the note that an earlier daemon of this node left on disk.
-    pub fn with_note(mut self, found: Option<Note>) -> Self {
-        self.promised.notes = Notes::new(found);
+    pub fn with_note(mut self, found: Option<VoterRecord>) -> Self {
+        self.promised.notes = VoterRecordTracker::new(found);
         self
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         if self.last_step.is_none() {
-            self.promised.begin(now);
+            self.promised.initialize(now);
         }
         let before = (self.term, self.held.then_some(self.incarnation));
-        self.notice_pause(now);
+        self.detect_pause(now);
         if self.promises {
-            self.listen(now);
-            self.review_short_lease(now, effects);
+            self.check_majority_contact(now);
+            self.check_short_lease(now, effects);
             // Check for expiry first: a late response must not revive an incarnation that has
             // ended.
-            self.give_up_a_life_in_vain(now);
-            self.review_lease(now, effects);
+            self.expire_unleased_incarnation(now);
+            self.check_lease(now, effects);
         }
         match event {
             Event::Leadership {
@@ -188,12 +191,12 @@ impl Machine {
                 members,
             } => {
                 if voters != self.voters {
-                    self.voters_changed(now);
+                    self.on_voters_changed(now);
                     self.ask_at = now;
                 }
                 self.voters = voters;
                 self.members = members;
-                self.new_term(now, term);
+                self.adopt_term(now, term);
                 // A term has only one leader. Keep sending renewals even if Raft briefly loses
                 // contact with it, or the leader would consider this node dead.
                 let deposed = leader.is_none() && self.leader == Some(self.me);
@@ -201,21 +204,23 @@ impl Machine {
                     self.leader = leader;
                     (self.led_since, self.ask_at) = (now, now);
                 }
-                self.reign_or_not(now);
+                self.update_leader_state(now);
             }
             Event::TermSeen(term) => {
-                self.new_term(now, term);
-                self.reign_or_not(now);
+                self.adopt_term(now, term);
+                self.update_leader_state(now);
             }
-            Event::Level(level) if level >= PROMISES => self.begin_promises(now),
+            Event::Level(level) if level >= PROMISES => self.switch_to_quorum_leases(now),
             Event::Level(_) => {}
-            Event::Roll(roll) => self.promised.counts_by(roll),
+            Event::Roll(roll) => self.promised.set_voter_config(roll),
             Event::RollSeen(roll) => self.promised.roll_seen = roll,
-            Event::Noted => self.promised.noted(),
+            Event::Noted => self.promised.on_record_persisted(),
             Event::Fenced(fenced) => self.promised.is_fenced = fenced,
-            Event::Question(question) => self.on_question(now, question, effects),
-            Event::Answer { from, answer } => self.on_answer(now, from, &answer),
-            Event::Renewal(renewal) if self.promises => tell_level(&renewal, self.term, effects),
+            Event::Question(question) => self.on_heartbeat(now, question, effects),
+            Event::Answer { from, answer } => self.on_voter_response(now, from, &answer),
+            Event::Renewal(renewal) if self.promises => {
+                announce_quorum_leases(&renewal, self.term, effects)
+            }
             Event::Renewal(renewal) => self.on_renewal(now, renewal, effects),
             Event::Grant { from, grant } => self.on_grant(now, from, grant),
             Event::HungUp(node) => {
@@ -230,7 +235,7 @@ impl Machine {
                 }
             }
             Event::Condemned(node, life) => {
-                self.promised.condemn(node, life);
+                self.promised.mark_fenced(node, life);
                 if let Some(peer) = self.reign.as_mut().and_then(|r| r.peers.get_mut(&node)) {
                     peer.condemned = Some(life);
                 }
@@ -239,10 +244,10 @@ impl Machine {
             Event::Startup(startup) => self.startup = startup,
             Event::LossTimeout(loss_ms) => self.loss_ms = loss_ms,
             Event::ShortLeases(nodes) => self.promised.short_leases = nodes,
-            Event::PoweredOff(node) => self.promised.powered_off(node),
+            Event::PoweredOff(node) => self.promised.mark_powered_off(node),
             Event::Tick => {}
         }
-        self.settle(now, effects);
+        self.advance(now, effects);
         self.assert_invariants(now, before);
     }
 
@@ -269,12 +274,12 @@ impl Machine {
         // quiet network.
         let mut at = now.plus(self.timing.renew_ms);
         if self.promises {
-            at = at.min(self.next_judgement(now));
+            at = at.min(self.next_peer_timeout(now));
         }
         if self.promises || self.leader.is_some_and(|leader| leader != self.me) {
             at = at.min(self.ask_at);
         }
-        if let Some(lapses) = self.short_lease_ends() {
+        if let Some(lapses) = self.short_lease_expiry() {
             at = at.min(lapses);
         }
         if self.held {
@@ -286,11 +291,11 @@ impl Machine {
             at = match peer.state {
                 Some(PeerState::Expired) => at,
                 Some(PeerState::Suspect { .. } | PeerState::Lost { .. }) => {
-                    at.min(stopped_by(&self.timing, peer).plus(1))
+                    at.min(peer_stop_deadline(&self.timing, peer).plus(1))
                 }
                 Some(PeerState::Alive { .. }) | None => at.min(
                     peer.heard
-                        .plus(patience(&self.timing, &self.hung_up, *id) + 1),
+                        .plus(suspicion_timeout_ms(&self.timing, &self.hung_up, *id) + 1),
                 ),
             };
         }
@@ -298,12 +303,12 @@ impl Machine {
     }
 
     /// Returns a snapshot of the current state.
-    pub fn view(&self, now: Mono) -> View {
+    pub fn view(&self, now: Mono) -> LeaseSnapshot {
         let (peers, pledges) = match self.promises {
-            true => self.promised.known(self.me, now),
-            false => self.known(now),
+            true => self.promised.peer_snapshot(self.me, now),
+            false => self.peer_snapshot(now),
         };
-        View {
+        LeaseSnapshot {
             held: self.held,
             incarnation: self.incarnation,
             until: self.lease_until,
@@ -311,25 +316,31 @@ impl Machine {
                 true => self.heard_at,
                 false => self.lease_until.minus(self.timing.lease_ms),
             },
-            may_keep: self.may_keep(),
+            may_keep: self.may_run_without_lease(),
             left_ms: self.lease_until.since(now),
             near_misses: self.near_misses,
             longest_pause_ms: self.longest_pause_ms,
             peers,
             pledges,
-            lease_ends: self.lease_ends(now),
+            lease_ends: self.peer_lease_expiries(now),
             startups: self.promised.startups(),
-            lapses: self.lapses(now),
-            unheard: self.unheard(now),
+            lapses: self.lapse_proofs(now),
+            unheard: self.unresponsive_nodes(now),
             longest_lease_ms: match self.promises {
-                true => Lengths::AGREED.longest_ms,
+                true => LeaseDurations::STANDARD.longest_ms,
                 false => self.timing.lease_ms,
             },
         }
     }
 
     /// Returns the leader's view of its peers, and the lease-expiry policies of all nodes.
-    fn known(&self, now: Mono) -> (Vec<(NodeId, PeerState, u64)>, Vec<(NodeId, Pledge)>) {
+    fn peer_snapshot(
+        &self,
+        now: Mono,
+    ) -> (
+        Vec<(NodeId, PeerState, u64)>,
+        Vec<(NodeId, LeaseExpiryPolicy)>,
+    ) {
         let Some(reign) = &self.reign else {
             return Default::default();
         };
@@ -345,12 +356,12 @@ impl Machine {
 
     /// Detects a pause of this thread. Heartbeats may be waiting in its sockets, so the pause must
     /// not count as peer silence.
-    fn notice_pause(&mut self, now: Mono) {
+    fn detect_pause(&mut self, now: Mono) {
         let pause = self.last_step.map_or(0, |last| now.since(last));
         self.last_step = Some(now);
         self.longest_pause_ms = self.longest_pause_ms.max(pause);
         if pause * 2 > self.timing.suspect_ms {
-            self.promised.slept(now);
+            self.promised.record_pause(now);
             for peer in self.reign.iter_mut().flat_map(|r| r.peers.values_mut()) {
                 // This does not revive a peer that was already unresponsive.
                 if matches!(peer.state, None | Some(PeerState::Alive { .. })) {
@@ -365,7 +376,7 @@ impl Machine {
 
     /// Adopts a newer term. The old leader gets no more renewals, so only its silence up to now
     /// counts against it.
-    fn new_term(&mut self, now: Mono, term: Term) {
+    fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
                 let answer = self.last_answer.filter(|(from, _)| *from == leader);
@@ -382,7 +393,7 @@ impl Machine {
         }
     }
 
-    fn reign_or_not(&mut self, now: Mono) {
+    fn update_leader_state(&mut self, now: Mono) {
         if self.promises || self.leader != Some(self.me) {
             self.reign = None;
             return;
@@ -392,7 +403,7 @@ impl Machine {
             false => now.plus(self.timing.lease_ms),
         };
         let unanswered = self.unanswered;
-        let reign = self.reign.get_or_insert_with(|| Reign {
+        let reign = self.reign.get_or_insert_with(|| LeaderLeaseState {
             since: now,
             grants: VecDeque::new(),
             next_grant: 1,
@@ -420,22 +431,25 @@ impl Machine {
                     ever_heard: silent.is_some(),
                     lease_bound,
                     pledge: None,
-                    lives: Lives::default(),
+                    lives: SeenIncarnations::default(),
                 }
             });
         }
     }
 
-    fn on_renewal(&mut self, now: Mono, renewal: Renewal, effects: &mut Vec<Effect>) {
-        self.new_term(now, renewal.term);
-        self.reign_or_not(now);
+    fn on_renewal(&mut self, now: Mono, renewal: RenewalRequest, effects: &mut Vec<Effect>) {
+        self.adopt_term(now, renewal.term);
+        self.update_leader_state(now);
         if renewal.term < self.term || self.leader != Some(self.me) {
             return; // Stale term, or this node is not the leader: the sender finds the leader through Raft.
         }
         let Some(reign) = &mut self.reign else { return };
         if let Some(peer) = reign.peers.get_mut(&renewal.node) {
             let recent = now.since(peer.heard) < self.timing.suspect_ms;
-            if !peer.lives.is_told(renewal.incarnation, renewal.ask, recent) {
+            if !peer
+                .lives
+                .record_heartbeat(renewal.incarnation, renewal.ask, recent)
+            {
                 return;
             }
         }
@@ -449,7 +463,7 @@ impl Machine {
             let followed = reign.followed.entry(renewal.node).or_insert(sent);
             *followed = (*followed).max(sent);
         }
-        let until = majority_moment(&self.voters, &reign.followed, self.me, now)
+        let until = majority_ack_time(&self.voters, &reign.followed, self.me, now)
             .map_or(now, |t| t.plus(self.timing.lease_ms));
         let Some(peer) = reign.peers.get_mut(&renewal.node) else {
             return;
@@ -477,21 +491,21 @@ impl Machine {
             peer.pledge = renewal.pledge;
             effects.extend(peer.pledge.map(|p| Effect::Pledged(renewal.node, p)));
         }
-        let grant = Grant {
+        let grant = LeaderGrant {
             term: self.term,
             ask: renewal.ask,
             grant: reign.next_grant,
             valid_ms,
         };
         reign.grants.push_back((reign.next_grant, now));
-        while reign.grants.len() > REMEMBERED * self.members.len().max(1) {
+        while reign.grants.len() > MAX_TRACKED_HEARTBEATS * self.members.len().max(1) {
             reign.grants.pop_front();
         }
         reign.next_grant += 1;
         effects.push(Effect::Answer(renewal.node, grant));
     }
 
-    fn on_grant(&mut self, now: Mono, from: NodeId, grant: Grant) {
+    fn on_grant(&mut self, now: Mono, from: NodeId, grant: LeaderGrant) {
         if grant.term != self.term || self.leader != Some(from) {
             return;
         }
@@ -528,7 +542,7 @@ impl Machine {
         self.extend_lease(counted_from, &grant);
     }
 
-    fn extend_lease(&mut self, counted_from: Mono, grant: &Grant) {
+    fn extend_lease(&mut self, counted_from: Mono, grant: &LeaderGrant) {
         if grant.valid_ms > 0 {
             self.lease_until = self.lease_until.max(counted_from.plus(grant.valid_ms));
             self.granted = self.granted.max(grant.ask);
@@ -538,7 +552,7 @@ impl Machine {
     /// Whether this node may keep its resources running without a lease, if its policy says so.
     /// That requires that the leader knew this policy when it granted the lease, and cannot have
     /// received a promise to stop since.
-    fn may_keep(&self) -> bool {
+    fn may_run_without_lease(&self) -> bool {
         if self.leader == Some(self.me) && !self.promises {
             // A leader uses its own current policy. Its successor waits for its lease to expire and
             // then uses the CIB.
@@ -548,35 +562,35 @@ impl Machine {
     }
 
     /// Performs all time-driven work.
-    fn settle(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        self.give_up_a_life_in_vain(now);
+    fn advance(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        self.expire_unleased_incarnation(now);
         if self.promises {
-            self.lead(now, effects);
-            self.ask_voters(now, effects);
-            effects.extend(self.promised.note(now).map(Effect::Note));
+            self.run_failure_detector(now, effects);
+            self.send_heartbeats(now, effects);
+            effects.extend(self.promised.next_record(now).map(Effect::Note));
         } else {
-            self.ask(now, effects);
-            self.reign_over(now, effects);
+            self.request_lease_from_leader(now, effects);
+            self.tick_as_leader(now, effects);
         }
-        self.review_lease(now, effects);
+        self.check_lease(now, effects);
     }
 
     /// When the short lease lapses, unless that has been reported already.
-    fn short_lease_ends(&self) -> Option<Mono> {
+    fn short_lease_expiry(&self) -> Option<Mono> {
         let is_open = self.loss_ms > 0 && self.held && self.heard_at > self.lapsed_after;
         is_open.then(|| self.heard_at.plus(self.timing.lease_ms))
     }
 
     /// Runs before a response is processed: a late renewal must not hide the gap before it.
-    fn review_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if self.short_lease_ends().is_some_and(|end| end <= now) {
+    fn check_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        if self.short_lease_expiry().is_some_and(|end| end <= now) {
             self.lapsed_after = self.heard_at;
             effects.push(Effect::ShortLeaseLapsed);
         }
     }
 
     /// Emits an effect when the lease is acquired or expires.
-    fn review_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn check_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let until = match now < self.lets_go_until {
             true => now.min(self.lease_until),
             false => self.lease_until,
@@ -591,7 +605,7 @@ impl Machine {
             self.startup.resumed = true;
             // From now on this node acts without quorum. The cluster's knowledge of it is stale, so
             // it will rejoin with a new incarnation.
-            self.be_somebody_new();
+            self.start_new_incarnation();
             effects.push(Effect::LeaseLost(until));
         }
     }
@@ -601,41 +615,41 @@ impl Machine {
     /// transit. A delayed command must not reach the same incarnation after it has obtained a
     /// lease. No leader declares a loss sooner than this timeout after the last heartbeat it
     /// received.
-    fn give_up_a_life_in_vain(&mut self, now: Mono) {
-        let in_vain_ms = self.in_vain_ms();
+    fn expire_unleased_incarnation(&mut self, now: Mono) {
+        let in_vain_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= in_vain_ms;
         if !self.held && self.lease_until <= now && self.unheeded_since.is_some_and(long) {
-            self.be_somebody_new();
+            self.start_new_incarnation();
         }
     }
 
-    fn be_somebody_new(&mut self) {
+    fn start_new_incarnation(&mut self) {
         self.unheeded_since = None;
         if self.promises {
             // The promises belonged to the previous incarnation.
             self.asks.clear();
-            self.promised.new_life();
+            self.promised.reset_for_new_incarnation();
         }
         if !seeded(Bug::SameIncarnation) {
             self.incarnation = self.incarnation.wrapping_add(1).max(1);
         }
     }
 
-    fn ask(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn request_lease_from_leader(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let Some(leader) = self.leader.filter(|l| *l != self.me) else {
             return;
         };
         if now < self.ask_at {
             return;
         }
-        let ask = self.next_question(now);
+        let ask = self.next_heartbeat_seq(now);
         self.ask_at = now.plus(self.timing.renew_ms);
         if !self.held {
             self.unheeded_since.get_or_insert(now);
         }
         effects.push(Effect::Ask(
             leader,
-            Renewal {
+            RenewalRequest {
                 term: self.term,
                 node: self.me,
                 incarnation: self.incarnation,
@@ -647,13 +661,13 @@ impl Machine {
     }
 
     /// Allocates the sequence number for a heartbeat sent now.
-    fn next_question(&mut self, now: Mono) -> u64 {
+    fn next_heartbeat_seq(&mut self, now: Mono) -> u64 {
         // At least the milliseconds since boot, so that a later daemon on this machine uses higher
         // numbers.
         let ask = self.next_ask.max(now.0);
         self.next_ask = ask + 1;
         self.asks.push_back((ask, now));
-        while self.asks.len() > REMEMBERED {
+        while self.asks.len() > MAX_TRACKED_HEARTBEATS {
             self.asks.pop_front();
         }
         if self.pledge.is_some_and(|pledge| pledge.lets_go) {
@@ -663,9 +677,9 @@ impl Machine {
     }
 
     /// Updates the leader's own lease and the state of its peers.
-    fn reign_over(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn tick_as_leader(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let Some(reign) = &mut self.reign else { return };
-        let moment = majority_moment(&self.voters, &reign.followed, self.me, now);
+        let moment = majority_ack_time(&self.voters, &reign.followed, self.me, now);
         let until = moment.map_or(Mono(0), |t| t.plus(self.timing.lease_ms));
         self.lease_until = self.lease_until.max(until);
         let majority = until > now;
@@ -689,8 +703,8 @@ impl Machine {
         }
         for (id, peer) in &mut reign.peers {
             let silent = now.since(peer.heard);
-            let patience = patience(&self.timing, &self.hung_up, *id);
-            let stopped_by = stopped_by(&self.timing, peer);
+            let patience = suspicion_timeout_ms(&self.timing, &self.hung_up, *id);
+            let stopped_by = peer_stop_deadline(&self.timing, peer);
             let state = if let Some(incarnation) = peer.life
                 && (silent <= patience || seeded(Bug::NeverSuspect))
             {
@@ -716,7 +730,7 @@ impl Machine {
 
 /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
 /// restart.
-fn patience(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
+fn suspicion_timeout_ms(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
     if hung_up.contains_key(&id) {
         timing.lease_ms
     } else {
@@ -726,7 +740,7 @@ fn patience(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u6
 
 /// Returns when an unresponsive peer has stopped its resources or been reset by its watchdog,
 /// including the clock drift margin.
-fn stopped_by(timing: &Timing, peer: &Peer) -> Mono {
+fn peer_stop_deadline(timing: &Timing, peer: &Peer) -> Mono {
     if seeded(Bug::StopDeadlineForgotten) {
         return peer.lease_bound;
     }
@@ -737,13 +751,13 @@ fn stopped_by(timing: &Timing, peer: &Peer) -> Mono {
 
 /// Returns the latest time at which a majority of each voter set is known to have followed this
 /// leader, or `None` if too few voters are known to have done so.
-fn majority_moment(
+fn majority_ack_time(
     voters: &[BTreeSet<NodeId>],
     followed: &BTreeMap<NodeId, Mono>,
     me: NodeId,
     now: Mono,
 ) -> Option<Mono> {
-    of_majority(voters, |voter| match voter == me {
+    majority_value(voters, |voter| match voter == me {
         true => Some(now),
         false => followed.get(&voter).copied(),
     })
@@ -753,7 +767,7 @@ mod detector;
 mod voter_leases;
 
 pub use voter_leases::PROMISES;
-use voter_leases::{Promised, tell_level};
+use voter_leases::{QuorumLeaseState, announce_quorum_leases};
 
 #[cfg(test)]
 mod tests;

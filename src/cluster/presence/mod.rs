@@ -23,10 +23,35 @@ mod timing;
 mod types;
 
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
-pub use lease_store::Notebook;
+pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, PROMISES};
-pub use quorum_lease::{LONGEST_LEASE_MS, Note, Roll};
+pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use timing::Timing;
 #[doc(hidden)]
 pub use types::Startup;
-pub use types::{Answer, Effect, Event, Grant, PeerState, Question, Refusal, Renewal, View, Word};
+pub use types::{
+    AdvertisedPolicy, Effect, Event, LeaderGrant, LeaseRefusal, LeaseSnapshot, PeerState,
+    QuorumHeartbeat, RenewalRequest, VoterResponse,
+};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AdvertisedPolicy as Word;
+#[doc(hidden)]
+pub use self::LeaderGrant as Grant;
+#[doc(hidden)]
+pub use self::LeaseRefusal as Refusal;
+#[doc(hidden)]
+pub use self::LeaseSnapshot as View;
+#[doc(hidden)]
+pub use self::QuorumHeartbeat as Question;
+#[doc(hidden)]
+pub use self::RenewalRequest as Renewal;
+#[doc(hidden)]
+pub use self::VoterConfigId as Roll;
+#[doc(hidden)]
+pub use self::VoterRecord as Note;
+#[doc(hidden)]
+pub use self::VoterRecordStore as Notebook;
+#[doc(hidden)]
+pub use self::VoterResponse as Answer;

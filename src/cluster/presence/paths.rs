@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::codec::Asked;
+use super::codec::LeaseRequest;
 use super::driver::{OVERLAP_MS, Tls};
 use super::links;
 use super::timing::Timing;
@@ -24,17 +24,17 @@ enum Lane {
 
 /// Selects the lanes for the next heartbeat: both if the previous one is unanswered.
 #[derive(Debug, Default)]
-struct Lanes {
+struct LaneSelector {
     asked: u64,
     waiting: bool,
 }
 
-impl Lanes {
+impl LaneSelector {
     /// One in this many heartbeats uses both lanes regardless, to keep the second connection open.
-    const KEPT_WARM: u64 = 10;
+    const KEEPALIVE_EVERY: u64 = 10;
 
-    fn of_next_question(&mut self) -> &'static [Lane] {
-        let both = self.waiting || self.asked.is_multiple_of(Self::KEPT_WARM);
+    fn select_for_heartbeat(&mut self) -> &'static [Lane] {
+        let both = self.waiting || self.asked.is_multiple_of(Self::KEEPALIVE_EVERY);
         self.asked += 1;
         self.waiting = true;
         match both {
@@ -43,25 +43,25 @@ impl Lanes {
         }
     }
 
-    fn answered(&mut self) {
+    fn record_response(&mut self) {
         self.waiting = false;
     }
 }
 
 /// All outgoing heartbeat connections.
-pub(super) struct Paths {
+pub(super) struct HeartbeatPaths {
     tls: Tls,
     patience: Duration,
     events: mpsc::Sender<Event>,
     /// Keyed by node, address, certificate generation and lane.
     links: BTreeMap<(NodeId, SocketAddr, u64, Lane), links::Link>,
-    lanes: BTreeMap<NodeId, Lanes>,
+    lanes: BTreeMap<NodeId, LaneSelector>,
     round: u64,
     /// When the newest certificate was installed.
     since: Mono,
 }
 
-impl Paths {
+impl HeartbeatPaths {
     pub(super) fn new(tls: Tls, timing: Timing, events: mpsc::Sender<Event>) -> Self {
         Self {
             round: (tls.round)(),
@@ -75,12 +75,18 @@ impl Paths {
     }
 
     /// Records a response from a node.
-    pub(super) fn answered(&mut self, from: NodeId) {
-        self.lanes.entry(from).or_default().answered();
+    pub(super) fn record_response(&mut self, from: NodeId) {
+        self.lanes.entry(from).or_default().record_response();
     }
 
     /// Sends a heartbeat to all addresses of a node.
-    pub(super) fn ask(&mut self, now: Mono, to: NodeId, known: Vec<SocketAddr>, asked: &Asked) {
+    pub(super) fn send_heartbeat(
+        &mut self,
+        now: Mono,
+        to: NodeId,
+        known: Vec<SocketAddr>,
+        asked: &LeaseRequest,
+    ) {
         if (self.tls.round)() != self.round {
             (self.round, self.since) = ((self.tls.round)(), now);
         }
@@ -93,12 +99,12 @@ impl Paths {
         });
         let lanes = self.lanes.entry(to).or_default();
         let is_unanswered = lanes.waiting;
-        for lane in lanes.of_next_question() {
+        for lane in lanes.select_for_heartbeat() {
             for address in &known {
                 let link = self.links.entry((to, *address, round, *lane));
                 let link = link.or_insert_with(|| {
                     let (tls, events) = (self.tls.clone(), self.events.clone());
-                    links::link(to, *address, tls, self.patience, events)
+                    links::spawn_link(to, *address, tls, self.patience, events)
                 });
                 if is_unanswered {
                     link.datagrams.send(asked);

@@ -16,11 +16,11 @@ use super::types::Event;
 use crate::terms::NodeId;
 
 /// Connection attempts per wait. TCP itself retransmits a SYN only after a second.
-const ATTEMPTS: u32 = 3;
+const CONNECT_ATTEMPTS: u32 = 3;
 
 /// Probes a node while its closed connection extends the suspicion timeout, and reports if the
 /// machine stops responding.
-pub(super) async fn watch(
+pub(super) async fn probe_node(
     node: NodeId,
     addresses: Vec<SocketAddr>,
     timing: Timing,
@@ -29,7 +29,7 @@ pub(super) async fn watch(
     let wait = Duration::from_millis(timing.suspect_ms / 2);
     let end = Instant::now() + Duration::from_millis(timing.lease_ms);
     while Instant::now() < end {
-        if !answers(&addresses, wait).await {
+        if !is_host_reachable(&addresses, wait).await {
             tracing::debug!(
                 "node {node} closed its connection and no longer responds to TCP probes"
             );
@@ -41,9 +41,9 @@ pub(super) async fn watch(
 }
 
 /// Whether a kernel responds at one of these addresses, even if only to refuse the connection.
-async fn answers(addresses: &[SocketAddr], wait: Duration) -> bool {
+async fn is_host_reachable(addresses: &[SocketAddr], wait: Duration) -> bool {
     let attempt = |address: SocketAddr, number: u32| async move {
-        sleep(wait / ATTEMPTS * number).await;
+        sleep(wait / CONNECT_ATTEMPTS * number).await;
         match TcpStream::connect(address).await {
             Ok(_) => true,
             Err(e) => e.kind() == std::io::ErrorKind::ConnectionRefused,
@@ -51,7 +51,7 @@ async fn answers(addresses: &[SocketAddr], wait: Duration) -> bool {
     };
     let attempts = addresses
         .iter()
-        .flat_map(|address| (0..ATTEMPTS).map(|number| attempt(*address, number)));
+        .flat_map(|address| (0..CONNECT_ATTEMPTS).map(|number| attempt(*address, number)));
     let mut attempts: FuturesUnordered<_> = attempts.collect();
     let one = async {
         while let Some(answered) = attempts.next().await {
@@ -76,7 +76,7 @@ mod tests {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
             listener.local_addr().expect("its address")
         };
-        assert!(answers(&[closed], WAIT).await);
+        assert!(is_host_reachable(&[closed], WAIT).await);
 
         // With a full accept queue the kernel drops packets, like a machine without power.
         let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
@@ -90,8 +90,11 @@ mod tests {
         while let Ok(Ok(stream)) = timeout(WAIT, TcpStream::connect(address)).await {
             waiting.push(stream);
         }
-        assert!(!answers(&[address], WAIT).await);
-        assert!(answers(&[address, closed], WAIT).await, "over another path");
-        assert!(!answers(&[], WAIT).await);
+        assert!(!is_host_reachable(&[address], WAIT).await);
+        assert!(
+            is_host_reachable(&[address, closed], WAIT).await,
+            "over another path"
+        );
+        assert!(!is_host_reachable(&[], WAIT).await);
     }
 }

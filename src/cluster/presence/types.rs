@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::quorum_lease::{Note, Roll};
+use super::quorum_lease::{VoterConfigId, VoterRecord};
 use crate::clock::Mono;
-use crate::terms::{NodeId, Pledge, Term};
+use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 
 /// A heartbeat that requests a lease from the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Renewal {
+pub struct RenewalRequest {
     /// The newest term that the sender has seen, including in votes.
     pub term: Term,
     /// The sender.
@@ -25,12 +25,12 @@ pub struct Renewal {
     pub echo: Option<u64>,
     /// The sender's policy for when the requested lease expires. Older versions do not send it.
     #[serde(default)]
-    pub pledge: Option<Pledge>,
+    pub pledge: Option<LeaseExpiryPolicy>,
 }
 
 /// The leader's response to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
+pub struct LeaderGrant {
     /// Term of the leader.
     pub term: Term,
     /// Sequence number of the request.
@@ -44,10 +44,10 @@ pub struct Grant {
 
 /// A heartbeat that requests a lease promise. With quorum leases it is sent to every voter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Question {
+pub struct QuorumHeartbeat {
     /// The sender.
     pub node: NodeId,
-    /// The sender's incarnation, as in a [`Renewal`].
+    /// The sender's incarnation, as in a [`RenewalRequest`].
     pub life: u64,
     /// Sequence number of this heartbeat, the same for all voters.
     pub number: u64,
@@ -57,11 +57,11 @@ pub struct Question {
     /// The newest term that the sender has seen.
     pub term: Term,
     /// The voter configuration that the sender uses.
-    pub roll: Roll,
+    pub roll: VoterConfigId,
     /// The requested promise length.
     pub wanted_ms: u64,
     /// The sender's lease-expiry policy and timing.
-    pub word: Word,
+    pub word: AdvertisedPolicy,
     /// From the leader: unresponsive nodes that the voter must refuse.
     pub doubts: Vec<NodeId>,
     /// From the leader: incarnations that are proven dead.
@@ -83,7 +83,7 @@ pub struct Startup {
 /// The leader's proof that a node has gone without a lease. Both times include the clock drift
 /// margin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lapse {
+pub struct LeaseLapseProof {
     /// The node.
     pub node: NodeId,
     /// No majority has renewed its lease since then.
@@ -96,9 +96,9 @@ pub struct Lapse {
 
 /// A node's self-reported lease-expiry policy and timing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Word {
+pub struct AdvertisedPolicy {
     /// Whether the node stops its resources, and its watchdog timeout; `None` until the node knows.
-    pub pledge: Option<Pledge>,
+    pub pledge: Option<LeaseExpiryPolicy>,
     /// Its margin for clock drift and late thread wake-ups.
     pub drift_ms: u64,
     /// Its stop deadline.
@@ -113,7 +113,7 @@ pub struct Word {
 
 /// A voter's response to a heartbeat.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct VoterResponse {
     /// Sequence number of the heartbeat.
     pub number: u64,
     /// The newest term that the voter has seen.
@@ -124,22 +124,22 @@ pub struct Answer {
     /// Whether this incarnation is proven dead and must stop all its resources.
     pub is_over: bool,
     /// The refusals that the leader requested and the voter made.
-    pub refusals: Vec<Refusal>,
+    pub refusals: Vec<LeaseRefusal>,
     /// The voter configuration that the voter uses.
-    pub roll: Roll,
+    pub roll: VoterConfigId,
     /// The voter sets of that configuration, if it is newer than the one in the heartbeat.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
 /// A voter's commitment to promise a node nothing for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct LeaseRefusal {
     /// The refused node.
     pub node: NodeId,
     /// Milliseconds until the voter's last promise to the node ends; negative if it has ended.
     pub ends_in_ms: i64,
     /// The policy that the node last reported to this voter, and its age in milliseconds.
-    pub said: Option<(Word, u64)>,
+    pub said: Option<(AdvertisedPolicy, u64)>,
     /// Milliseconds since the voter's last promise to the node. Older releases do not send it.
     pub renewed_ago_ms: Option<u64>,
 }
@@ -163,36 +163,36 @@ pub enum Event {
     Level(u32),
     /// Identifies the voter configuration of the last [`Event::Leadership`]. Always sent after that
     /// event.
-    Roll(Roll),
+    Roll(VoterConfigId),
     /// The newest voter configuration in this node's log. As with a new term, it is sent before the
     /// entry is acknowledged to the leader. From now on this voter promises nothing to nodes that
     /// know only older configurations.
-    RollSeen(Roll),
+    RollSeen(VoterConfigId),
     /// The last [`Effect::Note`] is on disk.
     Noted,
     /// Whether a fence device can prove the loss of this node. If so, its leases may be long,
     /// because recovery does not wait for them to expire.
     Fenced(bool),
     /// This voter received a heartbeat.
-    Question(Question),
+    Question(QuorumHeartbeat),
     /// A voter responded to this node's heartbeat.
     Answer {
         /// The voter.
         from: NodeId,
         /// The response.
-        answer: Answer,
+        answer: VoterResponse,
     },
     /// This node saw a newer term, for example in a vote request. It stops sending renewals to the
     /// previous leader.
     TermSeen(Term),
     /// This node received a renewal request.
-    Renewal(Renewal),
+    Renewal(RenewalRequest),
     /// The leader responded to a renewal request.
     Grant {
         /// The leader.
         from: NodeId,
         /// The response.
-        grant: Grant,
+        grant: LeaderGrant,
     },
     /// A peer's kernel closed a connection: its daemon exited, but its machine is up. Its guard
     /// stops its resources when the lease expires, unless a new daemon is running by then. If
@@ -207,7 +207,7 @@ pub enum Event {
     /// with a new incarnation. The leader does the same if the incarnation is its own.
     Condemned(NodeId, u64),
     /// Sets this node's lease-expiry policy.
-    Pledge(Pledge),
+    Pledge(LeaseExpiryPolicy),
     /// How this daemon started. Sent before the first [`Event::Leadership`].
     Startup(Startup),
     /// Silence after which a suspected node is lost, in milliseconds. Without this event suspicion is enough.
@@ -224,16 +224,16 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Send a renewal request to the leader.
-    Ask(NodeId, Renewal),
+    Ask(NodeId, RenewalRequest),
     /// Respond to a renewal request.
-    Answer(NodeId, Grant),
+    Answer(NodeId, LeaderGrant),
     /// Send a heartbeat to a voter.
-    Question(NodeId, Question),
+    Question(NodeId, QuorumHeartbeat),
     /// Respond to a heartbeat.
-    Reply(NodeId, Answer),
+    Reply(NodeId, VoterResponse),
     /// Replace the note on disk and confirm with [`Event::Noted`]; no other note is emitted before
     /// that. The next daemon reads it at startup.
-    Note(Note),
+    Note(VoterRecord),
     /// This node may run resources in this incarnation until the given time, or longer if the lease
     /// is renewed.
     LeaseHeld(Mono, u64),
@@ -242,7 +242,7 @@ pub enum Effect {
     /// On the leader: a node's state changed. The leader also reports itself, always as alive.
     Peer(NodeId, PeerState),
     /// On the leader: the lease-expiry policy of a node, which may be the leader itself.
-    Pledged(NodeId, Pledge),
+    Pledged(NodeId, LeaseExpiryPolicy),
     /// On the leader: contact with a majority was gained or lost.
     Majority(bool),
     /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it alive.
@@ -276,7 +276,7 @@ pub enum PeerState {
 
 /// A snapshot of lease and peer state, for status and metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct View {
+pub struct LeaseSnapshot {
     /// Whether this node may run resources now.
     pub held: bool,
     /// This node's incarnation, which changes when its daemon restarts or loses its lease.
@@ -298,7 +298,7 @@ pub struct View {
     /// On the leader: each peer, its state, and the time since its last heartbeat.
     pub peers: Vec<(NodeId, PeerState, u64)>,
     /// On the leader: the lease-expiry policies of all nodes, including this one.
-    pub pledges: Vec<(NodeId, Pledge)>,
+    pub pledges: Vec<(NodeId, LeaseExpiryPolicy)>,
     /// When the last lease of each other node ends, as far as this voter knows.
     pub lease_ends: Vec<(NodeId, Mono)>,
     /// Maximum lease length in the cluster.
@@ -308,7 +308,7 @@ pub struct View {
     pub startups: Vec<(NodeId, Startup)>,
     /// On the leader: nodes that a majority refuses.
     #[serde(default)]
-    pub lapses: Vec<Lapse>,
+    pub lapses: Vec<LeaseLapseProof>,
     /// Nodes that this voter has seen before and now suspects.
     #[serde(default)]
     pub unheard: Vec<NodeId>,

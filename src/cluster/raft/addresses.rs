@@ -8,7 +8,7 @@ use super::types::Member;
 use crate::terms::NodeId;
 
 /// Maximum number of addresses per node; more than any real cluster needs.
-const MOST: usize = 8;
+const MAX_NODE_ADDRESSES: usize = 8;
 
 /// Checks that the addresses are valid for a single node, ignoring other members.
 ///
@@ -18,8 +18,8 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
     if addresses.is_empty() {
         return Err("a node needs at least one address".into());
     }
-    if addresses.len() > MOST {
-        return Err(format!("a node has at most {MOST} addresses"));
+    if addresses.len() > MAX_NODE_ADDRESSES {
+        return Err(format!("a node has at most {MAX_NODE_ADDRESSES} addresses"));
     }
     for (at, address) in addresses.iter().enumerate() {
         let broadcast = matches!(address.ip(), IpAddr::V4(ip) if ip.is_broadcast());
@@ -40,7 +40,7 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
 }
 
 /// Checks that the addresses are valid for `id` and do not collide with other members.
-pub(super) fn fit(
+pub(super) fn validate_addresses(
     addresses: &[SocketAddr],
     id: NodeId,
     members: &BTreeMap<NodeId, Member>,
@@ -105,7 +105,7 @@ mod tests {
         };
         let all = [member(1, "10.0.0.1:5405"), member(2, "10.0.0.2:5405")];
         let all: BTreeMap<_, _> = all.into_iter().map(|m| (m.id, m)).collect();
-        let fits = |text| fit(&addresses(text), NodeId(1), &all);
+        let fits = |text| validate_addresses(&addresses(text), NodeId(1), &all);
         assert_eq!(fits("10.0.0.1:5405 10.1.0.1:5405"), Ok(()), "its own stays");
         let taken = fits("10.0.0.1:5405 10.0.0.2:5404").expect_err("leases of 1 at 2's port");
         assert_eq!(taken, "10.0.0.2:5404 is in use by `n2`");

@@ -7,22 +7,22 @@ use crate::cib::{Change, Patch};
 use crate::xml::Element;
 
 /// Maximum number of objects recorded per change.
-const OBJECTS: usize = 64;
-const CONFIGURATION: &str = "/cib/configuration";
+const MAX_CHANGED_OBJECTS: usize = 64;
+const CONFIGURATION_PATH: &str = "/cib/configuration";
 
 /// One affected object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Touched {
+pub struct AffectedObject {
     /// The object's id, or the name of a cluster option.
     pub id: String,
     /// How the object was affected.
-    pub how: How,
+    pub how: ObjectChangeKind,
 }
 
 /// How an object was affected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum How {
+pub enum ObjectChangeKind {
     /// The object was added.
     Added,
     /// The object was modified.
@@ -31,28 +31,28 @@ pub enum How {
     Removed,
 }
 
-impl std::fmt::Display for Touched {
+impl std::fmt::Display for AffectedObject {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let sign = match self.how {
-            How::Added => '+',
-            How::Changed => '~',
-            How::Removed => '-',
+            ObjectChangeKind::Added => '+',
+            ObjectChangeKind::Changed => '~',
+            ObjectChangeKind::Removed => '-',
         };
         write!(f, "{sign}{}", self.id)
     }
 }
 
-impl Touched {
+impl AffectedObject {
     /// Returns the objects that a patch affects, each once, in patch order.
-    pub fn of(patch: &Patch) -> Vec<Touched> {
-        let mut found: Vec<Touched> = Vec::new();
+    pub fn of(patch: &Patch) -> Vec<AffectedObject> {
+        let mut found: Vec<AffectedObject> = Vec::new();
         let mut note = |id: Option<String>, how| {
             let Some(id) = id else { return };
             match found.iter_mut().find(|it| it.id == id) {
                 // An object that was removed and added elsewhere counts as changed.
-                Some(known) if known.how != how => known.how = How::Changed,
+                Some(known) if known.how != how => known.how = ObjectChangeKind::Changed,
                 Some(_) => {}
-                None => found.push(Touched { id, how }),
+                None => found.push(AffectedObject { id, how }),
             }
         };
         for change in &patch.changes {
@@ -62,29 +62,31 @@ impl Touched {
                         continue;
                     };
                     for (path, element) in objects_in(path, element) {
-                        match own(&path, element) {
-                            Some(id) => note(Some(id), How::Added),
-                            None => note(owner(&path), How::Changed),
+                        match own_object_id(&path, element) {
+                            Some(id) => note(Some(id), ObjectChangeKind::Added),
+                            None => note(containing_object(&path), ObjectChangeKind::Changed),
                         }
                     }
                 }
                 Change::Modify { path, result, .. } => {
                     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-                    let id = own(parent, result).or_else(|| owner(path));
-                    note(id, How::Changed);
+                    let id = own_object_id(parent, result).or_else(|| containing_object(path));
+                    note(id, ObjectChangeKind::Changed);
                 }
-                Change::Move { path, .. } => note(owner(path), How::Changed),
+                Change::Move { path, .. } => {
+                    note(containing_object(path), ObjectChangeKind::Changed)
+                }
                 Change::Delete { path, .. } => {
                     let how = if is_object(path) {
-                        How::Removed
+                        ObjectChangeKind::Removed
                     } else {
-                        How::Changed
+                        ObjectChangeKind::Changed
                     };
-                    note(owner(path), how);
+                    note(containing_object(path), how);
                 }
             }
         }
-        found.truncate(OBJECTS);
+        found.truncate(MAX_CHANGED_OBJECTS);
         found
     }
 }
@@ -93,7 +95,7 @@ impl Touched {
 /// option set.
 fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Element)> {
     let inside = format!("{parent}/{}", element.tag());
-    let is_section = parent == CONFIGURATION || inside == CONFIGURATION;
+    let is_section = parent == CONFIGURATION_PATH || inside == CONFIGURATION_PATH;
     let is_set = element.is("cluster_property_set");
     if is_section || is_set {
         let below = match element.id() {
@@ -109,7 +111,7 @@ fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Elemen
 }
 
 /// Returns the element's object id, if an element with this parent path is an object.
-fn own(parent: &str, element: &Element) -> Option<String> {
+fn own_object_id(parent: &str, element: &Element) -> Option<String> {
     let option = parent.contains("/crm_config/") && element.is("nvpair");
     if option {
         return element.get("name").map(str::to_owned);
@@ -127,8 +129,8 @@ fn is_resource(tag: &str) -> bool {
 }
 
 /// Returns the tag and id of each path step below the configuration.
-fn steps(path: &str) -> Vec<(&str, Option<&str>)> {
-    let Some(rest) = path.strip_prefix(CONFIGURATION) else {
+fn path_steps(path: &str) -> Vec<(&str, Option<&str>)> {
+    let Some(rest) = path.strip_prefix(CONFIGURATION_PATH) else {
         return Vec::new();
     };
     rest.split('/')
@@ -142,7 +144,7 @@ fn steps(path: &str) -> Vec<(&str, Option<&str>)> {
 
 /// Returns whether a path ends at an object rather than at a part of one.
 fn is_object(path: &str) -> bool {
-    match steps(path).as_slice() {
+    match path_steps(path).as_slice() {
         [("crm_config", _), _set, ("nvpair", _)] => true,
         [("crm_config", _), ..] => false,
         [_section, (_, Some(_))] => true,
@@ -152,8 +154,8 @@ fn is_object(path: &str) -> bool {
 }
 
 /// Returns the object that contains a path; for nested resources, the innermost one.
-fn owner(path: &str) -> Option<String> {
-    let steps = steps(path);
+fn containing_object(path: &str) -> Option<String> {
+    let steps = path_steps(path);
     match steps.as_slice() {
         [("crm_config", _), (_, set), ("nvpair", Some(id)), ..] => {
             let prefix = format!("{}-", set.unwrap_or_default());
@@ -180,7 +182,7 @@ mod tests {
             parse(&text, &Limits::CIB).expect("well-formed")
         };
         let patch = patch::diff(&read(old), &read(new));
-        let words: Vec<String> = Touched::of(&patch)
+        let words: Vec<String> = AffectedObject::of(&patch)
             .iter()
             .map(ToString::to_string)
             .collect();

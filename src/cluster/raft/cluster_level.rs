@@ -17,15 +17,15 @@ use serde::{Deserialize, Serialize};
 use super::state::State;
 use super::types::{ClusterChange, Level};
 use crate::cib::config::options;
-use crate::cib::schema::Measure;
+use crate::cib::schema::SchemaStrictness;
 use crate::terms::{CrmExit, NodeId};
 
 /// The cluster option that caps the cluster level.
-const LIMIT: &str = "level-limit";
+const LEVEL_LIMIT_OPTION: &str = "level-limit";
 
 /// Progress of the upgrade to this release's cluster level.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LevelPicture {
+pub struct LevelUpgradeStatus {
     /// The current cluster level.
     pub now: Level,
     /// The highest level that this node supports.
@@ -46,16 +46,16 @@ impl State {
 
     /// Returns the strictness of configuration validation. Level 1 releases reject arbitrary text
     /// where a time is expected.
-    pub fn measure(&self) -> Measure {
+    pub fn measure(&self) -> SchemaStrictness {
         match self.level >= Level::NUMBERED {
-            true => Measure::Lenient,
-            false => Measure::Exact,
+            true => SchemaStrictness::Lenient,
+            false => SchemaStrictness::Exact,
         }
     }
 
     /// Returns the highest level that the administrator allows.
     pub(super) fn level_limit(&self) -> Option<Level> {
-        options::configured(&self.cib, LIMIT)?
+        options::configured(&self.cib, LEVEL_LIMIT_OPTION)?
             .trim()
             .parse()
             .ok()
@@ -65,7 +65,7 @@ impl State {
 
 /// Applies a level upgrade. The entry lists each member's level, so a member that joined in the
 /// meantime is detected.
-pub(super) fn raise(
+pub(super) fn apply_level_upgrade(
     state: &mut State,
     level: Level,
     speaks: &[(NodeId, Level)],
@@ -77,7 +77,8 @@ pub(super) fn raise(
     if let Some(limit) = state.level_limit()
         && level > limit
     {
-        let message = format!("the cluster option `{LIMIT}` keeps the level at {limit}");
+        let message =
+            format!("the cluster option `{LEVEL_LIMIT_OPTION}` keeps the level at {limit}");
         return Err((CrmExit::UNSAFE, message));
     }
     let knows = |id: &NodeId| speaks.iter().any(|(who, it)| who == id && *it >= level);
@@ -93,7 +94,7 @@ pub(super) fn raise(
 }
 
 /// Checks that a node supporting this level may join.
-pub(super) fn admit(state: &State, speaks: Level) -> Result<(), (CrmExit, String)> {
+pub(super) fn check_joining_level(state: &State, speaks: Level) -> Result<(), (CrmExit, String)> {
     if speaks >= state.level {
         return Ok(());
     }
@@ -106,7 +107,7 @@ pub(super) fn admit(state: &State, speaks: Level) -> Result<(), (CrmExit, String
 }
 
 /// Returns the upgrade that the leader should write next, with each member's supported level.
-pub(super) fn next(
+pub(super) fn next_level_upgrade(
     state: &State,
     speaks: impl Fn(NodeId) -> Option<Level>,
 ) -> Option<ClusterChange> {
@@ -148,7 +149,7 @@ mod tests {
     fn limited(cib: &Cib, limit: &str) -> Cib {
         let option = Element::new("nvpair")
             .with("id", "limit")
-            .with("name", LIMIT)
+            .with("name", LEVEL_LIMIT_OPTION)
             .with("value", limit);
         let mut set = Element::new("cluster_property_set").with("id", "cib-bootstrap-options");
         set.push(option);
@@ -167,9 +168,17 @@ mod tests {
                 _ => Some(Level(2)),
             }
         };
-        assert_eq!(next(&state, said(None)), None, "3 has never been heard");
-        assert_eq!(next(&state, said(Some(1))), None, "3 is an older release");
-        let raise = next(&state, said(Some(2))).expect("all speak it");
+        assert_eq!(
+            next_level_upgrade(&state, said(None)),
+            None,
+            "3 has never been heard"
+        );
+        assert_eq!(
+            next_level_upgrade(&state, said(Some(1))),
+            None,
+            "3 is an older release"
+        );
+        let raise = next_level_upgrade(&state, said(Some(2))).expect("all speak it");
 
         let mut joined = state.clone();
         let late = Member {
@@ -186,16 +195,17 @@ mod tests {
         assert_eq!(state.apply_cluster_change(&raise), Outcome::Done(None));
         assert_eq!(state.level(), Level(2));
         assert_eq!(state.apply_cluster_change(&raise).exit(), CrmExit::EXISTS);
-        assert_eq!(next(&state, said(Some(2))), None);
+        assert_eq!(next_level_upgrade(&state, said(Some(2))), None);
     }
 
     #[test]
     fn node_below_the_cluster_level_cannot_join() {
         let mut state = state(&[1]);
-        assert_eq!(admit(&state, Level::FIRST), Ok(()));
+        assert_eq!(check_joining_level(&state, Level::FIRST), Ok(()));
         state.level = Level(2);
-        assert_eq!(admit(&state, Level(3)), Ok(()));
-        let (exit, why) = admit(&state, Level::FIRST).expect_err("it would not understand");
+        assert_eq!(check_joining_level(&state, Level(3)), Ok(()));
+        let (exit, why) =
+            check_joining_level(&state, Level::FIRST).expect_err("it would not understand");
         assert_eq!(exit, CrmExit::UNSATISFIED);
         assert!(why.contains("install the members' release"), "{why}");
     }
@@ -203,9 +213,9 @@ mod tests {
     #[test]
     fn level_limit_postpones_the_upgrade() {
         let mut state = state(&[1]);
-        let raise = next(&state, |_| Some(Level(2))).expect("it speaks it");
+        let raise = next_level_upgrade(&state, |_| Some(Level(2))).expect("it speaks it");
         state.cib = limited(&state.cib, "1");
-        assert_eq!(next(&state, |_| Some(Level(2))), None);
+        assert_eq!(next_level_upgrade(&state, |_| Some(Level(2))), None);
         assert_eq!(state.apply_cluster_change(&raise).exit(), CrmExit::UNSAFE);
         state.cib = limited(&state.cib, "2");
         assert_eq!(state.apply_cluster_change(&raise), Outcome::Done(None));

@@ -11,11 +11,11 @@ use super::types::Error;
 
 /// A snapshot is taken once the entries after the last one exceed this size. The same amount is
 /// kept from before it, for followers that lag.
-const LOG_BYTES: usize = 4 << 20;
+const COMPACTION_THRESHOLD_BYTES: usize = 4 << 20;
 /// How long to wait for a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which a snapshot is requested; openraft ignores requests while it builds one.
-const RETRY: Duration = Duration::from_millis(200);
+const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Raft {
     /// Writes a snapshot of everything applied so far, so that the next start replays little.
@@ -35,12 +35,15 @@ pub(super) async fn run(inner: Arc<Inner>) {
             let applied = state.borrow_and_update().index;
             let covered = inner.core().metrics().borrow().snapshot;
             let first = covered.map_or(0, |id| id.index + 1);
-            if inner.log.overflow(first, applied, LOG_BYTES).is_some()
+            if inner
+                .log
+                .index_exceeding_size(first, applied, COMPACTION_THRESHOLD_BYTES)
+                .is_some()
                 && let Err(e) = inner.compact().await
             {
                 tracing::warn!("failed to compact the Raft log: {e}");
             }
-            sleep(RETRY).await;
+            sleep(SNAPSHOT_RETRY_INTERVAL).await;
             if state.changed().await.is_err() {
                 return;
             }
@@ -53,7 +56,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Takes a snapshot, and purges the entries before it that exceed [`LOG_BYTES`].
+    /// Takes a snapshot, and purges the entries before it that exceed [`COMPACTION_THRESHOLD_BYTES`].
     async fn compact(&self) -> Result<(), Error> {
         let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());
         let (core, applied) = (self.core(), self.state.borrow().index);
@@ -64,7 +67,7 @@ impl Inner {
             while !covers(&metrics.borrow()) {
                 core.trigger().snapshot().await.map_err(stopped)?;
                 // The loop condition checks the outcome.
-                let _ = timeout(RETRY, metrics.wait_for(covers)).await;
+                let _ = timeout(SNAPSHOT_RETRY_INTERVAL, metrics.wait_for(covers)).await;
             }
             Ok::<(), Error>(())
         };
@@ -75,7 +78,10 @@ impl Inner {
                 path: self.config.dir.display().to_string(),
                 detail: format!("not finished after {SNAPSHOT_TIMEOUT:?}"),
             })??;
-        match self.log.overflow(0, applied, LOG_BYTES) {
+        match self
+            .log
+            .index_exceeding_size(0, applied, COMPACTION_THRESHOLD_BYTES)
+        {
             Some(upto) => core.trigger().purge_log(upto).await.map_err(stopped),
             None => Ok(()),
         }

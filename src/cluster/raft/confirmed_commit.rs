@@ -11,11 +11,11 @@ use crate::cib::{self, Cib, Command, Op, Patch, Target};
 use crate::xml::Element;
 
 /// Allowed range of the confirmation timeout, in seconds.
-pub(crate) const WITHIN_S: std::ops::RangeInclusive<u64> = 1..=7 * 86_400;
+pub(crate) const CONFIRM_TIMEOUT_RANGE_S: std::ops::RangeInclusive<u64> = 1..=7 * 86_400;
 
 /// A change awaiting confirmation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Trial {
+pub struct UnconfirmedChange {
     /// The number of the change in the history.
     pub number: u64,
     /// Unix time of the change, in seconds.
@@ -34,7 +34,7 @@ pub struct Trial {
     pub after: Element,
 }
 
-impl Trial {
+impl UnconfirmedChange {
     /// Returns the confirmation timeout in seconds. Both timestamps come from the originating
     /// node's clock.
     pub fn lasts_s(&self) -> i64 {
@@ -43,7 +43,7 @@ impl Trial {
 
     /// Returns the commands that roll the change back in this CIB, best first. Each is tried if the
     /// previous one fails.
-    pub(crate) fn ways_back(&self, cib: &Cib) -> Vec<Command> {
+    pub(crate) fn rollback_commands(&self, cib: &Cib) -> Vec<Command> {
         let with = |configuration: &Element| {
             let mut root = Element::new("cib");
             root.push(configuration.clone());

@@ -65,7 +65,7 @@ pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExi
             let all = Arc::make_mut(&mut state.credentials);
             all.entry(*id).or_default().trusts.clone_from(authorities);
         }
-        KeyChange::AddAuthority { present, new } => add(state, present, new)?,
+        KeyChange::AddAuthority { present, new } => add_authority(state, present, new)?,
         KeyChange::DropAuthority { fingerprint } => {
             let used = state.members.keys().find(|id| {
                 let issuer = state.credentials.get(id).map(|it| it.issuer.as_str());
@@ -84,7 +84,7 @@ pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExi
     Ok(())
 }
 
-fn add(
+fn add_authority(
     state: &mut State,
     present: &AuthorityRecord,
     new: &AuthorityRecord,

@@ -7,41 +7,41 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::types::{Answer, ClientWrite, Outcome};
+use super::types::{ClientWrite, Outcome, WriteResponse};
 use crate::cib;
 use crate::terms::CrmExit;
 use crate::xml::{Element, write::compact};
 
 /// Maximum number of clients with cached responses.
-const CLIENTS: usize = 2048;
+const MAX_CLIENTS: usize = 2048;
 /// Maximum number of cached responses per client; retries arrive within seconds.
-const ANSWERS: usize = 64;
+const MAX_RESPONSES_PER_CLIENT: usize = 64;
 /// Approximate size limit of a cached response's details. The exit status is always kept, so a
 /// retry still learns the outcome.
-const ANSWER_BYTES: usize = 16 << 10;
+const MAX_RESPONSE_BYTES: usize = 16 << 10;
 
 /// Cache of the latest responses to each client.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Dedup {
-    pub(super) clients: BTreeMap<Uuid, Answered>,
+    pub(super) clients: BTreeMap<Uuid, ClientResponses>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Answered {
+pub(super) struct ClientResponses {
     /// Log index of the client's latest write. The least recently active client is evicted first.
     pub(super) newest: u64,
-    pub(super) answers: BTreeMap<u64, Answer>,
+    pub(super) answers: BTreeMap<u64, WriteResponse>,
     /// Writes up to this sequence number may have been applied and evicted.
     pub(super) floor: u64,
 }
 
 impl Dedup {
-    pub(super) fn seen(&self, write: &ClientWrite) -> Option<Answer> {
+    pub(super) fn cached_response(&self, write: &ClientWrite) -> Option<WriteResponse> {
         let client = self.clients.get(&write.client)?;
         if let Some(answer) = client.answers.get(&write.seq) {
             return Some(answer.clone());
         }
-        (write.seq <= client.floor).then(|| Answer {
+        (write.seq <= client.floor).then(|| WriteResponse {
             index: client.newest,
             outcome: Outcome::Refused {
                 exit: CrmExit::INDETERMINATE,
@@ -54,20 +54,20 @@ impl Dedup {
         })
     }
 
-    pub(super) fn remember(&mut self, write: &ClientWrite, answer: &Answer) {
+    pub(super) fn cache_response(&mut self, write: &ClientWrite, answer: &WriteResponse) {
         let client = self.clients.entry(write.client).or_default();
         client.newest = answer.index;
-        let answer = Answer {
+        let answer = WriteResponse {
             index: answer.index,
-            outcome: short(&answer.outcome),
+            outcome: truncate_outcome(&answer.outcome),
         };
         client.answers.insert(write.seq, answer);
-        while client.answers.len() > ANSWERS
+        while client.answers.len() > MAX_RESPONSES_PER_CLIENT
             && let Some((seq, _)) = client.answers.pop_first()
         {
             client.floor = client.floor.max(seq);
         }
-        if self.clients.len() > CLIENTS {
+        if self.clients.len() > MAX_CLIENTS {
             let oldest = self
                 .clients
                 .iter()
@@ -79,10 +79,10 @@ impl Dedup {
     }
 
     /// Truncates the responses that an older release cached in full.
-    pub(super) fn shortened(mut self) -> Self {
+    pub(super) fn truncated(mut self) -> Self {
         let answers = self.clients.values_mut();
         for answer in answers.flat_map(|client| client.answers.values_mut()) {
-            answer.outcome = short(&answer.outcome);
+            answer.outcome = truncate_outcome(&answer.outcome);
         }
         self
     }
@@ -90,61 +90,61 @@ impl Dedup {
 
 /// Returns the outcome truncated to a bounded size. Older releases cache more of a rejection; the
 /// exit status and reason are the same.
-fn short(outcome: &Outcome) -> Outcome {
-    let long = |element: &Element| compact(element).len() > ANSWER_BYTES;
+fn truncate_outcome(outcome: &Outcome) -> Outcome {
+    let long = |element: &Element| compact(element).len() > MAX_RESPONSE_BYTES;
     match outcome {
         Outcome::Done(output) => Outcome::Done(output.clone().filter(|xml| !long(xml))),
         Outcome::Joined { id } => Outcome::Joined { id: *id },
         Outcome::Refused { exit, message } => Outcome::Refused {
             exit: *exit,
-            message: cut(message),
+            message: truncate_text(message),
         },
         Outcome::Failed(error) => Outcome::Failed(match error {
             cib::Error::Exists { what, failed } => cib::Error::Exists {
-                what: cut(what),
+                what: truncate_text(what),
                 failed: match long(failed) {
                     true => Element::new(failed.tag()),
                     false => failed.clone(),
                 },
             },
-            cib::Error::Schema(violations) => cib::Error::Schema(few(violations)),
-            cib::Error::NoSuch(what) => cib::Error::NoSuch(cut(what)),
-            cib::Error::Invalid(why) => cib::Error::Invalid(cut(why)),
-            cib::Error::DiffFailed(why) => cib::Error::DiffFailed(cut(why)),
-            cib::Error::FeatureSet(version) => cib::Error::FeatureSet(cut(version)),
+            cib::Error::Schema(violations) => cib::Error::Schema(truncate_violations(violations)),
+            cib::Error::NoSuch(what) => cib::Error::NoSuch(truncate_text(what)),
+            cib::Error::Invalid(why) => cib::Error::Invalid(truncate_text(why)),
+            cib::Error::DiffFailed(why) => cib::Error::DiffFailed(truncate_text(why)),
+            cib::Error::FeatureSet(version) => cib::Error::FeatureSet(truncate_text(version)),
             cib::Error::Denied { user, what } => cib::Error::Denied {
-                user: cut(user),
-                what: cut(what),
+                user: truncate_text(user),
+                what: truncate_text(what),
             },
             cib::Error::OldData { .. } | cib::Error::AlreadyLatest => error.clone(),
         }),
     }
 }
 
-fn cut(text: &str) -> String {
-    if text.len() <= ANSWER_BYTES {
+fn truncate_text(text: &str) -> String {
+    if text.len() <= MAX_RESPONSE_BYTES {
         return text.to_owned();
     }
-    let end = text.floor_char_boundary(ANSWER_BYTES);
+    let end = text.floor_char_boundary(MAX_RESPONSE_BYTES);
     format!("{}...", &text[..end])
 }
 
 /// Returns the leading violations that fit in the size limit.
-fn few(violations: &[cib::Violation]) -> Vec<cib::Violation> {
+fn truncate_violations(violations: &[cib::Violation]) -> Vec<cib::Violation> {
     let mut bytes = 0;
     let fits = |it: &&cib::Violation| {
         let id = it.id.as_ref().map_or(0, String::len);
         // Include the serialization overhead of each violation.
         bytes += 64 + it.element.len() + id + it.problem.len();
-        bytes <= ANSWER_BYTES
+        bytes <= MAX_RESPONSE_BYTES
     };
     let kept: Vec<_> = violations.iter().take_while(fits).cloned().collect();
     match (kept.is_empty(), violations.first()) {
         (true, Some(first)) => vec![cib::Violation {
-            element: cut(&first.element),
-            id: first.id.as_deref().map(cut),
+            element: truncate_text(&first.element),
+            id: first.id.as_deref().map(truncate_text),
             line: first.line,
-            problem: cut(&first.problem),
+            problem: truncate_text(&first.problem),
         }],
         _ => kept,
     }
@@ -158,7 +158,7 @@ mod tests {
     use crate::terms::Term;
 
     /// Returns the response to a write, the response to its retry, and the cache size.
-    fn twice(command: Command) -> (Answer, Answer, usize) {
+    fn twice(command: Command) -> (WriteResponse, WriteResponse, usize) {
         let (mut state, mut dedup) = (State::default(), Dedup::default());
         let write = ClientWrite::cib(Uuid::from_u128(1), 1, command);
         let (first, _) = apply(&mut state, &mut dedup, 1, Term(1), write.clone());
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(first.outcome.exit(), CrmExit::EXISTS, "{first:?}");
         assert_eq!(again.outcome.exit(), first.outcome.exit());
         assert_eq!(again.outcome.message(), first.outcome.message());
-        assert!(kept < 2 * ANSWER_BYTES, "{kept} bytes are remembered");
+        assert!(kept < 2 * MAX_RESPONSE_BYTES, "{kept} bytes are remembered");
     }
 
     #[test]
@@ -188,12 +188,12 @@ mod tests {
         let (first, again, kept) = twice(Command::modify("resources", resources).or_create());
         assert_eq!(first.outcome.exit(), CrmExit::CONFIG, "{first:?}");
         assert_eq!(again.outcome.exit(), first.outcome.exit());
-        let start = |answer: &Answer| {
+        let start = |answer: &WriteResponse| {
             let message = answer.outcome.message().expect("refused");
             message.chars().take(200).collect::<String>()
         };
         assert_eq!(start(&again), start(&first));
-        assert!(kept < 2 * ANSWER_BYTES, "{kept} bytes are remembered");
+        assert!(kept < 2 * MAX_RESPONSE_BYTES, "{kept} bytes are remembered");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::type_config::{LogId, Vote, term_of};
 use super::types::Error;
 
 /// The marker in the data directory: the incarnation that it applies to, then the reason.
-const MARKER: &str = "raft.diverged";
+const DIVERGENCE_MARKER_FILE: &str = "raft.diverged";
 
 /// A log position as `(term, index)`.
 type Position = (u64, u64);
@@ -28,7 +28,8 @@ fn conflicts(a: Position, b: Position) -> bool {
 
 /// Fails if this node's data was found to have diverged.
 pub(super) fn check_marker(config: &Config) -> Result<(), Error> {
-    let marker = std::fs::read_to_string(config.dir.join(MARKER)).unwrap_or_default();
+    let marker =
+        std::fs::read_to_string(config.dir.join(DIVERGENCE_MARKER_FILE)).unwrap_or_default();
     match marker.strip_prefix(&config.identity.incarnation.to_string()) {
         Some(reason) => Err(Error::Stopped(reason.trim().to_owned())),
         None => Ok(()),
@@ -78,7 +79,7 @@ impl Inner {
     }
 
     async fn stop_diverged(self: Arc<Self>, reason: String) {
-        let path = self.config.dir.join(MARKER);
+        let path = self.config.dir.join(DIVERGENCE_MARKER_FILE);
         let text = format!("{}\n{reason}\n", self.config.identity.incarnation);
         let written = tokio::task::spawn_blocking(move || {
             let mut file = std::fs::File::create(path)?;
@@ -86,7 +87,7 @@ impl Inner {
             file.sync_all()
         });
         if let Err(e) = written.await.unwrap_or_else(|e| Err(e.into())) {
-            tracing::error!("failed to write {MARKER}: {e}");
+            tracing::error!("failed to write {DIVERGENCE_MARKER_FILE}: {e}");
         }
         if let Err(e) = self.core().shutdown().await {
             tracing::warn!("raft did not stop cleanly: {e}");

@@ -11,13 +11,13 @@ use crate::clock::Mono;
 use super::types::Timing;
 
 /// Number of elections before backoff starts: enough for a failed leader and its successor.
-const FREE: u64 = 3;
+const ELECTIONS_BEFORE_BACKOFF: u64 = 3;
 /// Number of lease periods without an election after which the count drops by one: 30 seconds.
-const CALM: u64 = 100;
+const BACKOFF_DECAY_PERIODS: u64 = 100;
 
 /// The node's Raft state, as input to the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct View {
+pub(crate) struct ElectionInput {
     /// Whether openraft considers this node the leader.
     pub(crate) leading: bool,
     /// Whether this node is a voter.
@@ -34,7 +34,7 @@ pub(crate) struct View {
 
 /// The next action of the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Step {
+pub(crate) enum ElectionAction {
     /// Send heartbeats, and step again at this time.
     Heartbeat(Mono),
     /// Run a pre-vote.
@@ -47,7 +47,7 @@ pub(crate) enum Step {
 
 /// State machine of the heartbeat and election timers.
 #[derive(Debug)]
-pub(crate) struct Election {
+pub(crate) struct ElectionTimers {
     timing: Timing,
     /// Time of the last pre-vote or election.
     tried: Option<Mono>,
@@ -59,7 +59,7 @@ pub(crate) struct Election {
     stood: (u64, Mono),
 }
 
-impl Election {
+impl ElectionTimers {
     pub(crate) fn new(timing: Timing, seed: u64) -> Self {
         Self {
             timing,
@@ -72,63 +72,67 @@ impl Election {
     }
 
     /// Records that this node is starting a new term.
-    pub(crate) fn stands(&mut self, now: Mono) {
+    pub(crate) fn record_campaign(&mut self, now: Mono) {
         self.stood = (self.stood.0 + 1, now);
     }
 
     /// Returns the backoff factor for timeouts.
-    fn patience(&mut self, now: Mono) -> u64 {
+    fn backoff_factor(&mut self, now: Mono) -> u64 {
         let (count, since) = self.stood;
-        if count > 0 && now.since(since) >= CALM * self.timing.lease_ms {
+        if count > 0 && now.since(since) >= BACKOFF_DECAY_PERIODS * self.timing.lease_ms {
             self.stood = (count - 1, now);
         }
         match self.stood.0 {
-            0..=FREE => 1,
+            0..=ELECTIONS_BEFORE_BACKOFF => 1,
             4..=5 => 2,
             _ => 4,
         }
     }
 
     /// Returns the next step at `now`.
-    pub(crate) fn step(&mut self, now: Mono, view: View) -> Step {
+    pub(crate) fn step(&mut self, now: Mono, view: ElectionInput) -> ElectionAction {
         if view.leading {
             (self.tried, self.attempts) = (None, 0);
             if now < view.resigned_until {
-                return Step::Wait(view.resigned_until);
+                return ElectionAction::Wait(view.resigned_until);
             }
             if now < self.beat {
-                return Step::Wait(self.beat);
+                return ElectionAction::Wait(self.beat);
             }
             self.beat = now.plus(self.timing.heartbeat_ms);
-            return Step::Heartbeat(self.beat);
+            return ElectionAction::Heartbeat(self.beat);
         }
         if !view.voter {
-            return Step::Wait(now.plus(self.timing.election_ms));
+            return ElectionAction::Wait(now.plus(self.timing.election_ms));
         }
         if now < view.resigned_until {
-            return Step::Wait(view.resigned_until);
+            return ElectionAction::Wait(view.resigned_until);
         }
         if self.tried.is_some_and(|tried| tried < view.heard) {
             (self.tried, self.attempts) = (None, 0);
         }
-        let patience = self.patience(now);
+        let patience = self.backoff_factor(now);
         let due = match self.tried {
             None if view.alone => now,
             None => view
                 .heard
                 .plus(self.timing.election_ms * patience + view.rank * self.timing.stagger_ms),
-            Some(tried) => tried.plus((self.timing.lease_ms + self.pause()) * patience),
+            Some(tried) => tried.plus((self.timing.lease_ms + self.jitter_ms()) * patience),
         };
         if now < due {
-            return Step::Wait(due);
+            return ElectionAction::Wait(due);
         }
         self.tried = Some(now);
         self.attempts += 1;
-        if view.alone { Step::Elect } else { Step::Ask }
+        if view.alone {
+            ElectionAction::Elect
+        } else {
+            ElectionAction::Ask
+        }
     }
 
     /// Returns the jitter for this node and attempt, less than three stagger intervals.
-    fn pause(&self) -> u64 {
+    fn jitter_ms(&self) -> u64 {
         let mixed = (self.seed ^ self.attempts.wrapping_mul(0x9E37_79B9_7F4A_7C15))
             .wrapping_mul(0xD134_2543_DE82_EF95);
         (mixed >> 33) % (3 * self.timing.stagger_ms).max(1)
@@ -138,10 +142,10 @@ impl Election {
 /// Returns whether to grant a pre-vote. It is granted only if this node hears no leader either, and
 /// has not recently granted one to another node or itself. Otherwise the second voter to time out
 /// would depose the first, which has just become leader.
-pub(crate) fn would_vote(
+pub(crate) fn should_grant_pre_vote(
     timing: &Timing,
     now: Mono,
-    view: View,
+    view: ElectionInput,
     acked: Option<Mono>,
     promised: Option<Mono>,
     theirs: (u64, u64),
@@ -160,7 +164,7 @@ pub(crate) fn would_vote(
 mod tests {
     use super::*;
 
-    const VIEW: View = View {
+    const VIEW: ElectionInput = ElectionInput {
         leading: false,
         voter: true,
         alone: false,
@@ -171,32 +175,38 @@ mod tests {
 
     #[test]
     fn election_timeout_starts_pre_vote_with_jittered_retries() {
-        let mut election = Election::new(Timing::default(), 7);
-        assert_eq!(election.step(Mono(1100), VIEW), Step::Wait(Mono(1410)));
-        assert_eq!(election.step(Mono(1410), VIEW), Step::Ask);
-        let Step::Wait(again) = election.step(Mono(1411), VIEW) else {
+        let mut election = ElectionTimers::new(Timing::default(), 7);
+        assert_eq!(
+            election.step(Mono(1100), VIEW),
+            ElectionAction::Wait(Mono(1410))
+        );
+        assert_eq!(election.step(Mono(1410), VIEW), ElectionAction::Ask);
+        let ElectionAction::Wait(again) = election.step(Mono(1411), VIEW) else {
             panic!("asks again at once");
         };
         assert!((1710..1860).contains(&again.0), "{again:?}");
-        let heard = View {
+        let heard = ElectionInput {
             heard: Mono(1500),
             ..VIEW
         };
-        assert_eq!(election.step(again, heard), Step::Wait(Mono(1910)));
+        assert_eq!(
+            election.step(again, heard),
+            ElectionAction::Wait(Mono(1910))
+        );
     }
 
     #[test]
     fn repeated_elections_back_off_until_stable() {
         let timing = Timing::default();
-        let mut election = Election::new(timing, 7);
-        let patience = |election: &mut Election, heard: Mono| {
-            let view = View {
+        let mut election = ElectionTimers::new(timing, 7);
+        let patience = |election: &mut ElectionTimers, heard: Mono| {
+            let view = ElectionInput {
                 heard,
                 rank: 0,
                 ..VIEW
             };
             match election.step(heard, view) {
-                Step::Wait(due) => due.since(heard),
+                ElectionAction::Wait(due) => due.since(heard),
                 step => panic!("{step:?}"),
             }
         };
@@ -205,7 +215,7 @@ mod tests {
         for _ in 0..7 {
             waits.push(patience(&mut election, now));
             now = now.plus(2_000);
-            election.stands(now);
+            election.record_campaign(now);
             now = now.plus(1);
         }
         let (once, twice) = (timing.election_ms, 2 * timing.election_ms);
@@ -219,36 +229,48 @@ mod tests {
 
     #[test]
     fn leader_sends_heartbeats_until_it_resigns_and_learner_never_campaigns() {
-        let mut election = Election::new(Timing::default(), 7);
-        let leading = View {
+        let mut election = ElectionTimers::new(Timing::default(), 7);
+        let leading = ElectionInput {
             leading: true,
             ..VIEW
         };
         let next = Mono(2000).plus(Timing::default().heartbeat_ms);
-        assert_eq!(election.step(Mono(2000), leading), Step::Heartbeat(next));
-        assert_eq!(election.step(Mono(2010), leading), Step::Wait(next));
-        let resigned = View {
+        assert_eq!(
+            election.step(Mono(2000), leading),
+            ElectionAction::Heartbeat(next)
+        );
+        assert_eq!(
+            election.step(Mono(2010), leading),
+            ElectionAction::Wait(next)
+        );
+        let resigned = ElectionInput {
             resigned_until: Mono(5000),
             ..leading
         };
-        assert_eq!(election.step(Mono(2060), resigned), Step::Wait(Mono(5000)));
-        let learner = View {
+        assert_eq!(
+            election.step(Mono(2060), resigned),
+            ElectionAction::Wait(Mono(5000))
+        );
+        let learner = ElectionInput {
             voter: false,
             ..VIEW
         };
-        assert!(matches!(election.step(Mono(9000), learner), Step::Wait(_)));
-        let alone = View {
+        assert!(matches!(
+            election.step(Mono(9000), learner),
+            ElectionAction::Wait(_)
+        ));
+        let alone = ElectionInput {
             alone: true,
             ..VIEW
         };
-        assert_eq!(election.step(Mono(9000), alone), Step::Elect);
+        assert_eq!(election.step(Mono(9000), alone), ElectionAction::Elect);
     }
 
     #[test]
     fn denies_pre_vote_with_a_live_leader_or_a_shorter_log() {
         let timing = Timing::default();
         let ask = |now, view, acked, theirs| {
-            would_vote(
+            should_grant_pre_vote(
                 &timing,
                 Mono(now),
                 view,
@@ -262,11 +284,11 @@ mod tests {
         assert!(ask(1301, VIEW, None, (3, 9)));
         assert!(!ask(1301, VIEW, None, (3, 8)));
         assert!(ask(1301, VIEW, None, (4, 1)));
-        let leading = View {
+        let leading = ElectionInput {
             leading: true,
             ..VIEW
         };
-        let silent = View {
+        let silent = ElectionInput {
             heard: Mono(0),
             ..VIEW
         };

@@ -14,19 +14,19 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::codec::Form;
-use super::instance::Cores;
-use super::level_upgrade::{self, Spoken};
+use super::codec::RecordEncoding;
+use super::instance::InstanceSlot;
+use super::level_upgrade::{self, ReportedLevels};
 use super::log::Log;
 use super::machine::Machine;
-use super::network::{Acks, Lines, Message, Reply, ask, decode, encode};
+use super::network::{Acks, ConnectionFactory, Message, Reply, decode, encode, send_request};
 use super::state::State;
 use super::store::{Identity, Store};
 use super::two_node_driver::TwoNode;
-use super::type_config::{Core, Request};
+use super::type_config::{RaftInstance, Request};
 use super::types::{
-    Answer, Change, ClientWrite, ClusterChange, Error, Leadership, Level, Timing, Transport,
-    TransportError,
+    Change, ClientWrite, ClusterChange, Error, Leadership, Level, Timing, Transport,
+    TransportError, WriteResponse,
 };
 use crate::cib::Command;
 use crate::clock::Mono;
@@ -34,25 +34,25 @@ use crate::counts;
 use crate::terms::{NodeId, NodeName, Term};
 
 /// Maximum size of a single write, in bytes of JSON with embedded XML.
-const WRITE_BYTES: usize = 32 << 20;
+const MAX_WRITE_BYTES: usize = 32 << 20;
 /// Maximum overhead that another node adds when it forwards a write.
-const AROUND_BYTES: usize = 1 << 10;
+const FORWARD_OVERHEAD_BYTES: usize = 1 << 10;
 /// Capacity of the queue of writes for the leader's next entry. Writers block when it is full.
-const QUEUE: usize = 1024;
+const WRITE_QUEUE_CAPACITY: usize = 1024;
 /// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
-const BATCH: usize = 128;
-const BATCH_BYTES: usize = 8 << 20;
+const MAX_BATCH_WRITES: usize = 128;
+const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Timeout of one attempt to reach the leader, before retrying with the same or a new leader.
-const ATTEMPT: Duration = Duration::from_secs(2);
+const LEADER_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lowest assumed network throughput; extends the timeout for large writes.
-const SLOWEST_BYTES_PER_MS: u64 = 1000;
+const MIN_BYTES_PER_MS: u64 = 1000;
 /// How long a leader suspends heartbeats during a leadership transfer if no node takes over.
-pub(super) const RESIGN_MS: u64 = 3000;
+pub(super) const TRANSFER_TIMEOUT_MS: u64 = 3000;
 /// Timeout for sending and installing a snapshot.
-const SNAPSHOT_MS: u64 = 60_000;
+const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
 /// Number of entries kept before a snapshot, so that a briefly absent follower can catch up from
 /// the log.
-const KEEP: u64 = 500;
+const RETAINED_LOG_ENTRIES: u64 = 500;
 
 /// Startup configuration of Raft.
 #[derive(Debug, Clone)]
@@ -84,11 +84,11 @@ pub struct Raft {
 pub(super) struct Inner {
     pub(super) me: NodeId,
     pub(super) config: Config,
-    pub(super) cores: Cores,
+    pub(super) cores: InstanceSlot,
     pub(super) two_node: TwoNode,
     /// The ungated transport, for two-node protocol messages while Raft traffic is blocked.
     pub(super) wire: Arc<dyn Transport>,
-    pub(super) lines: Lines,
+    pub(super) lines: ConnectionFactory,
     pub(super) log: Log,
     pub(super) machine: Machine,
     pub(super) state: watch::Receiver<Arc<State>>,
@@ -97,7 +97,7 @@ pub(super) struct Inner {
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) client: Uuid,
     pub(super) seq: AtomicU64,
-    pub(super) batch: mpsc::Sender<Waiting>,
+    pub(super) batch: mpsc::Sender<QueuedWrite>,
     /// When a leader was last heard.
     pub(super) heard: AtomicU64,
     /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
@@ -105,22 +105,22 @@ pub(super) struct Inner {
     pub(super) acks: Acks,
     pub(super) resigned_until: AtomicU64,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) spoken: Spoken,
+    pub(super) spoken: ReportedLevels,
     /// Why this node's log contradicts the leader's, once that has been detected.
     pub(super) diverged: OnceLock<String>,
     /// Whether a rejected snapshot has already been logged.
     refused_snapshot: AtomicBool,
 }
 
-pub(super) struct Waiting {
+pub(super) struct QueuedWrite {
     write: ClientWrite,
     bytes: usize,
-    done: oneshot::Sender<Submitted>,
+    done: oneshot::Sender<SubmitResult>,
 }
 
 /// Result of submitting a write to this node as leader.
-pub(super) enum Submitted {
-    Answered(Answer),
+pub(super) enum SubmitResult {
+    Answered(WriteResponse),
     /// The write was not accepted. Carries a hint at the current leader, if known.
     NotLeader(Option<NodeId>),
     /// The write was accepted, but leadership was then lost. It may still be applied.
@@ -144,39 +144,39 @@ impl Raft {
         let mut log = Log::new(store.clone(), &contents);
         let contents_proof = contents.peer_dead.clone();
         let machine = Machine::new(store.clone(), contents)?;
-        log.forget_leading(me).await?;
+        log.downgrade_leader_vote(me).await?;
 
         let (two_node, todo) = TwoNode::new(contents_proof);
         let wire = transport;
-        let transport: Arc<dyn Transport> = Arc::new(two_node.gated(&wire));
-        let lines = Lines {
+        let transport: Arc<dyn Transport> = Arc::new(two_node.gated_transport(&wire));
+        let lines = ConnectionFactory {
             transport: Arc::clone(&transport),
             acks: Acks::default(),
             log: log.clone(),
             patience_ms: config.timing.lease_ms,
         };
         let acks = lines.acks.clone();
-        let core = Core::new(
+        let core = RaftInstance::new(
             me,
-            Arc::new(core_config(&config)?),
+            Arc::new(openraft_config(&config)?),
             lines.clone(),
             log.clone(),
             machine.clone(),
         )
         .await
         .map_err(|e| Error::Stopped(e.to_string()))?;
-        if identity.founder && !initialized(&core).await? {
+        if identity.founder && !check_initialized(&core).await? {
             let alone = BTreeMap::from([(me, EmptyNode {})]);
             core.initialize(alone)
                 .await
                 .map_err(|e| Error::Stopped(e.to_string()))?;
         }
 
-        let (batch, queue) = mpsc::channel(QUEUE);
+        let (batch, queue) = mpsc::channel(WRITE_QUEUE_CAPACITY);
         let inner = Arc::new(Inner {
             me,
             config,
-            cores: Cores::new(core),
+            cores: InstanceSlot::new(core),
             two_node,
             wire,
             lines,
@@ -194,28 +194,28 @@ impl Raft {
             acks,
             resigned_until: AtomicU64::new(0),
             stop: watch::Sender::new(false),
-            spoken: Spoken::default(),
+            spoken: ReportedLevels::default(),
             diverged: OnceLock::new(),
             refused_snapshot: AtomicBool::new(false),
         });
         let raft = Self { inner };
-        raft.inner.tell_members();
-        raft.inner.reseat();
+        raft.inner.update_transport_members();
+        raft.inner.update_voting_status();
         tokio::spawn(super::two_node_driver::run(Arc::clone(&raft.inner), todo));
-        tokio::spawn(Arc::clone(&raft.inner).batcher(queue));
+        tokio::spawn(Arc::clone(&raft.inner).run_batcher(queue));
         tokio::spawn(super::tasks::run(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::end_with_the_disk(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::name_a_hanging_disk(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::keep_members(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::stop_on_disk_failure(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::log_disk_stalls(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::reconcile_members(Arc::clone(&raft.inner)));
         tokio::spawn(super::compaction::run(Arc::clone(&raft.inner)));
-        tokio::spawn(level_upgrade::keep(Arc::clone(&raft.inner)));
+        tokio::spawn(level_upgrade::run_level_upgrade(Arc::clone(&raft.inner)));
         Ok(raft)
     }
 
     /// Returns how long disk writes have been pending without progress, in milliseconds; 0 when
     /// idle.
     pub fn disk_busy_ms(&self) -> u64 {
-        self.inner.log.disk().busy_ms(Mono::now())
+        self.inner.log.disk_progress().stalled_ms(Mono::now())
     }
 
     /// Returns this node's id.
@@ -228,7 +228,7 @@ impl Raft {
     ///
     /// # Errors
     /// `NoLeader`: the write was definitely not applied. `Unknown`: it may have been applied.
-    pub async fn write(&self, write: ClientWrite) -> Result<Answer, Error> {
+    pub async fn write(&self, write: ClientWrite) -> Result<WriteResponse, Error> {
         let deadline = self.inner.deadline();
         self.write_until(write, deadline).await
     }
@@ -237,7 +237,7 @@ impl Raft {
     ///
     /// # Errors
     /// As for [`Self::write`].
-    pub async fn propose(&self, command: Command) -> Result<Answer, Error> {
+    pub async fn propose(&self, command: Command) -> Result<WriteResponse, Error> {
         let (client, seq) = self.next_write();
         self.write(ClientWrite::cib(client, seq, command)).await
     }
@@ -247,7 +247,7 @@ impl Raft {
     ///
     /// # Errors
     /// As for [`Self::write`].
-    pub async fn propose_in(&self, term: Term, command: Command) -> Result<Answer, Error> {
+    pub async fn propose_in(&self, term: Term, command: Command) -> Result<WriteResponse, Error> {
         let (client, seq) = self.next_write();
         self.write(ClientWrite::cib(client, seq, command).in_term(term))
             .await
@@ -257,23 +257,28 @@ impl Raft {
     ///
     /// # Errors
     /// As for [`Self::write`].
-    pub async fn change(&self, change: ClusterChange) -> Result<Answer, Error> {
+    pub async fn change(&self, change: ClusterChange) -> Result<WriteResponse, Error> {
         let (client, seq) = self.next_write();
         self.write(ClientWrite::cluster(client, seq, change)).await
     }
 
     /// Returns the client id and a new sequence number for a write by this daemon.
     pub fn next_write(&self) -> (Uuid, u64) {
-        self.inner.next_write()
+        self.inner.next_write_id()
     }
 
-    async fn write_until(&self, write: ClientWrite, deadline: Instant) -> Result<Answer, Error> {
+    async fn write_until(
+        &self,
+        write: ClientWrite,
+        deadline: Instant,
+    ) -> Result<WriteResponse, Error> {
         let inner = &self.inner;
         let bytes = serde_json::to_vec(&write.body).map_or(usize::MAX, |json| json.len());
-        if bytes > WRITE_BYTES {
-            return Err(Error::TooLarge(bytes, WRITE_BYTES));
+        if bytes > MAX_WRITE_BYTES {
+            return Err(Error::TooLarge(bytes, MAX_WRITE_BYTES));
         }
-        let patience = ATTEMPT + Duration::from_millis(bytes as u64 / SLOWEST_BYTES_PER_MS);
+        let patience =
+            LEADER_ATTEMPT_TIMEOUT + Duration::from_millis(bytes as u64 / MIN_BYTES_PER_MS);
         let mut leadership = inner.leadership.subscribe();
         let mut perhaps = false;
         let mut hint = None;
@@ -295,16 +300,18 @@ impl Raft {
             };
             let tried = tokio::select! {
                 tried = timeout_at(end, attempt) => tried.ok(),
-                () = moved_on(&mut leadership, leader) => None,
+                () = wait_for_new_leader(&mut leadership, leader) => None,
             };
             match tried {
-                Some(Submitted::Answered(answer)) => return Ok(answer),
-                Some(Submitted::NotLeader(other)) => hint = other.filter(|id| Some(*id) != leader),
-                Some(Submitted::Lost) => perhaps = true,
-                Some(Submitted::Stopped(why)) if leader == Some(inner.me) => {
+                Some(SubmitResult::Answered(answer)) => return Ok(answer),
+                Some(SubmitResult::NotLeader(other)) => {
+                    hint = other.filter(|id| Some(*id) != leader)
+                }
+                Some(SubmitResult::Lost) => perhaps = true,
+                Some(SubmitResult::Stopped(why)) if leader == Some(inner.me) => {
                     return Err(Error::Stopped(why));
                 }
-                Some(Submitted::Stopped(_)) => {}
+                Some(SubmitResult::Stopped(_)) => {}
                 None => perhaps |= leader.is_some(),
             }
             if Instant::now() >= deadline {
@@ -336,8 +343,8 @@ impl Raft {
                 match leader {
                     Some(leader) if leader == inner.me => inner.read_index().await,
                     Some(leader) => {
-                        let (transport, form) = (inner.transport.as_ref(), inner.log.form());
-                        match ask(transport, form, leader, &Message::Barrier, &[]).await {
+                        let (transport, form) = (inner.transport.as_ref(), inner.log.encoding());
+                        match send_request(transport, form, leader, &Message::Barrier, &[]).await {
                             Ok(Reply::Barrier(index)) => Some(index),
                             _ => None,
                         }
@@ -347,10 +354,10 @@ impl Raft {
             };
             leadership.borrow_and_update();
             let index = tokio::select! {
-                tried = timeout_at(deadline.min(Instant::now() + ATTEMPT), attempt) => {
+                tried = timeout_at(deadline.min(Instant::now() + LEADER_ATTEMPT_TIMEOUT), attempt) => {
                     tried.ok().flatten()
                 }
-                () = moved_on(&mut leadership, leader) => None,
+                () = wait_for_new_leader(&mut leadership, leader) => None,
             };
             if let Some(index) = index {
                 let mut state = inner.state.clone();
@@ -377,8 +384,8 @@ impl Raft {
     }
 
     /// Subscribes to all future changes, in order.
-    pub fn subscribe(&self) -> Changes {
-        Changes {
+    pub fn subscribe(&self) -> ChangeStream {
+        ChangeStream {
             changes: self.inner.machine.changes(),
         }
     }
@@ -398,7 +405,7 @@ impl Raft {
     /// the entry is acknowledged. Both are zero if the membership came from a snapshot or was
     /// present at startup.
     pub fn newest_voters(&self) -> Arc<std::sync::Mutex<(u64, u64)>> {
-        self.inner.log.newest_voters()
+        self.inner.log.latest_membership_position()
     }
 
     /// Returns the voter sets: one, or two during a joint configuration.
@@ -419,7 +426,9 @@ impl Raft {
     /// Returns the time since a majority last acknowledged this leader, or `None` if this node is
     /// not the leader.
     pub fn quorum_age_ms(&self) -> Option<u64> {
-        self.inner.acked().map(|at| Mono::now().since(at))
+        self.inner
+            .majority_ack_time()
+            .map(|at| Mono::now().since(at))
     }
 
     /// Returns when this node last heard from the leader.
@@ -447,11 +456,14 @@ impl Raft {
         let (reply, form) = match decode::<Message>(bytes) {
             Ok((message, raw, form)) => {
                 let size = bytes.len();
-                (self.inner.answer(from, message, raw, size).await, form)
+                (
+                    self.inner.handle_message(from, message, raw, size).await,
+                    form,
+                )
             }
             Err(why) => {
                 let why = format!("message from node {from} not understood: {why}");
-                (Reply::Refused(why), Form::Json)
+                (Reply::Refused(why), RecordEncoding::Json)
             }
         };
         // Reply in the encoding of the request, which the sender must support.
@@ -462,10 +474,10 @@ impl Raft {
     pub fn stopped(&self) -> impl Future<Output = String> + Send + use<> {
         let inner = Arc::clone(&self.inner);
         async move {
-            let (mut core, mut number) = (inner.core(), inner.cores.number());
+            let (mut core, mut number) = (inner.core(), inner.cores.generation());
             loop {
-                let why = ended(&core).await;
-                match inner.cores.after(number).await {
+                let why = wait_until_stopped(&core).await;
+                match inner.cores.wait_for_successor(number).await {
                     Some((next, at)) => (core, number) = (next, at),
                     None => return inner.diverged.get().cloned().unwrap_or(why),
                 }
@@ -491,11 +503,11 @@ impl Raft {
 }
 
 /// Stream of the changes applied on this node.
-pub struct Changes {
+pub struct ChangeStream {
     changes: broadcast::Receiver<Arc<Change>>,
 }
 
-impl Changes {
+impl ChangeStream {
     /// Returns the next change, or `Ok(None)` once Raft has stopped. `Err(n)` means that this
     /// subscriber lagged and missed `n` changes; it must reread the whole state.
     ///
@@ -510,7 +522,7 @@ impl Changes {
     }
 }
 
-pub(super) fn core_config(config: &Config) -> Result<openraft::Config, Error> {
+pub(super) fn openraft_config(config: &Config) -> Result<openraft::Config, Error> {
     let timing = config.timing;
     let core = openraft::Config {
         cluster_name: config.cluster_name.clone(),
@@ -522,10 +534,10 @@ pub(super) fn core_config(config: &Config) -> Result<openraft::Config, Error> {
         election_timeout_max: timing.lease_ms,
         enable_heartbeat: false,
         enable_elect: false,
-        install_snapshot_timeout: SNAPSHOT_MS,
+        install_snapshot_timeout: INSTALL_SNAPSHOT_TIMEOUT_MS,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
-        max_in_snapshot_log_to_keep: KEEP,
-        replication_lag_threshold: config.snapshot_every.max(KEEP) * 2,
+        max_in_snapshot_log_to_keep: RETAINED_LOG_ENTRIES,
+        replication_lag_threshold: config.snapshot_every.max(RETAINED_LOG_ENTRIES) * 2,
         purge_batch_size: 64,
         ..openraft::Config::default()
     };
@@ -533,14 +545,14 @@ pub(super) fn core_config(config: &Config) -> Result<openraft::Config, Error> {
         .map_err(|e| Error::Refused(format!("invalid Raft timing: {e}")))
 }
 
-async fn initialized(core: &Core) -> Result<bool, Error> {
+async fn check_initialized(core: &RaftInstance) -> Result<bool, Error> {
     core.is_initialized()
         .await
         .map_err(|e| Error::Stopped(e.to_string()))
 }
 
 /// Waits until a node other than `leader` is the leader.
-async fn moved_on(leadership: &mut watch::Receiver<Leadership>, leader: Option<NodeId>) {
+async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, leader: Option<NodeId>) {
     let elsewhere = |now: &Leadership| now.leader.is_some() && now.leader != leader;
     // The result holds a lock, so drop it immediately.
     let gone = leadership.wait_for(elsewhere).await.is_err();
@@ -550,7 +562,7 @@ async fn moved_on(leadership: &mut watch::Receiver<Leadership>, leader: Option<N
 }
 
 /// Waits until this openraft instance stops, and returns the reason.
-async fn ended(core: &Core) -> String {
+async fn wait_until_stopped(core: &RaftInstance) -> String {
     let mut metrics = core.metrics();
     loop {
         if let Err(fatal) = &metrics.borrow_and_update().running_state {
@@ -563,12 +575,12 @@ async fn ended(core: &Core) -> String {
 }
 
 impl Inner {
-    pub(super) fn next_write(&self) -> (Uuid, u64) {
+    pub(super) fn next_write_id(&self) -> (Uuid, u64) {
         let seq = self.seq.fetch_add(1, Ordering::Relaxed) + 1;
         (self.client, seq)
     }
 
-    pub(super) fn core(&self) -> Core {
+    pub(super) fn core(&self) -> RaftInstance {
         self.cores.get()
     }
 
@@ -581,55 +593,63 @@ impl Inner {
     }
 
     /// Submits a write to the local openraft instance.
-    pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> Submitted {
+    pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> SubmitResult {
         let (done, answer) = oneshot::channel();
         if self
             .batch
-            .send(Waiting { write, bytes, done })
+            .send(QueuedWrite { write, bytes, done })
             .await
             .is_err()
         {
-            return Submitted::Stopped("the daemon is stopping".into());
+            return SubmitResult::Stopped("the daemon is stopping".into());
         }
-        answer.await.unwrap_or(Submitted::Lost)
+        answer.await.unwrap_or(SubmitResult::Lost)
     }
 
-    async fn forward(&self, to: NodeId, write: &ClientWrite, perhaps: &mut bool) -> Submitted {
+    async fn forward(&self, to: NodeId, write: &ClientWrite, perhaps: &mut bool) -> SubmitResult {
         let message = Message::Write(write.clone());
-        match ask(self.transport.as_ref(), self.log.form(), to, &message, &[]).await {
-            Ok(Reply::Written(answer)) => Submitted::Answered(answer),
-            Ok(Reply::NotLeader(hint)) => Submitted::NotLeader(hint),
-            Ok(_) => Submitted::Lost,
-            Err(TransportError::Unreachable { .. }) => Submitted::NotLeader(None),
+        match send_request(
+            self.transport.as_ref(),
+            self.log.encoding(),
+            to,
+            &message,
+            &[],
+        )
+        .await
+        {
+            Ok(Reply::Written(answer)) => SubmitResult::Answered(answer),
+            Ok(Reply::NotLeader(hint)) => SubmitResult::NotLeader(hint),
+            Ok(_) => SubmitResult::Lost,
+            Err(TransportError::Unreachable { .. }) => SubmitResult::NotLeader(None),
             Err(TransportError::Lost { .. }) => {
                 *perhaps = true;
-                Submitted::Lost
+                SubmitResult::Lost
             }
         }
     }
 
     /// Batches queued writes into one log entry, so that under load many writes share one disk
     /// sync.
-    async fn batcher(self: Arc<Self>, mut queue: mpsc::Receiver<Waiting>) {
+    async fn run_batcher(self: Arc<Self>, mut queue: mpsc::Receiver<QueuedWrite>) {
         let mut stop = self.stop.subscribe();
-        let mut waiting: Vec<Waiting> = Vec::new();
+        let mut waiting: Vec<QueuedWrite> = Vec::new();
         loop {
             if waiting.is_empty() {
                 tokio::select! {
-                    count = queue.recv_many(&mut waiting, BATCH) => if count == 0 { return },
+                    count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
                     _ = stop.wait_for(|stop| *stop) => return,
                 }
             }
-            let fits = fitting(waiting.iter().map(|w| w.bytes));
+            let fits = batch_len(waiting.iter().map(|w| w.bytes));
             let (writes, done): (Vec<_>, Vec<_>) =
                 waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
             let leads = self.core().metrics().borrow().state == ServerState::Leader;
             if !leads {
                 let hint = self.leader().filter(|id| *id != self.me);
-                answer_all(done, || Submitted::NotLeader(hint));
+                respond_to_all(done, || SubmitResult::NotLeader(hint));
                 continue;
             }
-            let number = self.cores.number();
+            let number = self.cores.generation();
             let core = self.core();
             let began = Instant::now();
             let written = tokio::select! {
@@ -640,19 +660,19 @@ impl Inner {
                 Ok(response) => {
                     counts::COMMIT.took(began.elapsed());
                     for (answer, done) in response.data.0.into_iter().zip(done) {
-                        let _ = done.send(Submitted::Answered(answer));
+                        let _ = done.send(SubmitResult::Answered(answer));
                     }
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                    answer_all(done, || Submitted::Lost);
+                    respond_to_all(done, || SubmitResult::Lost);
                 }
                 // Raft was restarted; the entry may or may not be in the log.
-                Err(_) if self.cores.number() != number => {
-                    answer_all(done, || Submitted::Lost);
+                Err(_) if self.cores.generation() != number => {
+                    respond_to_all(done, || SubmitResult::Lost);
                 }
                 Err(e) => {
                     let why = e.to_string();
-                    answer_all(done, || Submitted::Stopped(why.clone()));
+                    respond_to_all(done, || SubmitResult::Stopped(why.clone()));
                 }
             }
         }
@@ -665,7 +685,7 @@ impl Inner {
     }
 
     /// Handles a decoded peer message. `size` is the size of the whole message in bytes.
-    async fn answer(
+    async fn handle_message(
         self: &Arc<Self>,
         from: NodeId,
         message: Message,
@@ -673,7 +693,9 @@ impl Inner {
         size: usize,
     ) -> Reply {
         let claims = |vote: &super::type_config::Vote| vote.leader_id.voted_for == Some(from);
-        if !self.two_node.open() && !matches!(message, Message::Hello(_) | Message::Speaks(_)) {
+        if !self.two_node.is_raft_enabled()
+            && !matches!(message, Message::Hello(_) | Message::Speaks(_))
+        {
             return Reply::Refused(format!(
                 "node {} is waiting for its peer and rejects Raft messages until then",
                 self.me
@@ -683,9 +705,9 @@ impl Inner {
             return Reply::Refused(format!("node {} has stopped: {reason}", self.me));
         }
         match message {
-            Message::Hello(hello) => self.asked(from, hello),
+            Message::Hello(hello) => self.handle_hello(from, hello),
             Message::Speaks(level) => {
-                self.spoken.note(from, level);
+                self.spoken.record(from, level);
                 Reply::Speaks(Level::OURS)
             }
             Message::Append(rpc) if claims(&rpc.vote) => {
@@ -696,7 +718,7 @@ impl Inner {
                 let current = rpc.vote.leader_id.term;
                 let reply = self.core().append_entries(rpc).await;
                 if reply.is_ok() && current >= self.term() {
-                    self.hear();
+                    self.record_leader_contact();
                 }
                 Reply::Append(reply)
             }
@@ -704,7 +726,7 @@ impl Inner {
                 rpc.last_log_id = self.credited_log(rpc.last_log_id).await;
                 let reply = self.core().vote(rpc).await;
                 if matches!(&reply, Ok(response) if response.vote_granted) {
-                    self.promise(from);
+                    self.record_pre_vote_grant(from);
                 }
                 Reply::Vote(reply)
             }
@@ -712,9 +734,9 @@ impl Inner {
                 if let Err(why) = self.check_divergence(&vote, meta.last_log_id) {
                     return Reply::Refused(why);
                 }
-                self.hear();
+                self.record_leader_contact();
                 // Check first: openraft purges the log for a snapshot before it is validated.
-                if let Err(why) = super::snapshot::check(raw) {
+                if let Err(why) = super::snapshot::check_format(raw) {
                     if !self.refused_snapshot.swap(true, Ordering::Relaxed) {
                         tracing::error!("rejected the snapshot from node {from}: {why}");
                     }
@@ -741,17 +763,17 @@ impl Inner {
             }
             Message::WouldVote(mut question) => {
                 question.last = self.credited_log(question.last).await;
-                Reply::WouldVote(self.would_vote(from, &question))
+                Reply::WouldVote(self.handle_pre_vote(from, &question))
             }
             Message::Write(write) => {
-                if size > WRITE_BYTES + AROUND_BYTES {
-                    return Reply::Refused(Error::TooLarge(size, WRITE_BYTES).to_string());
+                if size > MAX_WRITE_BYTES + FORWARD_OVERHEAD_BYTES {
+                    return Reply::Refused(Error::TooLarge(size, MAX_WRITE_BYTES).to_string());
                 }
                 match self.submit(write, size).await {
-                    Submitted::Answered(answer) => Reply::Written(answer),
-                    Submitted::NotLeader(hint) => Reply::NotLeader(hint),
-                    Submitted::Lost => Reply::Refused("leadership was lost".into()),
-                    Submitted::Stopped(why) => Reply::Refused(why),
+                    SubmitResult::Answered(answer) => Reply::Written(answer),
+                    SubmitResult::NotLeader(hint) => Reply::NotLeader(hint),
+                    SubmitResult::Lost => Reply::Refused("leadership was lost".into()),
+                    SubmitResult::Stopped(why) => Reply::Refused(why),
                 }
             }
             Message::Barrier => match self.read_index().await {
@@ -760,28 +782,31 @@ impl Inner {
             },
             Message::TakeOver => {
                 let inner = Arc::clone(self);
-                tokio::spawn(async move { inner.take_over().await });
+                tokio::spawn(async move { inner.accept_leadership_transfer().await });
                 Reply::TakingOver
             }
         }
     }
 
-    pub(super) fn hear(&self) {
+    pub(super) fn record_leader_contact(&self) {
         self.heard.fetch_max(Mono::now().0, Ordering::Relaxed);
     }
 }
 
 /// Returns how many of these writes fit in one entry; always at least one.
-fn fitting(sizes: impl Iterator<Item = usize>) -> usize {
+fn batch_len(sizes: impl Iterator<Item = usize>) -> usize {
     let mut bytes = 0_usize;
     let fits = |size: &usize| {
         bytes = bytes.saturating_add(*size);
-        bytes <= BATCH_BYTES
+        bytes <= MAX_BATCH_BYTES
     };
     sizes.take_while(fits).count().max(1)
 }
 
-fn answer_all(done: Vec<oneshot::Sender<Submitted>>, mut answer: impl FnMut() -> Submitted) {
+fn respond_to_all(
+    done: Vec<oneshot::Sender<SubmitResult>>,
+    mut answer: impl FnMut() -> SubmitResult,
+) {
     for done in done {
         // The writer may no longer be waiting.
         let _ = done.send(answer());
@@ -794,10 +819,10 @@ mod tests {
 
     #[test]
     fn large_writes_are_not_batched() {
-        let mib = |sizes: &[usize]| fitting(sizes.iter().map(|size| size << 20));
+        let mib = |sizes: &[usize]| batch_len(sizes.iter().map(|size| size << 20));
         assert_eq!(mib(&[1; 128]), 8);
         assert_eq!(mib(&[30, 30, 1]), 1, "one alone is as long as it is");
         assert_eq!(mib(&[7, 30]), 1);
-        assert_eq!(fitting([100; 128].into_iter()), 128);
+        assert_eq!(batch_len([100; 128].into_iter()), 128);
     }
 }

@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::changed_objects::Touched;
+use super::changed_objects::AffectedObject;
 
 /// Maximum number of changes in the history.
-const ENTRIES: usize = 500;
+const MAX_HISTORY_ENTRIES: usize = 500;
 /// Limits on the latest entries that also keep the full configuration (for `rollback`).
-const FULL_ENTRIES: usize = 50;
-const FULL_BYTES: usize = 4 << 20;
+const MAX_FULL_CONFIG_ENTRIES: usize = 50;
+const MAX_FULL_CONFIG_BYTES: usize = 4 << 20;
 /// Maximum size of one patch, and of all patches together. The oldest patches are dropped first.
-const PATCH_BYTES: usize = 64 << 10;
-const PATCHES_BYTES: usize = 4 << 20;
+const MAX_PATCH_BYTES: usize = 64 << 10;
+const MAX_TOTAL_PATCH_BYTES: usize = 4 << 20;
 /// Maximum length of a comment; longer ones are truncated.
-const COMMENT_CHARS: usize = 500;
+const MAX_COMMENT_CHARS: usize = 500;
 
 /// One configuration change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ pub struct HistoryEntry {
     pub version: String,
     /// The affected objects.
     #[serde(default)]
-    pub objects: Vec<Touched>,
+    pub objects: Vec<AffectedObject>,
     /// The patch (`<diff>`); `None` if it is too large.
     pub patch: Option<Arc<str>>,
     /// `<configuration>` after the change; `None` for older entries.
@@ -59,7 +59,7 @@ pub struct History {
 
 impl History {
     /// Restores the history from a snapshot.
-    pub(super) fn restored(next: u64, entries: Vec<HistoryEntry>) -> Self {
+    pub(super) fn from_snapshot(next: u64, entries: Vec<HistoryEntry>) -> Self {
         let entries = entries.into_iter().map(Arc::new).collect();
         Self { next, entries }
     }
@@ -89,12 +89,12 @@ impl History {
     pub(crate) fn add(&mut self, mut entry: HistoryEntry) {
         self.next += 1;
         entry.number = self.next;
-        entry.patch = entry.patch.filter(|patch| patch.len() <= PATCH_BYTES);
-        if let Some((end, _)) = entry.comment.char_indices().nth(COMMENT_CHARS) {
+        entry.patch = entry.patch.filter(|patch| patch.len() <= MAX_PATCH_BYTES);
+        if let Some((end, _)) = entry.comment.char_indices().nth(MAX_COMMENT_CHARS) {
             entry.comment.truncate(end);
         }
         self.entries.push_back(Arc::new(entry));
-        while self.entries.len() > ENTRIES {
+        while self.entries.len() > MAX_HISTORY_ENTRIES {
             self.entries.pop_front();
         }
         let (mut full, mut bytes) = (0, 0);
@@ -104,14 +104,14 @@ impl History {
             };
             full += 1;
             bytes += configuration.len();
-            if full > FULL_ENTRIES || bytes > FULL_BYTES {
+            if full > MAX_FULL_CONFIG_ENTRIES || bytes > MAX_FULL_CONFIG_BYTES {
                 Arc::make_mut(entry).configuration = None;
             }
         }
         let mut bytes = 0;
         for entry in self.entries.iter_mut().rev() {
             bytes += entry.patch.as_ref().map_or(0, |patch| patch.len());
-            if bytes > PATCHES_BYTES && entry.patch.is_some() {
+            if bytes > MAX_TOTAL_PATCH_BYTES && entry.patch.is_some() {
                 Arc::make_mut(entry).patch = None;
             }
         }
@@ -142,16 +142,16 @@ mod tests {
     #[test]
     fn keeps_latest_entries_and_fewer_full_configurations() {
         let mut history = History::default();
-        for _ in 0..ENTRIES + 7 {
+        for _ in 0..MAX_HISTORY_ENTRIES + 7 {
             history.add(entry(10));
         }
         let numbers: Vec<u64> = history.entries().map(|entry| entry.number).collect();
-        assert_eq!((numbers[0], numbers.len()), (8, ENTRIES));
+        assert_eq!((numbers[0], numbers.len()), (8, MAX_HISTORY_ENTRIES));
         let full = history
             .entries()
             .filter(|entry| entry.configuration.is_some());
-        assert_eq!(full.count(), FULL_ENTRIES);
-        history.add(entry(FULL_BYTES));
+        assert_eq!(full.count(), MAX_FULL_CONFIG_ENTRIES);
+        history.add(entry(MAX_FULL_CONFIG_BYTES));
         let full = history
             .entries()
             .filter(|entry| entry.configuration.is_some());
@@ -160,15 +160,15 @@ mod tests {
     #[test]
     fn patches_and_comments_are_bounded() {
         let mut history = History::default();
-        for _ in 0..PATCHES_BYTES / PATCH_BYTES + 9 {
+        for _ in 0..MAX_TOTAL_PATCH_BYTES / MAX_PATCH_BYTES + 9 {
             let mut long = entry(1);
-            long.patch = Some("p".repeat(PATCH_BYTES).into());
-            long.comment = "ä".repeat(COMMENT_CHARS + 1);
+            long.patch = Some("p".repeat(MAX_PATCH_BYTES).into());
+            long.comment = "ä".repeat(MAX_COMMENT_CHARS + 1);
             history.add(long);
         }
         let kept = history.entries().filter(|entry| entry.patch.is_some());
-        assert_eq!(kept.count(), PATCHES_BYTES / PATCH_BYTES);
+        assert_eq!(kept.count(), MAX_TOTAL_PATCH_BYTES / MAX_PATCH_BYTES);
         let newest = history.get(history.newest()).expect("just added");
-        assert_eq!(newest.comment.chars().count(), COMMENT_CHARS);
+        assert_eq!(newest.comment.chars().count(), MAX_COMMENT_CHARS);
     }
 }

@@ -6,17 +6,17 @@ use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::watch;
 
-use super::type_config::Core;
+use super::type_config::RaftInstance;
 
 /// The current openraft instance and its generation number.
-pub(super) struct Cores {
-    core: Mutex<Core>,
+pub(super) struct InstanceSlot {
+    core: Mutex<RaftInstance>,
     /// Generation number: even while an instance runs, odd during a restart.
     number: watch::Sender<u64>,
 }
 
-impl Cores {
-    pub(super) fn new(core: Core) -> Self {
+impl InstanceSlot {
+    pub(super) fn new(core: RaftInstance) -> Self {
         Self {
             core: Mutex::new(core),
             number: watch::Sender::new(0),
@@ -24,23 +24,23 @@ impl Cores {
     }
 
     /// Returns the latest instance.
-    pub(super) fn get(&self) -> Core {
+    pub(super) fn get(&self) -> RaftInstance {
         let core = self.core.lock().unwrap_or_else(PoisonError::into_inner);
         core.clone()
     }
 
     /// Returns the generation number; odd during a restart.
-    pub(super) fn number(&self) -> u64 {
+    pub(super) fn generation(&self) -> u64 {
         *self.number.borrow()
     }
 
     /// Marks the start of a restart, before the current instance is stopped.
-    pub(super) fn begin(&self) {
+    pub(super) fn begin_restart(&self) {
         self.number.send_modify(|number| *number |= 1);
     }
 
     /// Completes a restart with the new instance. `None` means that there is no replacement.
-    pub(super) fn end(&self, core: Option<Core>) {
+    pub(super) fn finish_restart(&self, core: Option<RaftInstance>) {
         if let Some(core) = core {
             *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;
             self.number.send_modify(|number| *number += 1);
@@ -52,7 +52,7 @@ impl Cores {
 
     /// Waits for the successor of the stopped instance with this generation number, if there is
     /// one.
-    pub(super) async fn after(&self, ended: u64) -> Option<(Core, u64)> {
+    pub(super) async fn wait_for_successor(&self, ended: u64) -> Option<(RaftInstance, u64)> {
         let mut number = self.number.subscribe();
         let now = number.wait_for(|now| now % 2 == 0).await.ok().map(|n| *n)?;
         (now > ended).then(|| (self.get(), now))

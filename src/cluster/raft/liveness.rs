@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::codec::Form;
+use super::codec::RecordEncoding;
 use super::handle::Raft;
-use super::network::{Message, ask};
+use super::network::{Message, send_request};
 use super::state::State;
 use super::types::{Error, Level};
 use crate::terms::NodeId;
@@ -17,7 +17,7 @@ use crate::terms::NodeId;
 /// A member that does not respond within this time counts as down.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two probes of a member that refuses connections.
-const RETRY: Duration = Duration::from_millis(100);
+const PROBE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Raft {
     /// Returns whether the member's daemon responds to this node.
@@ -28,7 +28,13 @@ impl Raft {
         }
         // Every release replies to this, if only with an error, and in every two-node phase.
         let probe = Message::Speaks(Level::OURS);
-        let reply = ask(self.inner.wire.as_ref(), Form::Json, id, &probe, &[]);
+        let reply = send_request(
+            self.inner.wire.as_ref(),
+            RecordEncoding::Json,
+            id,
+            &probe,
+            &[],
+        );
         matches!(timeout(PROBE_TIMEOUT, reply).await, Ok(Ok(_)))
     }
 
@@ -53,7 +59,7 @@ impl Raft {
             let raft = self.clone();
             probes.spawn(timeout(PROBE_TIMEOUT, async move {
                 while !raft.responds(id).await {
-                    sleep(RETRY).await;
+                    sleep(PROBE_RETRY_DELAY).await;
                 }
                 id
             }));

@@ -12,11 +12,11 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use super::codec::Form;
-use super::disk::Disk;
+use super::codec::RecordEncoding;
+use super::disk::DiskProgress;
 use super::store::{Contents, Store, Write};
-use super::two_node::{Record, next_term};
-use super::type_config::{Entry, LogId, StorageError, TypeConfig, Vote, seats};
+use super::two_node::{TwoNodeRecord, next_term};
+use super::type_config::{Entry, LogId, StorageError, TypeConfig, Vote, membership_needs_peers};
 use super::types::Error;
 use crate::terms::NodeId;
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -25,10 +25,10 @@ use openraft::{
 };
 
 /// Limits of the in-memory cache of recent entries; followers rarely need older ones.
-const CACHE_ENTRIES: usize = 512;
-const CACHE_BYTES: usize = 2 << 20;
+const MAX_CACHE_ENTRIES: usize = 512;
+const MAX_CACHE_BYTES: usize = 2 << 20;
 /// Maximum size of the entries in one message to a follower. At least one entry is always sent.
-const ENTRIES_BYTES: usize = 4 << 20;
+const MAX_APPEND_BYTES: usize = 4 << 20;
 
 /// This node's Raft log and vote.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ pub(crate) struct Log {
     highest_term: Arc<AtomicU64>,
     /// Term and index of the latest membership entry in the log; zeros if unknown.
     newest_voters: Arc<Mutex<(u64, u64)>>,
-    disk: Disk,
+    disk: DiskProgress,
 }
 
 #[derive(Default)]
@@ -67,7 +67,7 @@ impl Log {
             sizes: contents.sizes.clone(),
             ..Shared::default()
         };
-        let disk = Disk::new(contents.log.map(|(_, last)| last));
+        let disk = DiskProgress::new(contents.log.map(|(_, last)| last));
         Self {
             store,
             shared: Arc::new(Mutex::new(shared)),
@@ -85,17 +85,17 @@ impl Log {
 
     /// Returns the term and index of the latest membership entry, updated before the entry is
     /// durable or acknowledged.
-    pub(crate) fn newest_voters(&self) -> Arc<Mutex<(u64, u64)>> {
+    pub(crate) fn latest_membership_position(&self) -> Arc<Mutex<(u64, u64)>> {
         Arc::clone(&self.newest_voters)
     }
 
     /// Returns the encoding that this node uses on disk and on the wire.
-    pub(crate) fn form(&self) -> Form {
-        self.store.form()
+    pub(crate) fn encoding(&self) -> RecordEncoding {
+        self.store.encoding()
     }
 
     /// Returns the disk progress of the log.
-    pub(crate) fn disk(&self) -> &Disk {
+    pub(crate) fn disk_progress(&self) -> &DiskProgress {
         &self.disk
     }
 
@@ -105,7 +105,7 @@ impl Log {
 
     /// Adds up entry sizes from `last` back to `first`, and returns the index at which the sum
     /// exceeds `limit`, if it does.
-    pub(crate) fn overflow(&self, first: u64, last: u64, limit: usize) -> Option<u64> {
+    pub(crate) fn index_exceeding_size(&self, first: u64, last: u64, limit: usize) -> Option<u64> {
         let shared = self.shared();
         let sizes = shared.sizes.range(..=last).rev();
         let mut bytes = 0;
@@ -120,7 +120,7 @@ impl Log {
     /// Downgrades a former leader's committed vote to a plain vote for itself in that term, so that
     /// it must win an election after a restart. Otherwise openraft would resume leadership
     /// immediately with stale state, although the node may have been fenced since.
-    pub(crate) async fn forget_leading(&mut self, me: NodeId) -> Result<(), Error> {
+    pub(crate) async fn downgrade_leader_vote(&mut self, me: NodeId) -> Result<(), Error> {
         let vote = self.shared().vote;
         if let Some(mut vote) = vote
             && vote.committed
@@ -136,12 +136,12 @@ impl Log {
     /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof.
     /// openraft must be stopped. Existing entries are kept, since they include everything
     /// acknowledged. // two_node
-    pub(crate) async fn go_on_alone(
+    pub(crate) async fn force_sole_voter(
         &self,
         membership: openraft::Membership<NodeId, openraft::EmptyNode>,
         me: NodeId,
         peers_term: u64,
-        proof: Record,
+        proof: TwoNodeRecord,
     ) -> Result<LogId, Error> {
         let (vote, last) = {
             let shared = self.shared();
@@ -158,7 +158,7 @@ impl Log {
             payload: openraft::EntryPayload::Membership(membership),
         };
         let vote = Vote::new(term, me);
-        let content = self.store.form().write(&entry);
+        let content = self.store.encoding().encode_value(&entry);
         let write = Write::Alone {
             vote,
             index: log_id.index,
@@ -170,7 +170,7 @@ impl Log {
         shared.vote = Some(vote);
         shared.put(entry, content.len());
         drop(shared);
-        self.disk.ends_at(log_id.index);
+        self.disk.record_log_end(log_id.index);
         Ok(log_id)
     }
 
@@ -182,7 +182,7 @@ impl Log {
 impl Shared {
     fn put(&mut self, entry: Entry, bytes: usize) {
         self.last = Some(entry.log_id);
-        self.seats = seats(&entry).or(self.seats);
+        self.seats = membership_needs_peers(&entry).or(self.seats);
         self.cached_bytes += bytes;
         self.sizes.insert(entry.log_id.index, bytes);
         if let Some((_, old)) = self.cache.insert(entry.log_id.index, (entry, bytes)) {
@@ -192,7 +192,7 @@ impl Shared {
 
     /// Returns whether the entries just added were written by this node as leader and cannot commit
     /// without another node.
-    fn need_others(&self, me: NodeId, from: u64) -> bool {
+    fn needs_peer_ack(&self, me: NodeId, from: u64) -> bool {
         let leads = |vote: &Vote| {
             let term = self.last.map(|last| last.leader_id.term);
             vote.committed
@@ -205,8 +205,8 @@ impl Shared {
     }
 
     /// Evicts the oldest cached entries that are already on disk.
-    fn shrink(&mut self, durable: Option<u64>) {
-        while self.cache.len() > CACHE_ENTRIES || self.cached_bytes > CACHE_BYTES {
+    fn evict_durable(&mut self, durable: Option<u64>) {
+        while self.cache.len() > MAX_CACHE_ENTRIES || self.cached_bytes > MAX_CACHE_BYTES {
             let Some(first) = self.cache.first_entry() else {
                 return;
             };
@@ -258,7 +258,7 @@ impl RaftLogReader<TypeConfig> for Log {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        self.entries(start, end, ENTRIES_BYTES)
+        self.entries(start, end, MAX_APPEND_BYTES)
     }
 }
 
@@ -288,10 +288,11 @@ impl Log {
             let to = if max_bytes == usize::MAX {
                 first_cached
             } else {
-                first_cached.min(start + CACHE_ENTRIES as u64)
+                first_cached.min(start + MAX_CACHE_ENTRIES as u64)
             };
             let older = self.store.read_log(start, to);
-            let older = older.map_err(|e| io(ErrorSubject::Logs, ErrorVerb::Read, &e))?;
+            let older =
+                older.map_err(|e| storage_error(ErrorSubject::Logs, ErrorVerb::Read, &e))?;
             (
                 older,
                 if to < first_cached {
@@ -333,13 +334,13 @@ impl RaftLogStorage<TypeConfig> for Log {
         let saved = self.shared().vote.map_or(0, |saved| saved.leader_id.term);
         if vote.leader_id.term < saved {
             let why = format!("invariant violated: vote {vote} follows one in term {saved}");
-            return Err(io(ErrorSubject::Vote, ErrorVerb::Write, &why));
+            return Err(storage_error(ErrorSubject::Vote, ErrorVerb::Write, &why));
         }
         // Reject commands from older terms before any other node can learn of the new term.
         self.highest_term
             .fetch_max(vote.leader_id.term, Ordering::SeqCst);
         let result = self.store.write_wait(Write::Vote(*vote)).await;
-        result.map_err(|e| io(ErrorSubject::Vote, ErrorVerb::Write, &e))?;
+        result.map_err(|e| storage_error(ErrorSubject::Vote, ErrorVerb::Write, &e))?;
         self.shared().vote = Some(*vote);
         Ok(())
     }
@@ -349,7 +350,7 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        self.store.note_committed(committed);
+        self.store.set_committed(committed);
         Ok(())
     }
 
@@ -368,9 +369,9 @@ impl RaftLogStorage<TypeConfig> for Log {
     {
         if let Some(why) = self.disk.failure() {
             let why = format!("an earlier write has failed: {why}");
-            return Err(io(ErrorSubject::Logs, ErrorVerb::Write, &why));
+            return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Write, &why));
         }
-        let (mut records, form) = (Vec::new(), self.store.form());
+        let (mut records, form) = (Vec::new(), self.store.encoding());
         {
             let mut shared = self.shared();
             for entry in entries {
@@ -378,7 +379,7 @@ impl RaftLogStorage<TypeConfig> for Log {
                     let place = (entry.log_id.leader_id.term, entry.log_id.index);
                     *self.newest_voters.lock().expect("no panic while held") = place;
                 }
-                let content = form.write(&entry);
+                let content = form.encode_value(&entry);
                 let index = entry.log_id.index;
                 shared.put(entry, content.len());
                 records.push((index, content));
@@ -389,12 +390,14 @@ impl RaftLogStorage<TypeConfig> for Log {
             return Ok(());
         };
         let (first, last) = (first.0, last.0);
-        let at_once = self.shared().need_others(self.store.identity().node, first);
+        let at_once = self
+            .shared()
+            .needs_peer_ack(self.store.identity().node, first);
         let (at_once, later) = match at_once {
             true => (Some(callback), None),
             false => (None, Some(callback)),
         };
-        self.disk.begins();
+        self.disk.record_write_start();
         let (shared, disk) = (Arc::clone(&self.shared), self.disk.clone());
         self.store.write(
             Write::Append(records),
@@ -403,11 +406,11 @@ impl RaftLogStorage<TypeConfig> for Log {
                     let mut shared = shared.lock().expect("no panic while held");
                     let newest = shared.last.map(|last| last.index);
                     match &result {
-                        Ok(()) => disk.wrote(last, newest),
-                        Err(e) if later.is_none() => disk.failed_untold(e.to_string()),
+                        Ok(()) => disk.record_durable(last, newest),
+                        Err(e) if later.is_none() => disk.record_unreported_failure(e.to_string()),
                         Err(_) => {}
                     }
-                    shared.shrink(disk.durable());
+                    shared.evict_durable(disk.durable_index());
                 }
                 if let Some(callback) = later {
                     let result = result.map_err(|e| std::io::Error::other(e.to_string()));
@@ -426,7 +429,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             let why = format!(
                 "invariant violated: truncation at {log_id} drops committed entry {committed}"
             );
-            return Err(io(ErrorSubject::Logs, ErrorVerb::Delete, &why));
+            return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Delete, &why));
         }
         let before = if log_id.index == 0 {
             None
@@ -446,8 +449,8 @@ impl RaftLogStorage<TypeConfig> for Log {
         }
         let result = self.store.write_wait(Write::Truncate(log_id.index)).await;
         // All writes queued before the truncation have reported their result by now.
-        self.disk.ends_before(log_id.index);
-        result.map_err(|e| io(ErrorSubject::Logs, ErrorVerb::Delete, &e))
+        self.disk.record_truncation(log_id.index);
+        result.map_err(|e| storage_error(ErrorSubject::Logs, ErrorVerb::Delete, &e))
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
@@ -463,12 +466,12 @@ impl RaftLogStorage<TypeConfig> for Log {
             shared.last = shared.last.max(Some(log_id));
         }
         let result = self.store.write_wait(Write::Purge(log_id)).await;
-        result.map_err(|e| io(ErrorSubject::Logs, ErrorVerb::Delete, &e))
+        result.map_err(|e| storage_error(ErrorSubject::Logs, ErrorVerb::Delete, &e))
     }
 }
 
 /// Returns a storage error, which stops Raft on this node.
-pub(crate) fn io(
+pub(crate) fn storage_error(
     subject: ErrorSubject<NodeId>,
     verb: ErrorVerb,
     e: &dyn std::fmt::Display,

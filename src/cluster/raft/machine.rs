@@ -10,8 +10,8 @@ use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshot
 use tokio::sync::{broadcast, watch};
 
 use super::dedup::Dedup;
-use super::log::io;
-use super::snapshot::{self, Unreadable};
+use super::log::storage_error;
+use super::snapshot::{self, SnapshotReadError};
 use super::state::{self, State};
 use super::store::{Contents, Store, Write};
 use super::type_config::{
@@ -21,7 +21,7 @@ use super::types::{Change, Error, Level};
 use crate::terms::Term;
 
 /// Number of changes that a subscriber may lag behind before it must reread the whole state.
-const LAG: usize = 1024;
+const MAX_SUBSCRIBER_LAG: usize = 1024;
 
 /// The state machine. Clones share it.
 #[derive(Clone)]
@@ -55,15 +55,15 @@ impl Machine {
             snapshot: None,
         };
         if let Some((meta, data)) = contents.snapshot {
-            shared.take(&meta, data).map_err(|why| {
+            shared.restore_snapshot(&meta, data).map_err(|why| {
                 let (path, record) = ("raft.redb".into(), "the snapshot".into());
                 match why {
-                    Unreadable::Damaged(detail) => Error::Damaged {
+                    SnapshotReadError::Damaged(detail) => Error::Damaged {
                         path,
                         record,
                         detail,
                     },
-                    Unreadable::Newer(detail) => Error::Newer {
+                    SnapshotReadError::Newer(detail) => Error::Newer {
                         path,
                         record,
                         detail,
@@ -77,12 +77,12 @@ impl Machine {
             store,
             shared: Arc::new(Mutex::new(shared)),
             published: Arc::new(published),
-            changes: broadcast::Sender::new(LAG),
+            changes: broadcast::Sender::new(MAX_SUBSCRIBER_LAG),
         })
     }
 
     /// Returns a clone for a new openraft instance. The old instance can no longer apply entries.
-    pub(crate) fn renewed(&self) -> Self {
+    pub(crate) fn clone_for_restart(&self) -> Self {
         let mut shared = self.shared();
         shared.epoch += 1;
         Self {
@@ -115,7 +115,11 @@ impl Machine {
 
 impl Shared {
     /// Replaces the whole state with a snapshot.
-    fn take(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> Result<(), Unreadable> {
+    fn restore_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        data: Vec<u8>,
+    ) -> Result<(), SnapshotReadError> {
         let (mut state, dedup) = snapshot::restore(&data)?;
         if let Some(id) = &meta.last_log_id {
             state.index = id.index;
@@ -132,7 +136,7 @@ impl Shared {
 
 /// Runs slow work on a large document, moving this thread's other tasks (including the daemon's
 /// leases) to another worker.
-fn aside<T>(work: impl FnOnce() -> T) -> T {
+fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::current().runtime_flavor() {
         tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),
@@ -158,14 +162,22 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let shared = &mut *shared;
             if shared.epoch != self.epoch {
                 let why = "raft was restarted";
-                return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));
+                return Err(storage_error(
+                    ErrorSubject::StateMachine,
+                    ErrorVerb::Write,
+                    &why,
+                ));
             }
             let id = entry.log_id;
             if let Some(applied) = shared.applied
                 && (id.index <= applied.index || term_of(&id) < term_of(&applied))
             {
                 let why = format!("invariant violated: entry {id} is applied after {applied}");
-                return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));
+                return Err(storage_error(
+                    ErrorSubject::StateMachine,
+                    ErrorVerb::Write,
+                    &why,
+                ));
             }
             let (index, term) = (id.index, Term(term_of(&id)));
             let mut answers = Vec::new();
@@ -178,15 +190,19 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     shared.membership = StoredMembership::new(Some(id), membership);
                 }
                 EntryPayload::Normal(request) => {
-                    if let Some(level) = request.beyond_us() {
+                    if let Some(level) = request.unsupported_level() {
                         let why = format!(
                             "the cluster is at level {level}, but this release supports only up \
                              to {}: upgrade this node",
                             Level::OURS
                         );
-                        return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));
+                        return Err(storage_error(
+                            ErrorSubject::StateMachine,
+                            ErrorVerb::Write,
+                            &why,
+                        ));
                     }
-                    aside(|| {
+                    run_blocking(|| {
                         for write in request.0 {
                             let (state, dedup) = (&mut shared.state, &mut shared.dedup);
                             let (answer, change) = state::apply(state, dedup, index, term, write);
@@ -199,7 +215,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 }
             }
             if shared.state.level() >= Level::NUMBERED {
-                self.store.raise();
+                self.store.upgrade_encoding();
             }
             self.publish(&shared.state, None);
             responses.push(Response(answers));
@@ -226,27 +242,31 @@ impl RaftStateMachine<TypeConfig> for Machine {
         if meta.last_log_id.map(|id| id.index) < applied.map(|id| id.index) {
             let why =
                 format!("invariant violated: the snapshot ends before applied entry {applied:?}");
-            return Err(io(subject(), ErrorVerb::Write, &why));
+            return Err(storage_error(subject(), ErrorVerb::Write, &why));
         }
         // Validate the snapshot before it replaces anything on disk or in memory.
         let (new, _) = snapshot::restore(&data).map_err(|why| {
-            self.store.refuse_snapshot(&why.to_string());
-            io(subject(), ErrorVerb::Read, &why)
+            self.store.reject_snapshot(&why.to_string());
+            storage_error(subject(), ErrorVerb::Read, &why)
         })?;
         if new.level() >= Level::NUMBERED {
-            self.store.raise();
+            self.store.upgrade_encoding();
         }
         let write = Write::Snapshot(meta.clone(), Arc::new(data.clone()));
         let written = self.store.write_wait(write).await;
-        written.map_err(|e| io(subject(), ErrorVerb::Write, &e))?;
+        written.map_err(|e| storage_error(subject(), ErrorVerb::Write, &e))?;
         let mut shared = self.shared();
         if shared.epoch != self.epoch {
-            return Err(io(subject(), ErrorVerb::Write, &"raft was restarted"));
+            return Err(storage_error(
+                subject(),
+                ErrorVerb::Write,
+                &"raft was restarted",
+            ));
         }
         let before = shared.state.cib.clone();
         shared
-            .take(meta, data)
-            .map_err(|e| io(subject(), ErrorVerb::Read, &e))?;
+            .restore_snapshot(meta, data)
+            .map_err(|e| storage_error(subject(), ErrorVerb::Read, &e))?;
         let change = Change {
             index: shared.state.index,
             before,
@@ -282,7 +302,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
             } = &*shared;
             (state.clone(), dedup.clone(), *applied, membership.clone())
         };
-        let data = Arc::new(aside(|| snapshot::save(&state, &dedup)));
+        let data = Arc::new(run_blocking(|| snapshot::save(&state, &dedup)));
         let place = applied.map_or("empty".into(), |id| {
             format!("{}-{}", term_of(&id), id.index)
         });
@@ -294,7 +314,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         let write = Write::Snapshot(meta.clone(), Arc::clone(&data));
         let written = self.store.write_wait(write).await;
         let subject = ErrorSubject::Snapshot(Some(meta.signature()));
-        written.map_err(|e| io(subject, ErrorVerb::Write, &e))?;
+        written.map_err(|e| storage_error(subject, ErrorVerb::Write, &e))?;
         let mut shared = self.shared();
         if shared
             .snapshot

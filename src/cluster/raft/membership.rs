@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::type_config::{Core, Metrics};
+use super::type_config::{Metrics, RaftInstance};
 use super::types::Member;
 use crate::terms::NodeId;
 
 /// Maximum lag, in entries, at which a learner may be promoted to voter.
-const CLOSE: u64 = 100;
+const MAX_PROMOTION_LAG: u64 = 100;
 
 /// One reconciliation step.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Step {
+pub(crate) enum MembershipStep {
     /// Start replicating to this node.
     Add(NodeId),
     /// Make exactly these nodes the voters.
@@ -26,13 +26,13 @@ pub(crate) enum Step {
 }
 
 /// Returns the next step, if any.
-pub(crate) fn next(
+pub(crate) fn next_step(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
     nodes: &BTreeSet<NodeId>,
     voters: &[BTreeSet<NodeId>],
     close: impl Fn(NodeId) -> bool,
-) -> Option<Step> {
+) -> Option<MembershipStep> {
     let now: BTreeSet<NodeId> = voters.last().cloned().unwrap_or_default();
     let votes = |id: &NodeId| members.get(id).is_some_and(|member| member.role.votes());
     let wanted: BTreeSet<NodeId> = nodes
@@ -43,29 +43,29 @@ pub(crate) fn next(
     // This applies during and after a joint configuration too: a node can be elected during its own
     // demotion.
     if !wanted.contains(&me) && !wanted.is_disjoint(&now) {
-        return Some(Step::HandOver);
+        return Some(MembershipStep::HandOver);
     }
     if let Some(id) = members.keys().find(|id| !nodes.contains(id)) {
-        return Some(Step::Add(*id));
+        return Some(MembershipStep::Add(*id));
     }
     if !wanted.is_empty() && (wanted != now || voters.len() > 1) {
-        return Some(Step::Voters(wanted));
+        return Some(MembershipStep::Voters(wanted));
     }
     let gone: BTreeSet<NodeId> = nodes
         .iter()
         .filter(|id| !members.contains_key(id))
         .copied()
         .collect();
-    (!gone.is_empty() && !gone.contains(&me)).then_some(Step::Drop(gone))
+    (!gone.is_empty() && !gone.contains(&me)).then_some(MembershipStep::Drop(gone))
 }
 
 /// Returns the next step, based on openraft's metrics.
-pub(crate) fn plan(
+pub(crate) fn plan_step(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
     metrics: &Metrics,
     answers: impl Fn(NodeId) -> bool,
-) -> Option<Step> {
+) -> Option<MembershipStep> {
     let membership = metrics.membership_config.membership();
     let nodes: BTreeSet<NodeId> = membership.nodes().map(|(id, _)| *id).collect();
     let last = metrics.last_log_index.unwrap_or(0);
@@ -73,26 +73,26 @@ pub(crate) fn plan(
         let matched = metrics.replication.as_ref().and_then(|all| all.get(&id));
         let near = matched
             .and_then(|at| at.as_ref())
-            .is_some_and(|at| at.index + CLOSE >= last);
+            .is_some_and(|at| at.index + MAX_PROMOTION_LAG >= last);
         near && answers(id)
     };
-    next(me, members, &nodes, membership.get_joint_config(), close)
+    next_step(me, members, &nodes, membership.get_joint_config(), close)
 }
 
 /// Executes a step. The caller handles `HandOver`.
-pub(crate) async fn take(core: &Core, step: Step) -> Result<(), String> {
+pub(crate) async fn execute_step(core: &RaftInstance, step: MembershipStep) -> Result<(), String> {
     let changed = match step {
-        Step::Add(id) => core.add_learner(id, EmptyNode {}, false).await,
+        MembershipStep::Add(id) => core.add_learner(id, EmptyNode {}, false).await,
         // Former voters remain learners; `Drop` removes those that are no longer members.
-        Step::Voters(voters) => {
+        MembershipStep::Voters(voters) => {
             core.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)
                 .await
         }
-        Step::Drop(nodes) => {
+        MembershipStep::Drop(nodes) => {
             core.change_membership(ChangeMembers::RemoveNodes(nodes), true)
                 .await
         }
-        Step::HandOver => return Ok(()),
+        MembershipStep::HandOver => return Ok(()),
     };
     changed.map(|_| ()).map_err(|e| e.to_string())
 }
@@ -131,31 +131,31 @@ mod tests {
         let step = |nodes: &str, voters: &[&str], close: &str| {
             let voters: Vec<_> = voters.iter().map(|v| ids(v)).collect();
             let close = ids(close);
-            next(NodeId(1), &wanted, &ids(nodes), &voters, |id| {
+            next_step(NodeId(1), &wanted, &ids(nodes), &voters, |id| {
                 close.contains(&id)
             })
         };
-        assert_eq!(step("1", &["1"], ""), Some(Step::Add(NodeId(2))));
+        assert_eq!(step("1", &["1"], ""), Some(MembershipStep::Add(NodeId(2))));
         assert_eq!(step("1 2 3 4", &["1"], "3"), None);
         assert_eq!(
             step("1 2 3 4", &["1"], "2 3"),
-            Some(Step::Voters(ids("1 2")))
+            Some(MembershipStep::Voters(ids("1 2")))
         );
         assert_eq!(
             step("1 2 3 4", &["1 2"], "4"),
-            Some(Step::Voters(ids("1 2 4")))
+            Some(MembershipStep::Voters(ids("1 2 4")))
         );
         assert_eq!(
             step("1 2 3 4", &["1", "1 2 4"], ""),
-            Some(Step::Voters(ids("1 2 4")))
+            Some(MembershipStep::Voters(ids("1 2 4")))
         );
         assert_eq!(
             step("1 2 3 4 5", &["1 2 4 5"], ""),
-            Some(Step::Voters(ids("1 2 4")))
+            Some(MembershipStep::Voters(ids("1 2 4")))
         );
         assert_eq!(
             step("1 2 3 4 5", &["1 2 4"], ""),
-            Some(Step::Drop(ids("5")))
+            Some(MembershipStep::Drop(ids("5")))
         );
         assert_eq!(step("1 2 3 4", &["1 2 4"], ""), None);
     }
@@ -165,26 +165,26 @@ mod tests {
         let wanted = members("1:voter 2:voter 3:voter 4:learner");
         let (old, new) = (ids("1 2 3 4"), ids("1 2 3"));
         for voters in [vec![old.clone()], vec![old.clone(), new.clone()], vec![new]] {
-            let step = next(NodeId(4), &wanted, &old, &voters, |_| true);
-            assert_eq!(step, Some(Step::HandOver), "{voters:?}");
+            let step = next_step(NodeId(4), &wanted, &old, &voters, |_| true);
+            assert_eq!(step, Some(MembershipStep::HandOver), "{voters:?}");
         }
         // Its successor has to become a voter first.
         let wanted = members("1:learner 2:voter");
-        let step = next(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| true);
-        assert_eq!(step, Some(Step::Voters(ids("2"))));
+        let step = next_step(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| true);
+        assert_eq!(step, Some(MembershipStep::Voters(ids("2"))));
     }
 
     #[test]
     fn removed_leader_hands_over_first() {
         let voters = [ids("1 2 3")];
-        let step = next(
+        let step = next_step(
             NodeId(1),
             &members("2:voter 3:voter"),
             &ids("1 2 3"),
             &voters,
             |_| true,
         );
-        assert_eq!(step, Some(Step::HandOver));
+        assert_eq!(step, Some(MembershipStep::HandOver));
     }
 
     /// Explores every assignment of roles to four nodes, every old and new set of voters, and every
@@ -210,14 +210,20 @@ mod tests {
                 let case = format!("leader {leader}, {voters:?}, wanted {wanted:?}");
                 assert!(steps <= 2, "does not converge: {case}");
                 let successors = &wanted & voters.last().expect("not empty");
-                let step = next(leader, &members, &all, &voters, |_| true);
+                let step = next_step(leader, &members, &all, &voters, |_| true);
                 let must_hand_over = !wanted.contains(&leader) && !successors.is_empty();
-                assert_eq!(step == Some(Step::HandOver), must_hand_over, "{case}");
+                assert_eq!(
+                    step == Some(MembershipStep::HandOver),
+                    must_hand_over,
+                    "{case}"
+                );
                 match step {
-                    Some(Step::HandOver) => {
+                    Some(MembershipStep::HandOver) => {
                         open.extend(successors.iter().map(|id| (*id, voters.clone(), steps + 1)));
                     }
-                    Some(Step::Voters(next)) => open.push((leader, vec![next], steps + 1)),
+                    Some(MembershipStep::Voters(next)) => {
+                        open.push((leader, vec![next], steps + 1))
+                    }
                     None => assert!(
                         voters == [wanted.clone()] && wanted.contains(&leader),
                         "{case}"

@@ -1,7 +1,7 @@
 //! Replication of the CIB with Raft. The cluster's state is what a majority has on disk.
 //!
 //! Inputs: `ClientWrite`s from any node, Raft messages from peers, the node's data directory.
-//! Outputs: `Answer`s, `State` snapshots, `Change`s, `Leadership`; messages to peers through
+//! Outputs: `WriteResponse`s, `State` snapshots, `Change`s, `Leadership`; messages to peers through
 //! `Transport`.
 //! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
@@ -45,20 +45,42 @@ mod write_order;
 mod tests;
 
 pub use addresses::usable;
-pub use changed_objects::{How, Touched};
-pub use cluster_level::LevelPicture;
-pub use confirmed_commit::Trial;
-pub use handle::{Changes, Config, Raft};
+pub use changed_objects::{AffectedObject, ObjectChangeKind};
+pub use cluster_level::LevelUpgradeStatus;
+pub use confirmed_commit::UnconfirmedChange;
+pub use handle::{ChangeStream, Config, Raft};
 pub use history::{History, HistoryEntry};
 #[doc(hidden)]
-pub use ownership::EXECUTORS;
+pub use ownership::EXECUTOR_CLIENTS;
 pub use state::State;
 pub use store::{Identity, Store};
-pub use two_node::{Phase as TwoNodePhase, Picture as TwoNodePicture};
-pub use two_node_driver::{Loss, Want};
+pub use two_node::{Phase as TwoNodePhase, TwoNodeStatus as TwoNodePicture};
+pub use two_node_driver::{PeerLoss, TwoNodeRequest};
 pub use types::{
-    Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Error,
-    KeyChange, Leadership, Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport,
-    TransportError,
+    AuthorityRecord, Change, ClientWrite, ClusterChange, Credential, Error, KeyChange, Leadership,
+    Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport, TransportError, WriteBody,
+    WriteResponse,
 };
-pub use voter_replacement::{Seen, spare};
+pub use voter_replacement::{ObservedMember, spare};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AffectedObject as Touched;
+#[doc(hidden)]
+pub use self::ChangeStream as Changes;
+#[doc(hidden)]
+pub use self::LevelUpgradeStatus as LevelPicture;
+#[doc(hidden)]
+pub use self::ObjectChangeKind as How;
+#[doc(hidden)]
+pub use self::ObservedMember as Seen;
+#[doc(hidden)]
+pub use self::PeerLoss as Loss;
+#[doc(hidden)]
+pub use self::TwoNodeRequest as Want;
+#[doc(hidden)]
+pub use self::UnconfirmedChange as Trial;
+#[doc(hidden)]
+pub use self::WriteBody as Body;
+#[doc(hidden)]
+pub use self::WriteResponse as Answer;

@@ -21,26 +21,26 @@ use openraft::{AnyError, EmptyNode, OptionalSend};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::task::JoinHandle;
 
-use super::codec::{self, Form, Numbered};
+use super::codec::{self, Numbered, RecordEncoding};
 use super::log::Log;
 use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
-use super::types::{Answer, ClientWrite, Level, Transport, TransportError};
+use super::types::{ClientWrite, Level, Transport, TransportError, WriteResponse};
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
 /// Backoff before retrying an unreachable node.
-const PAUSE_MS: u64 = 100;
+const UNREACHABLE_BACKOFF_MS: u64 = 100;
 
 /// Size from which a message keeps being sent after openraft's timeout of one lease period.
 /// Otherwise it would never get through, and would block all later entries.
-const LONG_BYTES: usize = 128 << 10;
+const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 
 /// Delay before resending a rejected snapshot, for example to a node that must be upgraded first.
-const REFUSED: Duration = Duration::from_secs(5);
+const REJECTED_SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
 
 /// Heartbeat interval while a large message is in flight.
-const BEAT: Duration = Duration::from_millis(50);
+const LARGE_APPEND_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A request from one Raft node to another.
 #[derive(Serialize, Deserialize)]
@@ -50,7 +50,7 @@ pub(crate) enum Message {
     /// Installs a snapshot. The snapshot data follows the message.
     Snapshot(Vote, SnapshotMeta),
     /// Pre-vote request. Changes no Raft state.
-    WouldVote(WouldVote),
+    WouldVote(PreVoteRequest),
     /// A write forwarded to the leader.
     Write(ClientWrite),
     /// Requests the current read index from the leader.
@@ -67,7 +67,7 @@ pub(crate) enum Message {
 
 /// Pre-vote request. It keeps a node that only lost its own connection from disrupting the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct WouldVote {
+pub(crate) struct PreVoteRequest {
     pub(crate) term: u64,
     pub(crate) last: Option<LogId>,
 }
@@ -79,7 +79,7 @@ pub(crate) enum Reply {
     Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
     Snapshot(Result<SnapshotResponse<NodeId>, Fatal<NodeId>>),
     WouldVote(bool),
-    Written(Answer),
+    Written(WriteResponse),
     Barrier(u64),
     /// The request was not executed and never will be. Retry with the given leader, if any.
     NotLeader(Option<NodeId>),
@@ -91,11 +91,15 @@ pub(crate) enum Reply {
 }
 
 /// Encodes a message, followed by `raw`.
-pub(crate) fn encode<T: Serialize + Numbered>(form: Form, message: &T, raw: &[u8]) -> Vec<u8> {
-    let content = form.write(message);
+pub(crate) fn encode<T: Serialize + Numbered>(
+    form: RecordEncoding,
+    message: &T,
+    raw: &[u8],
+) -> Vec<u8> {
+    let content = form.encode_value(message);
     let mut bytes = Vec::with_capacity(8 + content.len() + raw.len());
     let length = u32::try_from(content.len()).expect("writes are bounded far below 4 GiB");
-    if form == Form::Numbered {
+    if form == RecordEncoding::Numbered {
         bytes.extend_from_slice(&0_u32.to_le_bytes());
     }
     bytes.extend_from_slice(&length.to_le_bytes());
@@ -105,43 +109,43 @@ pub(crate) fn encode<T: Serialize + Numbered>(form: Form, message: &T, raw: &[u8
 }
 
 /// Decodes a message. Also returns the trailing bytes and the sender's encoding.
-pub(crate) fn decode<T>(bytes: &[u8]) -> Result<(T, &[u8], Form), String>
+pub(crate) fn decode<T>(bytes: &[u8]) -> Result<(T, &[u8], RecordEncoding), String>
 where
     T: DeserializeOwned + Numbered,
 {
-    let (length, rest) = length(bytes)?;
+    let (length, rest) = read_length_prefix(bytes)?;
     if length > 0 {
-        let (json, raw) = split(rest, length)?;
+        let (json, raw) = split_payload(rest, length)?;
         let message = serde_json::from_slice(json).map_err(|e| e.to_string())?;
-        return Ok((message, raw, Form::Json));
+        return Ok((message, raw, RecordEncoding::Json));
     }
-    let (length, rest) = self::length(rest)?;
-    let (content, raw) = split(rest, length)?;
-    Ok((codec::decode(content)?, raw, Form::Numbered))
+    let (length, rest) = self::read_length_prefix(rest)?;
+    let (content, raw) = split_payload(rest, length)?;
+    Ok((codec::decode(content)?, raw, RecordEncoding::Numbered))
 }
 
-fn length(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
+fn read_length_prefix(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
     let (length, rest) = bytes.split_first_chunk().ok_or("message too short")?;
     Ok((u32::from_le_bytes(*length), rest))
 }
 
-fn split(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
+fn split_payload(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
     let parts = bytes.split_at_checked(length as usize);
     parts.ok_or_else(|| "message shorter than its length prefix".into())
 }
 
 /// Sends a request to one node and decodes the reply.
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     transport: &dyn Transport,
-    form: Form,
+    form: RecordEncoding,
     to: NodeId,
     message: &Message,
     raw: &[u8],
 ) -> Result<Reply, TransportError> {
-    deliver(transport, to, encode(form, message, raw)).await
+    send_encoded(transport, to, encode(form, message, raw)).await
 }
 
-async fn deliver(
+async fn send_encoded(
     transport: &dyn Transport,
     to: NodeId,
     message: Vec<u8>,
@@ -161,19 +165,19 @@ pub(crate) struct Acks {
 }
 
 impl Acks {
-    fn note(&self, node: NodeId, term: u64, asked: Mono) {
+    fn record(&self, node: NodeId, term: u64, asked: Mono) {
         let mut nodes = self.nodes.lock().expect("no panic while held");
         nodes.insert(node, (term, asked));
     }
 
     /// Returns the send time of the last request that this node acknowledged.
-    pub(crate) fn of(&self, node: NodeId) -> Option<Mono> {
+    pub(crate) fn last_ack(&self, node: NodeId) -> Option<Mono> {
         let nodes = self.nodes.lock().expect("no panic while held");
         nodes.get(&node).map(|(_, asked)| *asked)
     }
 
     /// Returns the latest time at which a majority of these voters acknowledged `me` in this term.
-    pub(crate) fn majority(
+    pub(crate) fn majority_ack_time(
         &self,
         me: NodeId,
         term: u64,
@@ -196,7 +200,7 @@ impl Acks {
 }
 
 /// A large append request in flight.
-struct Long {
+struct LargeAppend {
     vote: Vote,
     before: Option<LogId>,
     last: Option<LogId>,
@@ -204,13 +208,13 @@ struct Long {
     answer: JoinHandle<Result<Reply, TransportError>>,
 }
 
-impl Drop for Long {
+impl Drop for LargeAppend {
     fn drop(&mut self) {
         self.answer.abort();
     }
 }
 
-impl Long {
+impl LargeAppend {
     /// Returns whether `rpc` contains all the entries in flight, and possibly more.
     fn is_part_of(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == rpc.vote
@@ -224,7 +228,7 @@ impl Long {
 
 /// Factory for the connection to each node.
 #[derive(Clone)]
-pub(crate) struct Lines {
+pub(crate) struct ConnectionFactory {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acks: Acks,
     pub(crate) log: Log,
@@ -233,24 +237,24 @@ pub(crate) struct Lines {
 }
 
 /// The connection to one node.
-pub(crate) struct Line {
+pub(crate) struct PeerConnection {
     to: NodeId,
     transport: Arc<dyn Transport>,
     acks: Acks,
     log: Log,
     patience_ms: u64,
     /// The large request in flight, kept when openraft times out and retries.
-    long: Option<Long>,
+    long: Option<LargeAppend>,
     /// The latest entry that the follower has acknowledged.
     has: Option<LogId>,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Lines {
-    type Network = Line;
+impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
+    type Network = PeerConnection;
 
-    async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> Line {
+    async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> PeerConnection {
         let transport = Arc::clone(&self.transport);
-        Line {
+        PeerConnection {
             to,
             transport,
             acks: self.acks.clone(),
@@ -264,16 +268,16 @@ impl RaftNetworkFactory<TypeConfig> for Lines {
 
 type RpcError<E = openraft::error::Infallible> = RPCError<NodeId, EmptyNode, RaftError<NodeId, E>>;
 
-impl Line {
-    async fn ask(&self, message: &Message, raw: &[u8]) -> Result<Reply, TransportError> {
-        let form = self.log.form();
-        ask(self.transport.as_ref(), form, self.to, message, raw).await
+impl PeerConnection {
+    async fn request(&self, message: &Message, raw: &[u8]) -> Result<Reply, TransportError> {
+        let form = self.log.encoding();
+        send_request(self.transport.as_ref(), form, self.to, message, raw).await
     }
 
     /// Waits for the reply to the large request, and sends heartbeats in parallel so that the
     /// leader does not appear unresponsive. openraft may cancel this future at any time; the
     /// request stays in flight.
-    async fn end_of_long(&mut self) -> (Mono, Option<LogId>, Result<Reply, TransportError>) {
+    async fn await_large_append(&mut self) -> (Mono, Option<LogId>, Result<Reply, TransportError>) {
         let (to, lost) = (self.to, |why: &str| TransportError::Lost {
             to: self.to,
             why: why.to_owned(),
@@ -283,7 +287,7 @@ impl Line {
         };
         let beats = async {
             loop {
-                tokio::time::sleep(BEAT).await;
+                tokio::time::sleep(LARGE_APPEND_HEARTBEAT_INTERVAL).await;
                 let beat = Message::Append(AppendEntriesRequest {
                     vote: long.vote,
                     prev_log_id: None,
@@ -291,9 +295,11 @@ impl Line {
                     leader_commit: None,
                 });
                 let asked = Mono::now();
-                let reply = ask(self.transport.as_ref(), self.log.form(), to, &beat, &[]).await;
+                let reply =
+                    send_request(self.transport.as_ref(), self.log.encoding(), to, &beat, &[])
+                        .await;
                 if let Ok(Reply::Append(Ok(AppendEntriesResponse::Success))) = reply {
-                    self.acks.note(to, long.vote.leader_id.term, asked);
+                    self.acks.record(to, long.vote.leader_id.term, asked);
                 }
             }
         };
@@ -309,7 +315,7 @@ impl Line {
 
     /// Tracks the follower's progress. A follower that lacks an entry it acknowledged was restored
     /// to an older state.
-    fn note_what_it_has(
+    fn track_follower_progress(
         &mut self,
         response: &AppendEntriesResponse<NodeId>,
         sent: Option<LogId>,
@@ -334,7 +340,7 @@ impl Line {
     }
 
     /// Returns the error for an unexpected reply.
-    fn odd(&self, reply: &Reply) -> NetworkError {
+    fn unexpected_reply(&self, reply: &Reply) -> NetworkError {
         let why = match reply {
             Reply::Refused(why) => format!("node {} refused: {why}", self.to),
             _ => format!("node {} sent an unexpected reply", self.to),
@@ -342,7 +348,7 @@ impl Line {
         NetworkError::new(&AnyError::error(why))
     }
 
-    fn failed<E: std::error::Error>(e: &TransportError) -> RPCError<NodeId, EmptyNode, E> {
+    fn rpc_error<E: std::error::Error>(e: &TransportError) -> RPCError<NodeId, EmptyNode, E> {
         match e {
             TransportError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(e)),
             TransportError::Lost { .. } => RPCError::Network(NetworkError::new(e)),
@@ -350,14 +356,14 @@ impl Line {
     }
 }
 
-impl RaftNetwork<TypeConfig> for Line {
+impl RaftNetwork<TypeConfig> for PeerConnection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         // Stop sending while the disk is stalled, so that another node can lead.
-        let busy_ms = self.log.disk().busy_ms(Mono::now());
+        let busy_ms = self.log.disk_progress().stalled_ms(Mono::now());
         if busy_ms > self.patience_ms {
             let why = format!(
                 "replication is suspended: this node's disk has been stalled for {busy_ms} ms"
@@ -372,40 +378,43 @@ impl RaftNetwork<TypeConfig> for Line {
             self.long = self.long.take().filter(|long| long.is_part_of(&rpc));
         }
         let (asked, last, reply) = if !beat && self.long.is_some() {
-            self.end_of_long().await
+            self.await_large_append().await
         } else {
             let asked = Mono::now();
-            let bytes = encode(self.log.form(), &Message::Append(rpc), &[]);
-            if bytes.len() < LONG_BYTES {
-                let reply = deliver(self.transport.as_ref(), self.to, bytes).await;
+            let bytes = encode(self.log.encoding(), &Message::Append(rpc), &[]);
+            if bytes.len() < LARGE_MESSAGE_BYTES {
+                let reply = send_encoded(self.transport.as_ref(), self.to, bytes).await;
                 (asked, wanted, reply)
             } else {
                 let (transport, to) = (Arc::clone(&self.transport), self.to);
-                self.long = Some(Long {
+                self.long = Some(LargeAppend {
                     vote,
                     before,
                     last: wanted,
                     asked,
-                    answer: tokio::spawn(
-                        async move { deliver(transport.as_ref(), to, bytes).await },
-                    ),
+                    answer: tokio::spawn(async move {
+                        send_encoded(transport.as_ref(), to, bytes).await
+                    }),
                 });
-                self.end_of_long().await
+                self.await_large_append().await
             }
         };
         match reply {
             Ok(Reply::Append(Ok(response))) => {
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.acks.note(self.to, vote.leader_id.term, asked);
+                    self.acks.record(self.to, vote.leader_id.term, asked);
                 }
-                self.note_what_it_has(&response, last.or(before), before);
+                self.track_follower_progress(&response, last.or(before), before);
                 // A follower's acknowledgement counts only once the entry is on the leader's disk
                 // too (`log.rs`).
                 if let AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) =
                     response
                     && let Some(last) = last.or(before)
                 {
-                    self.log.disk().holds(last.index).await;
+                    self.log
+                        .disk_progress()
+                        .wait_until_durable(last.index)
+                        .await;
                 }
                 Ok(match response {
                     // The request has grown since the message in flight was sent.
@@ -416,8 +425,8 @@ impl RaftNetwork<TypeConfig> for Line {
                 })
             }
             Ok(Reply::Append(Err(e))) => Err(RemoteError::new(self.to, e).into()),
-            Ok(other) => Err(self.odd(&other).into()),
-            Err(e) => Err(Self::failed(&e)),
+            Ok(other) => Err(self.unexpected_reply(&other).into()),
+            Err(e) => Err(Self::rpc_error(&e)),
         }
     }
 
@@ -440,7 +449,7 @@ impl RaftNetwork<TypeConfig> for Line {
     ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal<NodeId>>> {
         let message = Message::Snapshot(vote, snapshot.meta);
         let bytes = snapshot.snapshot.into_inner();
-        let sent = tokio::time::timeout(option.hard_ttl(), self.ask(&message, &bytes));
+        let sent = tokio::time::timeout(option.hard_ttl(), self.request(&message, &bytes));
         let mut cancel = std::pin::pin!(cancel);
         let reply = tokio::select! {
             closed = &mut cancel => return Err(closed.into()),
@@ -450,11 +459,11 @@ impl RaftNetwork<TypeConfig> for Line {
             // Wait first: openraft would resend it immediately, and it would be rejected again.
             Ok(Ok(refused @ Reply::Refused(_))) => tokio::select! {
                 closed = cancel => Err(closed.into()),
-                () = tokio::time::sleep(REFUSED) => Err(self.odd(&refused).into()),
+                () = tokio::time::sleep(REJECTED_SNAPSHOT_DELAY) => Err(self.unexpected_reply(&refused).into()),
             },
             Ok(Ok(Reply::Snapshot(Ok(response)))) => Ok(response),
             Ok(Ok(Reply::Snapshot(Err(e)))) => Err(RemoteError::new(self.to, e).into()),
-            Ok(Ok(other)) => Err(self.odd(&other).into()),
+            Ok(Ok(other)) => Err(self.unexpected_reply(&other).into()),
             Ok(Err(e @ TransportError::Unreachable { .. })) => Err(Unreachable::new(&e).into()),
             Ok(Err(e)) => Err(NetworkError::new(&e).into()),
             Err(late) => Err(NetworkError::new(&late).into()),
@@ -466,16 +475,18 @@ impl RaftNetwork<TypeConfig> for Line {
         rpc: VoteRequest<NodeId>,
         _: RPCOption,
     ) -> Result<VoteResponse<NodeId>, RpcError> {
-        match self.ask(&Message::Vote(rpc), &[]).await {
+        match self.request(&Message::Vote(rpc), &[]).await {
             Ok(Reply::Vote(Ok(response))) => Ok(response),
             Ok(Reply::Vote(Err(e))) => Err(RemoteError::new(self.to, e).into()),
-            Ok(other) => Err(self.odd(&other).into()),
-            Err(e) => Err(Self::failed(&e)),
+            Ok(other) => Err(self.unexpected_reply(&other).into()),
+            Err(e) => Err(Self::rpc_error(&e)),
         }
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(Duration::from_millis(PAUSE_MS)))
+        Backoff::new(std::iter::repeat(Duration::from_millis(
+            UNREACHABLE_BACKOFF_MS,
+        )))
     }
 }
 
@@ -487,17 +498,18 @@ mod tests {
     fn majority_ack_time_is_that_of_its_slowest_member() {
         let acks = Acks::default();
         let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect::<BTreeSet<_>>();
-        let heard = |joint: &[BTreeSet<NodeId>]| acks.majority(NodeId(1), 4, joint, Mono(100));
+        let heard =
+            |joint: &[BTreeSet<NodeId>]| acks.majority_ack_time(NodeId(1), 4, joint, Mono(100));
         assert_eq!(heard(&[ids(&[1])]), Some(Mono(100)), "alone");
         assert_eq!(heard(&[ids(&[1, 2, 3])]), None);
-        acks.note(NodeId(2), 4, Mono(60));
-        acks.note(NodeId(3), 3, Mono(90));
+        acks.record(NodeId(2), 4, Mono(60));
+        acks.record(NodeId(3), 3, Mono(90));
         assert_eq!(
             heard(&[ids(&[1, 2, 3])]),
             Some(Mono(60)),
             "3 is of an older term"
         );
-        acks.note(NodeId(3), 4, Mono(80));
+        acks.record(NodeId(3), 4, Mono(80));
         assert_eq!(heard(&[ids(&[1, 2, 3])]), Some(Mono(80)));
         assert_eq!(
             heard(&[ids(&[1, 2, 3]), ids(&[1, 2])]),

@@ -5,23 +5,23 @@
 //! an XPath or a patch depends on the state at that point of the log.
 
 use super::state::State;
-use super::types::{Body, ClientWrite, Level};
+use super::types::{ClientWrite, Level, WriteBody};
 use crate::cib::Cib;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
 /// The error for any other write that would change the record.
-pub(super) const PROTECTED: &str = "nothing was changed: only the cluster can change the ownership \
+pub(super) const RECORD_PROTECTED_ERROR: &str = "nothing was changed: only the cluster can change the ownership \
     record; to release the resources of a node that is powered off, run `crm node clearstate NODE`";
 
 /// The client names of executors' writes. Admission renames any other client that uses one.
 #[doc(hidden)]
-pub const EXECUTORS: [&str; 2] = ["executor", "remote-executor"];
+pub const EXECUTOR_CLIENTS: [&str; 2] = ["executor", "remote-executor"];
 
 /// Returns whether a write may change the record.
 pub(super) fn is_trusted(write: &ClientWrite) -> bool {
     write.term.is_some()
-        || matches!(&write.body, Body::Cib(it) if EXECUTORS.contains(&it.origin.client.as_str()))
+        || matches!(&write.body, WriteBody::Cib(it) if EXECUTOR_CLIENTS.contains(&it.origin.client.as_str()))
 }
 
 fn records(cib: &Cib) -> impl Iterator<Item = &Element> {
@@ -30,7 +30,7 @@ fn records(cib: &Cib) -> impl Iterator<Item = &Element> {
 }
 
 /// Returns whether the record differs between two versions of the CIB.
-pub(super) fn changed(before: &Cib, after: &Cib) -> bool {
+pub(super) fn has_record_changed(before: &Cib, after: &Cib) -> bool {
     let mut pairs = records(before).zip(records(after));
     records(before).count() != records(after).count()
         || pairs.any(|(old, new)| !old.ptr_eq(new) && old != new)

@@ -14,26 +14,26 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Form, Numbered};
-use super::store::{Contents, Identity, Write, damaged, disk};
-use super::two_node::Record;
-use super::type_config::{Entry, LogId, SnapshotMeta, Vote, seats};
+use super::codec::{self, Numbered, RecordEncoding};
+use super::store::{Contents, Identity, Write, corruption_error, disk_error};
+use super::two_node::TwoNodeRecord;
+use super::type_config::{Entry, LogId, SnapshotMeta, Vote, membership_needs_peers};
 use super::types::Error;
 use crate::files::{seal, unseal};
 
-const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
-pub(super) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
-const SNAPSHOT: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
+const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
+pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
+const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
 /// Name of an empty record in every upgraded store. The first release reports this record as
 /// damaged by name and advises deleting the data, so the name itself gives the correct advice. That
 /// release reads records in name order.
-const NOTE: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
+const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
 /// Size of redb's page cache. `log.rs` caches recent log entries separately.
 pub(super) const CACHE_BYTES: usize = 2 << 20;
 /// Size of the chunks in which a snapshot is stored.
-const PIECE_BYTES: usize = 1 << 20;
+const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 
 /// One durable commit.
 pub(super) struct Commit<'a> {
@@ -41,7 +41,7 @@ pub(super) struct Commit<'a> {
     pub(super) writes: &'a [Write],
     pub(super) committed: Option<&'a LogId>,
     /// The encoding to write, and whether this commit upgrades the store to it.
-    pub(super) form: Form,
+    pub(super) form: RecordEncoding,
     pub(super) raises: bool,
 }
 
@@ -54,11 +54,11 @@ impl Commit<'_> {
     ) -> Result<(), redb::Error> {
         let txn = db.begin_write()?;
         {
-            let mut meta = txn.open_table(META)?;
-            let mut log = txn.open_table(LOG)?;
+            let mut meta = txn.open_table(META_TABLE)?;
+            let mut log = txn.open_table(LOG_TABLE)?;
             if self.raises {
-                meta.insert(NOTE, [].as_slice())?;
-                for (name, content) in raised(&meta)? {
+                meta.insert(DOWNGRADE_NOTICE_KEY, [].as_slice())?;
+                for (name, content) in reencode_as_protobuf(&meta)? {
                     meta.insert(name, seal(name, &content).as_slice())?;
                 }
             }
@@ -68,46 +68,46 @@ impl Commit<'_> {
             };
             let form = self.form;
             if let Some(identity) = identity {
-                put("identity", form.write(identity))?;
-                txn.open_table(SNAPSHOT)?;
+                put("identity", form.encode_value(identity))?;
+                txn.open_table(SNAPSHOT_TABLE)?;
             }
             put("commit", self.number.to_string().into_bytes())?;
             if let Some(committed) = self.committed {
-                put("committed", form.write(committed))?;
+                put("committed", form.encode_value(committed))?;
             }
             for write in self.writes {
                 match write {
-                    Write::Vote(vote) => put("vote", form.write(vote))?,
+                    Write::Vote(vote) => put("vote", form.encode_value(vote))?,
                     Write::Append(entries) => {
                         for (index, content) in entries {
-                            log.insert(*index, seal(&place(*index), content).as_slice())?;
+                            log.insert(*index, seal(&entry_label(*index), content).as_slice())?;
                         }
                     }
                     Write::Truncate(from) => log.retain_in(*from.., |_, _| false)?,
                     Write::Purge(upto) => {
                         log.retain_in(..=upto.index, |_, _| false)?;
-                        put("purged", form.write(upto))?;
+                        put("purged", form.encode_value(upto))?;
                     }
                     Write::Snapshot(about, data) => {
-                        let mut table = txn.open_table(SNAPSHOT)?;
+                        let mut table = txn.open_table(SNAPSHOT_TABLE)?;
                         table.retain(|_, _| false)?;
-                        for (number, piece) in data.chunks(PIECE_BYTES).enumerate() {
+                        for (number, piece) in data.chunks(SNAPSHOT_CHUNK_BYTES).enumerate() {
                             let number = number as u64;
-                            table.insert(number, seal(&piece_name(number), piece).as_slice())?;
+                            table.insert(number, seal(&chunk_label(number), piece).as_slice())?;
                         }
-                        put("snapshot", form.write(&(about.clone(), data.len())))?;
+                        put("snapshot", form.encode_value(&(about.clone(), data.len())))?;
                     }
                     Write::Committed => {}
-                    Write::Proof(proof) => put("peer-dead", form.write(proof))?,
+                    Write::Proof(proof) => put("peer-dead", form.encode_value(proof))?,
                     Write::Alone {
                         vote,
                         index,
                         entry,
                         proof,
                     } => {
-                        put("vote", form.write(vote))?;
-                        log.insert(*index, seal(&place(*index), entry).as_slice())?;
-                        put("peer-dead", form.write(proof))?;
+                        put("vote", form.encode_value(vote))?;
+                        log.insert(*index, seal(&entry_label(*index), entry).as_slice())?;
+                        put("peer-dead", form.encode_value(proof))?;
                     }
                 }
             }
@@ -118,12 +118,12 @@ impl Commit<'_> {
 }
 
 /// Returns all format 1 records re-encoded in format 2, plus the header that declares the format.
-fn raised(
+fn reencode_as_protobuf(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Vec<(&'static str, Vec<u8>)>, redb::Error> {
     type Rewrite = fn(&[u8]) -> Result<Vec<u8>, String>;
     fn rewrite<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<Vec<u8>, String> {
-        codec::read::<T>(content).map(|value| codec::encode(&value))
+        codec::decode_any::<T>(content).map(|value| codec::encode(&value))
     }
     let records: [(&'static str, Rewrite); 6] = [
         ("identity", rewrite::<Identity>),
@@ -131,9 +131,12 @@ fn raised(
         ("committed", rewrite::<LogId>),
         ("purged", rewrite::<LogId>),
         ("snapshot", rewrite::<(SnapshotMeta, usize)>),
-        ("peer-dead", rewrite::<Record>),
+        ("peer-dead", rewrite::<TwoNodeRecord>),
     ];
-    let mut anew = vec![("head", codec::head(Form::Numbered.format()))];
+    let mut anew = vec![(
+        "head",
+        codec::encode_format_header(RecordEncoding::Numbered.format_number()),
+    )];
     for (name, rewrite) in records {
         let Some(value) = meta.get(name)? else {
             continue;
@@ -146,17 +149,17 @@ fn raised(
 }
 
 /// A loaded store: its identity, latest commit number, encoding and contents.
-pub(super) struct Loaded {
+pub(super) struct LoadedStore {
     pub(super) db: Database,
     pub(super) identity: Identity,
     pub(super) at: u64,
-    pub(super) form: Form,
+    pub(super) form: RecordEncoding,
     pub(super) contents: Contents,
 }
 
 /// Drops a file from the page cache. After a failed write the cache holds data that is not on disk,
 /// and reads would keep returning it.
-pub(super) fn forget_cached(path: &Path) -> std::io::Result<()> {
+pub(super) fn drop_page_cache(path: &Path) -> std::io::Result<()> {
     let file = File::open(path)?;
     // Dirty pages would stay in the cache, so flush any first.
     file.sync_all()?;
@@ -165,46 +168,53 @@ pub(super) fn forget_cached(path: &Path) -> std::io::Result<()> {
 }
 
 /// Reads and verifies the whole file.
-pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
-    forget_cached(path).map_err(|e| disk("read", path, &e))?;
+pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
+    drop_page_cache(path).map_err(|e| disk_error("read", path, &e))?;
     let mut db = Database::builder()
         .set_cache_size(CACHE_BYTES)
         .open(path)
-        .map_err(|e| unreadable(path, &e.into()))?;
-    let form = form(path, &db)?;
+        .map_err(|e| classify_read_error(path, &e.into()))?;
+    let form = read_encoding(path, &db)?;
     match db.check_integrity() {
         Ok(true) => {}
-        Ok(false) => return Err(damaged(path, "its structure", "digests do not match")),
-        Err(e) => return Err(unreadable(path, &e.into())),
+        Ok(false) => {
+            return Err(corruption_error(
+                path,
+                "its structure",
+                "digests do not match",
+            ));
+        }
+        Err(e) => return Err(classify_read_error(path, &e.into())),
     }
-    let fail = |e: redb::Error| unreadable(path, &e);
+    let fail = |e: redb::Error| classify_read_error(path, &e);
     let txn = db.begin_read().map_err(|e| fail(e.into()))?;
-    let table = txn.open_table(META).map_err(|e| fail(e.into()))?;
+    let table = txn.open_table(META_TABLE).map_err(|e| fail(e.into()))?;
     let mut meta: BTreeMap<String, Vec<u8>> = BTreeMap::new();
     for item in table.iter().map_err(|e| fail(e.into()))? {
         let (name, value) = item.map_err(|e| fail(e.into()))?;
-        if name.value() == NOTE {
+        if name.value() == DOWNGRADE_NOTICE_KEY {
             continue;
         }
-        let content = unseal(name.value(), value.value())
-            .map_err(|detail| damaged(path, &format!("record `{}`", name.value()), &detail))?;
+        let content = unseal(name.value(), value.value()).map_err(|detail| {
+            corruption_error(path, &format!("record `{}`", name.value()), &detail)
+        })?;
         meta.insert(name.value().to_owned(), content.to_owned());
     }
-    let identity = field(path, &meta, "identity")?
-        .ok_or_else(|| damaged(path, "record `identity`", "it is missing"))?;
+    let identity = decode_meta_field(path, &meta, "identity")?
+        .ok_or_else(|| corruption_error(path, "record `identity`", "it is missing"))?;
     let at = meta
         .get("commit")
         .and_then(|number| std::str::from_utf8(number).ok()?.parse().ok())
-        .ok_or_else(|| damaged(path, "record `commit`", "it is missing"))?;
+        .ok_or_else(|| corruption_error(path, "record `commit`", "it is missing"))?;
     let mut contents = Contents {
-        vote: field(path, &meta, "vote")?,
-        committed: field(path, &meta, "committed")?,
-        purged: field(path, &meta, "purged")?,
-        peer_dead: field(path, &meta, "peer-dead")?,
+        vote: decode_meta_field(path, &meta, "vote")?,
+        committed: decode_meta_field(path, &meta, "committed")?,
+        purged: decode_meta_field(path, &meta, "purged")?,
+        peer_dead: decode_meta_field(path, &meta, "peer-dead")?,
         ..Contents::default()
     };
 
-    let table = txn.open_table(LOG).map_err(|e| fail(e.into()))?;
+    let table = txn.open_table(LOG_TABLE).map_err(|e| fail(e.into()))?;
     contents.last = contents.purged;
     let mut next = contents.purged.map(|id| id.index + 1);
     for item in table.iter().map_err(|e| fail(e.into()))? {
@@ -213,31 +223,35 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
         if next.is_some_and(|next| next != index) || next.is_none() && index != 0 {
             let expected = next.unwrap_or(0);
             let detail = format!("entry {index} follows instead");
-            return Err(damaged(path, &format!("log entry {expected}"), &detail));
+            return Err(corruption_error(
+                path,
+                &format!("log entry {expected}"),
+                &detail,
+            ));
         }
-        let entry = entry(path, index, value.value())?;
+        let entry = decode_entry(path, index, value.value())?;
         contents.last = Some(entry.log_id);
         contents.sizes.insert(index, value.value().len());
-        contents.seats = seats(&entry).or(contents.seats);
+        contents.seats = membership_needs_peers(&entry).or(contents.seats);
         let first = contents.log.map_or(index, |(first, _)| first);
         contents.log = Some((first, index));
         next = Some(index + 1);
     }
 
-    let table = txn.open_table(SNAPSHOT).map_err(|e| fail(e.into()))?;
-    let about: Option<(SnapshotMeta, usize)> = field(path, &meta, "snapshot")?;
+    let table = txn.open_table(SNAPSHOT_TABLE).map_err(|e| fail(e.into()))?;
+    let about: Option<(SnapshotMeta, usize)> = decode_meta_field(path, &meta, "snapshot")?;
     if let Some((about, bytes)) = about {
         let mut data = Vec::with_capacity(bytes);
         for item in table.iter().map_err(|e| fail(e.into()))? {
             let (key, value) = item.map_err(|e| fail(e.into()))?;
-            let name = piece_name(key.value());
-            let piece =
-                unseal(&name, value.value()).map_err(|detail| damaged(path, &name, &detail))?;
+            let name = chunk_label(key.value());
+            let piece = unseal(&name, value.value())
+                .map_err(|detail| corruption_error(path, &name, &detail))?;
             data.extend_from_slice(piece);
         }
         if data.len() != bytes {
             let detail = format!("only {} of {bytes} bytes are present", data.len());
-            return Err(damaged(path, "the snapshot", &detail));
+            return Err(corruption_error(path, "the snapshot", &detail));
         }
         contents.snapshot = Some((about, data));
     }
@@ -247,10 +261,14 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
         let detail =
             "the log was purged up to that entry, but the snapshot replacing it was never written";
         let upto = contents.purged.map_or(0, |id| id.index);
-        return Err(damaged(path, &format!("the state at entry {upto}"), detail));
+        return Err(corruption_error(
+            path,
+            &format!("the state at entry {upto}"),
+            detail,
+        ));
     }
     drop((table, txn));
-    Ok(Loaded {
+    Ok(LoadedStore {
         db,
         identity,
         at,
@@ -260,18 +278,18 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
 }
 
 /// Reads the store's encoding. This comes first, since a newer store may contain anything.
-fn form(path: &Path, db: &Database) -> Result<Form, Error> {
-    let fail = |e: redb::Error| unreadable(path, &e);
+fn read_encoding(path: &Path, db: &Database) -> Result<RecordEncoding, Error> {
+    let fail = |e: redb::Error| classify_read_error(path, &e);
     let txn = db.begin_read().map_err(|e| fail(e.into()))?;
-    let table = txn.open_table(META).map_err(|e| fail(e.into()))?;
+    let table = txn.open_table(META_TABLE).map_err(|e| fail(e.into()))?;
     let Some(head) = table.get("head").map_err(|e| fail(e.into()))? else {
-        return Ok(Form::Json);
+        return Ok(RecordEncoding::Json);
     };
-    let content = unseal("head", head.value()).and_then(codec::format_of);
-    let format = content.map_err(|detail| damaged(path, "record `head`", &detail))?;
-    Form::of(format).ok_or_else(|| {
-        let known = Form::Numbered.format();
-        newer(
+    let content = unseal("head", head.value()).and_then(codec::peek_format_number);
+    let format = content.map_err(|detail| corruption_error(path, "record `head`", &detail))?;
+    RecordEncoding::from_format_number(format).ok_or_else(|| {
+        let known = RecordEncoding::Numbered.format_number();
+        newer_format_error(
             path,
             "it",
             &format!("format {format}, this release supports {known}"),
@@ -279,40 +297,41 @@ fn form(path: &Path, db: &Database) -> Result<Form, Error> {
     })
 }
 
-fn field<T: DeserializeOwned + Numbered>(
+fn decode_meta_field<T: DeserializeOwned + Numbered>(
     path: &Path,
     meta: &BTreeMap<String, Vec<u8>>,
     name: &str,
 ) -> Result<Option<T>, Error> {
     meta.get(name)
-        .map(|content| codec::read(content))
+        .map(|content| codec::decode_any(content))
         .transpose()
-        .map_err(|why| newer(path, &format!("record `{name}`"), &why))
+        .map_err(|why| newer_format_error(path, &format!("record `{name}`"), &why))
 }
 
 /// Decodes a log entry from its record.
-pub(super) fn entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Error> {
-    let name = place(index);
-    let content = unseal(&name, sealed).map_err(|detail| damaged(path, &name, &detail))?;
-    let entry: Entry = codec::read(content).map_err(|why| newer(path, &name, &why))?;
+pub(super) fn decode_entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Error> {
+    let name = entry_label(index);
+    let content = unseal(&name, sealed).map_err(|detail| corruption_error(path, &name, &detail))?;
+    let entry: Entry =
+        codec::decode_any(content).map_err(|why| newer_format_error(path, &name, &why))?;
     if entry.log_id.index != index {
         let detail = format!("it contains entry {} instead", entry.log_id.index);
-        return Err(damaged(path, &name, &detail));
+        return Err(corruption_error(path, &name, &detail));
     }
     Ok(entry)
 }
 
-fn place(index: u64) -> String {
+fn entry_label(index: u64) -> String {
     format!("log entry {index}")
 }
 
-fn piece_name(number: u64) -> String {
+fn chunk_label(number: u64) -> String {
     format!("piece {number} of the snapshot")
 }
 
 /// Returns the error for a record that has a valid digest but cannot be decoded, which means that
 /// this release is too old.
-fn newer(path: &Path, record: &str, detail: &str) -> Error {
+fn newer_format_error(path: &Path, record: &str, detail: &str) -> Error {
     Error::Newer {
         path: path.display().to_string(),
         record: record.into(),
@@ -321,24 +340,24 @@ fn newer(path: &Path, record: &str, detail: &str) -> Error {
 }
 
 /// Classifies a redb error as corruption or another failure.
-fn unreadable(path: &Path, e: &redb::Error) -> Error {
+fn classify_read_error(path: &Path, e: &redb::Error) -> Error {
     match e {
-        redb::Error::DatabaseAlreadyOpen => disk("open", path, &"another daemon is using it"),
-        redb::Error::Io(io) if is_system_error(io) => disk("open", path, io),
-        other => match foreign_layout(path) {
-            Some(version) if version > LAYOUT => newer(
+        redb::Error::DatabaseAlreadyOpen => disk_error("open", path, &"another daemon is using it"),
+        redb::Error::Io(io) if is_system_error(io) => disk_error("open", path, io),
+        other => match unsupported_redb_version(path) {
+            Some(version) if version > REDB_FORMAT_VERSION => newer_format_error(
                 path,
                 "it",
-                &format!("file format {version}, this release supports {LAYOUT}"),
+                &format!("file format {version}, this release supports {REDB_FORMAT_VERSION}"),
             ),
             Some(version) => {
                 let why = format!(
                     "it has file format {version}, which this release no longer reads; the data \
                      is intact: start the previous release once to convert it"
                 );
-                disk("open", path, &why)
+                disk_error("open", path, &why)
             }
-            None => damaged(path, "its structure", &other.to_string()),
+            None => corruption_error(path, "its structure", &other.to_string()),
         },
     }
 }
@@ -351,19 +370,19 @@ fn is_system_error(error: &std::io::Error) -> bool {
 }
 
 /// redb's file format version.
-const LAYOUT: u8 = 3;
+const REDB_FORMAT_VERSION: u8 = 3;
 
 /// Returns the file's redb format version if it is not the supported one. redb checks it before any
 /// digest, so a single flipped bit would make the file look newer; both copies must therefore
 /// agree.
-fn foreign_layout(path: &Path) -> Option<u8> {
+fn unsupported_redb_version(path: &Path) -> Option<u8> {
     const PLACES: [u64; 2] = [64, 192];
     let file = File::open(path).ok()?;
     let [first, second] = PLACES.map(|place| {
         let mut byte = [0];
         file.read_exact_at(&mut byte, place).ok().map(|()| byte[0])
     });
-    first.filter(|version| first == second && *version != LAYOUT && *version != 0)
+    first.filter(|version| first == second && *version != REDB_FORMAT_VERSION && *version != 0)
 }
 
 /// Writes one raw record, to simulate another release.
@@ -371,7 +390,7 @@ fn foreign_layout(path: &Path) -> Option<u8> {
 fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
     let db = Database::open(dir.join("raft.redb")).expect("opened");
     let txn = db.begin_write().expect("begun");
-    let mut meta = txn.open_table(META).expect("there");
+    let mut meta = txn.open_table(META_TABLE).expect("there");
     let sealed = seal(name, content);
     meta.insert(name, sealed.as_slice()).expect("written");
     drop(meta);
@@ -382,14 +401,18 @@ fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
 #[cfg(test)]
 pub(super) fn cut_without_snapshot(dir: &Path, index: u64) {
     let upto = openraft::testing::log_id::<crate::terms::NodeId>(1, crate::terms::NodeId(0), index);
-    put_for_tests(dir, "purged", &Form::Json.write::<LogId>(&upto));
+    put_for_tests(
+        dir,
+        "purged",
+        &RecordEncoding::Json.encode_value::<LogId>(&upto),
+    );
 }
 
 /// Gives the store an unknown future format.
 #[cfg(test)]
 pub(super) fn raise_beyond(dir: &Path) {
     put_for_tests(dir, "identity", b"something else");
-    put_for_tests(dir, "head", &codec::head(9));
+    put_for_tests(dir, "head", &codec::encode_format_header(9));
 }
 
 #[cfg(test)]
@@ -428,10 +451,10 @@ mod tests {
             Errno::MFILE,
             Errno::ACCESS,
         ] {
-            let error = unreadable(path, &redb::Error::Io(errno.into()));
+            let error = classify_read_error(path, &redb::Error::Io(errno.into()));
             assert!(matches!(error, Error::Disk { .. }), "{error}");
         }
-        let error = unreadable(path, &redb::Error::Io(ErrorKind::InvalidData.into()));
+        let error = classify_read_error(path, &redb::Error::Io(ErrorKind::InvalidData.into()));
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
     }
 
@@ -447,7 +470,7 @@ mod tests {
         }
         // The probe starts readahead, which a fast disk may complete before the probe returns.
         let is_evicted = |_| {
-            forget_cached(&path).expect("forgotten");
+            drop_page_cache(&path).expect("forgotten");
             cached(&path) == Some(false)
         };
         assert!((0..50).any(is_evicted));

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::codec;
-use super::confirmed_commit::Trial;
+use super::confirmed_commit::UnconfirmedChange;
 use super::dedup::Dedup;
 use super::history::History;
 use super::state::State;
@@ -21,11 +21,11 @@ use crate::terms::{NodeId, Term};
 use crate::xml::{Limits, write::compact};
 
 /// The newest format that this release supports: 1 is JSON, 2 is protobuf.
-const FORMAT: u32 = 2;
+const LATEST_FORMAT: u32 = 2;
 
 /// The serialized form of the state.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Saved {
+pub(super) struct SnapshotState {
     pub(super) format: u32,
     pub(super) name: String,
     pub(super) uuid: Option<Uuid>,
@@ -35,7 +35,7 @@ pub(super) struct Saved {
     pub(super) tokens: Vec<TokenRecord>,
     pub(super) history: Arc<History>,
     #[serde(default)]
-    pub(super) trial: Option<Arc<Trial>>,
+    pub(super) trial: Option<Arc<UnconfirmedChange>>,
     pub(super) dedup: Dedup,
     #[serde(default)]
     pub(super) two_node: bool,
@@ -50,7 +50,7 @@ pub(super) struct Saved {
 
 /// Why a snapshot cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unreadable {
+pub(crate) enum SnapshotReadError {
     /// The snapshot is corrupt.
     #[error("{0}")]
     Damaged(String),
@@ -62,7 +62,7 @@ pub(crate) enum Unreadable {
 /// Serializes the whole state for a snapshot.
 pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
     let numbered = state.level() >= Level::NUMBERED;
-    let saved = Saved {
+    let saved = SnapshotState {
         format: if numbered { 2 } else { 1 },
         name: state.name.clone(),
         uuid: state.uuid,
@@ -90,38 +90,40 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
 }
 
 /// Checks that this release can read a snapshot, decoding only its header.
-pub(crate) fn check(bytes: &[u8]) -> Result<(), Unreadable> {
-    content(bytes).map(|_| ())
+pub(crate) fn check_format(bytes: &[u8]) -> Result<(), SnapshotReadError> {
+    verified_content(bytes).map(|_| ())
 }
 
 /// Returns a snapshot's verified content and its format number.
-fn content(bytes: &[u8]) -> Result<(&[u8], u32), Unreadable> {
+fn verified_content(bytes: &[u8]) -> Result<(&[u8], u32), SnapshotReadError> {
     #[derive(Deserialize)]
     struct Head {
         format: u32,
     }
-    let content = unseal("snapshot", bytes).map_err(Unreadable::Damaged)?;
+    let content = unseal("snapshot", bytes).map_err(SnapshotReadError::Damaged)?;
     let format = match codec::is_json(content) {
         true => serde_json::from_slice(content)
             .map(|head: Head| head.format)
             .map_err(|e| e.to_string()),
-        false => codec::format_of(content),
+        false => codec::peek_format_number(content),
     };
-    let format = format.map_err(Unreadable::Newer)?;
-    if format > FORMAT {
-        let why = format!("format {format}, this release supports {FORMAT}");
-        return Err(Unreadable::Newer(why));
+    let format = format.map_err(SnapshotReadError::Newer)?;
+    if format > LATEST_FORMAT {
+        let why = format!("format {format}, this release supports {LATEST_FORMAT}");
+        return Err(SnapshotReadError::Newer(why));
     }
     Ok((content, format))
 }
 
 /// Restores the state from a snapshot. The index and term are not part of it.
-pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
-    let (content, format) = content(bytes)?;
+pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), SnapshotReadError> {
+    let (content, format) = verified_content(bytes)?;
     // The digest matches, so anything that fails to decode comes from a newer release.
-    let saved: Saved = match format {
-        1 => serde_json::from_slice(content).map_err(|e| Unreadable::Newer(e.to_string()))?,
-        _ => codec::decode(content).map_err(Unreadable::Newer)?,
+    let saved: SnapshotState = match format {
+        1 => {
+            serde_json::from_slice(content).map_err(|e| SnapshotReadError::Newer(e.to_string()))?
+        }
+        _ => codec::decode(content).map_err(SnapshotReadError::Newer)?,
     };
     if saved.level > Level::OURS {
         let why = format!(
@@ -129,7 +131,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
             saved.level,
             Level::OURS
         );
-        return Err(Unreadable::Newer(why));
+        return Err(SnapshotReadError::Newer(why));
     }
     let cib = Cib::parse(&saved.cib, &Limits::STORED);
     let state = State {
@@ -137,7 +139,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
         term: Term::default(),
         name: saved.name,
         uuid: saved.uuid,
-        cib: cib.map_err(|e| Unreadable::Newer(e.to_string()))?,
+        cib: cib.map_err(|e| SnapshotReadError::Newer(e.to_string()))?,
         members: Arc::new(saved.members.into_iter().map(|m| (m.id, m)).collect()),
         next_id: saved.next_id,
         tokens: Arc::new(
@@ -154,7 +156,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
         authorities: Arc::new(saved.authorities),
         level: saved.level,
     };
-    Ok((state, saved.dedup.shortened()))
+    Ok((state, saved.dedup.truncated()))
 }
 
 #[cfg(test)]
@@ -165,12 +167,12 @@ mod tests {
     #[test]
     fn newer_snapshot_is_reported_as_newer() {
         let json = br#"{"format": 7, "cib": ["another", "layout"]}"#;
-        let mut message = codec::head(7);
+        let mut message = codec::encode_format_header(7);
         // Field 3 with a number instead of a string.
         message.extend([0x18, 5]);
         for content in [&json[..], &message] {
             let snapshot = seal("snapshot", content);
-            let checked = check(&snapshot).expect_err("newer").to_string();
+            let checked = check_format(&snapshot).expect_err("newer").to_string();
             let restored = restore(&snapshot).expect_err("newer").to_string();
             assert_eq!(checked, restored);
             assert!(
@@ -181,7 +183,10 @@ mod tests {
         }
         let mut damaged = seal("snapshot", json);
         damaged[20] ^= 1;
-        assert!(matches!(restore(&damaged), Err(Unreadable::Damaged(_))));
+        assert!(matches!(
+            restore(&damaged),
+            Err(SnapshotReadError::Damaged(_))
+        ));
     }
 
     #[test]

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::addresses;
-use super::changed_objects::Touched;
+use super::changed_objects::AffectedObject;
 use super::cluster_level;
-use super::confirmed_commit::{Trial, WITHIN_S};
+use super::confirmed_commit::{CONFIRM_TIMEOUT_RANGE_S, UnconfirmedChange};
 use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
 use super::ownership;
-use super::two_node::permitted;
+use super::two_node::check_preconditions;
 use super::types::{
-    Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Level, Member,
-    MemberRole, Outcome, TokenRecord,
+    AuthorityRecord, Change, ClientWrite, ClusterChange, Credential, Level, Member, MemberRole,
+    Outcome, TokenRecord, WriteBody, WriteResponse,
 };
 use crate::cib::{self, Cib, Command, Origin, Patch};
 use crate::seeded::{Bug, seeded};
@@ -25,7 +25,7 @@ use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::xml::{Element, write::compact};
 
 /// Maximum number of outstanding join tokens.
-const TOKENS: usize = 1000;
+const MAX_JOIN_TOKENS: usize = 1000;
 
 /// The replicated state. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -49,7 +49,7 @@ pub struct State {
     /// The configuration history.
     pub history: Arc<History>,
     /// The unconfirmed change, if any.
-    pub trial: Option<Arc<Trial>>,
+    pub trial: Option<Arc<UnconfirmedChange>>,
     /// Whether two-node mode is on: of two voters, the one that has fenced the other continues
     /// alone.
     pub two_node: bool,
@@ -80,10 +80,10 @@ pub(crate) fn apply(
     index: u64,
     term: Term,
     write: ClientWrite,
-) -> (Answer, Option<Change>) {
+) -> (WriteResponse, Option<Change>) {
     state.index = index;
     state.term = term;
-    if let Some(answer) = dedup.seen(&write) {
+    if let Some(answer) = dedup.cached_response(&write) {
         return (answer, None);
     }
     let before = state.cib.clone();
@@ -98,19 +98,22 @@ pub(crate) fn apply(
             && !seeded(Bug::OldTermWrites) =>
         {
             let message = format!("it was meant for term {meant}, and this is term {term}");
-            (refused(CrmExit::OLD, message), None)
+            (rejected_outcome(CrmExit::OLD, message), None)
         }
-        Body::Cib(command) => apply_cib(state, command),
-        Body::Cluster(change) => apply_cluster(state, change),
+        WriteBody::Cib(command) => apply_cib(state, command),
+        WriteBody::Cluster(change) => apply_cluster(state, change),
     };
     if let Some(rollback) = rollback
-        && ownership::changed(&before, &state.cib)
+        && ownership::has_record_changed(&before, &state.cib)
     {
         *state = rollback;
-        (outcome, patch) = (refused(CrmExit::UNSAFE, ownership::PROTECTED.into()), None);
+        (outcome, patch) = (
+            rejected_outcome(CrmExit::UNSAFE, ownership::RECORD_PROTECTED_ERROR.into()),
+            None,
+        );
     }
-    let answer = Answer { index, outcome };
-    dedup.remember(&write, &answer);
+    let answer = WriteResponse { index, outcome };
+    dedup.cache_response(&write, &answer);
     let change = Change {
         index,
         before,
@@ -125,7 +128,7 @@ pub(crate) fn apply(
 
 fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<Patch>) {
     let done = || (Outcome::Done(None), None);
-    let refuse = |exit, message| (refused(exit, message), None);
+    let refuse = |exit, message| (rejected_outcome(exit, message), None);
     match change {
         ClusterChange::Found {
             name,
@@ -141,9 +144,10 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             add_member(state, member.clone(), *now_s)
         }
         ClusterChange::AddToken(token) => {
-            if state.tokens.len() >= TOKENS {
-                let message =
-                    format!("{TOKENS} tokens are waiting: withdraw some or let them expire");
+            if state.tokens.len() >= MAX_JOIN_TOKENS {
+                let message = format!(
+                    "{MAX_JOIN_TOKENS} tokens are waiting: withdraw some or let them expire"
+                );
                 return refuse(CrmExit::UNSATISFIED, message);
             }
             let now_s = token.expires_s;
@@ -168,17 +172,17 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             addresses,
             key,
             speaks,
-        } => match cluster_level::admit(state, *speaks) {
-            Ok(()) => join(state, hash, *now_s, name, addresses, key),
+        } => match cluster_level::check_joining_level(state, *speaks) {
+            Ok(()) => apply_join(state, hash, *now_s, name, addresses, key),
             Err((exit, why)) => refuse(exit, why),
         },
-        ClusterChange::Enrol { hash, now_s, key } => enrol(state, hash, *now_s, key),
-        ClusterChange::Remove { id, now_s } => remove(state, *id, *now_s),
+        ClusterChange::Enrol { hash, now_s, key } => apply_enrollment(state, hash, *now_s, key),
+        ClusterChange::Remove { id, now_s } => remove_member(state, *id, *now_s),
         ClusterChange::SetRole { id, role } => {
-            let voters = voters(state);
+            let voters = count_voters(state);
             let members = Arc::make_mut(&mut state.members);
             let Some(member) = members.get_mut(id) else {
-                return refuse(CrmExit::NO_SUCH, no_member(*id));
+                return refuse(CrmExit::NO_SUCH, unknown_member_message(*id));
             };
             if !role.votes() && member.role.votes() && voters == 1 {
                 let message = format!("`{}` is the only voter: add another one first", member.name);
@@ -188,18 +192,18 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             done()
         }
         ClusterChange::TwoNode { on } => {
-            if *on && let Err(why) = permitted(&state.cib, state.members.values()) {
+            if *on && let Err(why) = check_preconditions(&state.cib, state.members.values()) {
                 return refuse(CrmExit::UNSAFE, why);
             }
             state.two_node = *on;
             done()
         }
         ClusterChange::SetAddresses { id, addresses } => {
-            if let Err(why) = addresses::fit(addresses, *id, &state.members) {
+            if let Err(why) = addresses::validate_addresses(addresses, *id, &state.members) {
                 return refuse(CrmExit::UNSATISFIED, why);
             }
             let Some(member) = Arc::make_mut(&mut state.members).get_mut(id) else {
-                return refuse(CrmExit::NO_SUCH, no_member(*id));
+                return refuse(CrmExit::NO_SUCH, unknown_member_message(*id));
             };
             member.addresses.clone_from(addresses);
             done()
@@ -208,18 +212,19 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             Ok(()) => done(),
             Err((exit, why)) => refuse(exit, why),
         },
-        ClusterChange::Try { command, within_s } => try_out(state, command, *within_s),
+        ClusterChange::Try { command, within_s } => apply_unconfirmed(state, command, *within_s),
         ClusterChange::EndTrial {
             number,
             keep,
             origin,
             now_s,
-        } => end_trial(state, *number, *keep, origin, *now_s),
-        ClusterChange::Raise { level, speaks } => match cluster_level::raise(state, *level, speaks)
-        {
-            Ok(()) => done(),
-            Err((exit, why)) => refuse(exit, why),
-        },
+        } => resolve_unconfirmed(state, *number, *keep, origin, *now_s),
+        ClusterChange::Raise { level, speaks } => {
+            match cluster_level::apply_level_upgrade(state, *level, speaks) {
+                Ok(()) => done(),
+                Err((exit, why)) => refuse(exit, why),
+            }
+        }
     }
 }
 
@@ -233,8 +238,12 @@ impl State {
 
 /// Applies a change that must be confirmed. Only one may be pending, because the rollback target of
 /// a second is unknown until the first is resolved.
-fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Option<Patch>) {
-    let refuse = |exit, message| (refused(exit, message), None);
+fn apply_unconfirmed(
+    state: &mut State,
+    command: &Command,
+    within_s: u64,
+) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (rejected_outcome(exit, message), None);
     if let Some(trial) = &state.trial {
         let message = format!(
             "change {} is still on trial: end it with `crm configure confirm` or `crm configure revert` first",
@@ -242,11 +251,11 @@ fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Opt
         );
         return refuse(CrmExit::EXISTS, message);
     }
-    if !WITHIN_S.contains(&within_s) {
+    if !CONFIRM_TIMEOUT_RANGE_S.contains(&within_s) {
         let message = format!(
             "a change can be on trial for {} to {} seconds, not for {within_s}",
-            WITHIN_S.start(),
-            WITHIN_S.end()
+            CONFIRM_TIMEOUT_RANGE_S.start(),
+            CONFIRM_TIMEOUT_RANGE_S.end()
         );
         return refuse(CrmExit::USAGE, message);
     }
@@ -255,7 +264,7 @@ fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Opt
     let (outcome, patch) = apply_cib(state, command);
     let changed = state.history.newest() > number;
     if let (true, Some(before), Some(after)) = (changed, before, state.cib.configuration()) {
-        state.trial = Some(Arc::new(Trial {
+        state.trial = Some(Arc::new(UnconfirmedChange {
             number: state.history.newest(),
             since_s: command.time_s,
             until_s: command.time_s + i64::try_from(within_s).expect("bounded above"),
@@ -269,7 +278,7 @@ fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Opt
     (outcome, patch)
 }
 
-fn end_trial(
+fn resolve_unconfirmed(
     state: &mut State,
     number: u64,
     keep: bool,
@@ -280,7 +289,7 @@ fn end_trial(
         let message = format!(
             "change {number} is not on trial: it was confirmed or taken back already (`crm cib log` tells)"
         );
-        return (refused(CrmExit::NO_SUCH, message), None);
+        return (rejected_outcome(CrmExit::NO_SUCH, message), None);
     };
     // The change is resolved even if the rollback fails, so that the leader does not retry forever.
     state.trial = None;
@@ -288,14 +297,14 @@ fn end_trial(
         return (Outcome::Done(None), None);
     }
     let mut last = (Outcome::Done(None), None);
-    for command in trial.ways_back(&state.cib) {
+    for command in trial.rollback_commands(&state.cib) {
         // Skip ACLs: the author was allowed to make this change, and the user who rolls it back
         // need not be.
         let unbound = Origin {
             user: String::new(),
             ..origin.clone()
         };
-        last = apply_for(state, &command.from(unbound).at(now_s), origin);
+        last = apply_cib_as(state, &command.from(unbound).at(now_s), origin);
         if matches!(last.0, Outcome::Done(_)) {
             break;
         }
@@ -303,7 +312,7 @@ fn end_trial(
     last
 }
 
-fn voters(state: &State) -> usize {
+fn count_voters(state: &State) -> usize {
     state
         .members
         .values()
@@ -311,13 +320,13 @@ fn voters(state: &State) -> usize {
         .count()
 }
 
-const NEW_TOKEN: &str = "make a new one with `systole token` on a member";
+const NEW_TOKEN_HINT: &str = "make a new one with `systole token` on a member";
 
-fn no_member(id: NodeId) -> String {
+fn unknown_member_message(id: NodeId) -> String {
     format!("no member has the id {id}: see `crm cluster status`")
 }
 
-fn join(
+fn apply_join(
     state: &mut State,
     hash: &str,
     now_s: i64,
@@ -325,9 +334,9 @@ fn join(
     addresses: &[std::net::SocketAddr],
     key: &str,
 ) -> (Outcome, Option<Patch>) {
-    let refuse = |exit, message| (refused(exit, message), None);
+    let refuse = |exit, message| (rejected_outcome(exit, message), None);
     let Some(token) = state.tokens.get(hash) else {
-        let message = format!("this cluster does not know the token: {NEW_TOKEN}");
+        let message = format!("this cluster does not know the token: {NEW_TOKEN_HINT}");
         return refuse(CrmExit::INSUFFICIENT_PRIV, message);
     };
     match &token.used {
@@ -336,12 +345,12 @@ fn join(
             return (Outcome::Joined { id: *id }, None);
         }
         Some((_, id)) => {
-            let message = format!("the token was used by node {id}: {NEW_TOKEN}");
+            let message = format!("the token was used by node {id}: {NEW_TOKEN_HINT}");
             return refuse(CrmExit::INSUFFICIENT_PRIV, message);
         }
         None if token.expires_s <= now_s => {
             let ago = now_s - token.expires_s;
-            let message = format!("the token expired {ago} s ago: {NEW_TOKEN}");
+            let message = format!("the token expired {ago} s ago: {NEW_TOKEN_HINT}");
             return refuse(CrmExit::EXPIRED, message);
         }
         None => {}
@@ -370,8 +379,8 @@ fn join(
     };
     if state.two_node
         && member.role.votes()
-        && voters(state) == 1
-        && let Err(why) = permitted(&state.cib, state.members.values().chain([&member]))
+        && count_voters(state) == 1
+        && let Err(why) = check_preconditions(&state.cib, state.members.values().chain([&member]))
     {
         let message = format!("`{name}` can't be the second voter in two-node mode: {why}");
         return refuse(CrmExit::UNSAFE, message);
@@ -385,10 +394,15 @@ fn join(
 
 /// Consumes a remote node's token. The node itself is not recorded here, since it is a CIB
 /// resource.
-fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Option<Patch>) {
-    let refuse = |exit, message| (refused(exit, message), None);
+fn apply_enrollment(
+    state: &mut State,
+    hash: &str,
+    now_s: i64,
+    key: &str,
+) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (rejected_outcome(exit, message), None);
     let Some(token) = state.tokens.get(hash) else {
-        let message = format!("this cluster does not know the token: {NEW_TOKEN}");
+        let message = format!("this cluster does not know the token: {NEW_TOKEN_HINT}");
         return refuse(CrmExit::INSUFFICIENT_PRIV, message);
     };
     match (&token.used, &token.remote) {
@@ -399,12 +413,12 @@ fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Opti
         (Some((by, _)), _) if by == key => return (Outcome::Done(None), None),
         (Some(_), Some(name)) => {
             let message =
-                format!("the token for `{name}` was used by another machine: {NEW_TOKEN}");
+                format!("the token for `{name}` was used by another machine: {NEW_TOKEN_HINT}");
             return refuse(CrmExit::INSUFFICIENT_PRIV, message);
         }
         (None, _) if token.expires_s <= now_s => {
             let ago = now_s - token.expires_s;
-            let message = format!("the token expired {ago} s ago: {NEW_TOKEN}");
+            let message = format!("the token expired {ago} s ago: {NEW_TOKEN_HINT}");
             return refuse(CrmExit::EXPIRED, message);
         }
         (None, Some(_)) => {}
@@ -418,8 +432,8 @@ fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Opti
 /// Adds a member and, unless it is a witness, its node entry in the CIB.
 fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option<Patch>) {
     state.next_id = state.next_id.max(NodeId(member.id.0 + 1));
-    let command =
-        (member.role != MemberRole::Witness).then(|| node_entry(&state.cib, &member, now_s));
+    let command = (member.role != MemberRole::Witness)
+        .then(|| node_entry_command(&state.cib, &member, now_s));
     Arc::make_mut(&mut state.members).insert(member.id, member);
     match command {
         Some(command) => apply_cib(state, &command),
@@ -427,23 +441,26 @@ fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option
     }
 }
 
-fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>) {
+fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>) {
     let Some(member) = state.members.get(&id) else {
-        return (refused(CrmExit::NO_SUCH, no_member(id)), None);
+        return (
+            rejected_outcome(CrmExit::NO_SUCH, unknown_member_message(id)),
+            None,
+        );
     };
-    if member.role.votes() && voters(state) == 1 {
+    if member.role.votes() && count_voters(state) == 1 {
         let message = format!(
             "`{}` is the last voter of this cluster: to end the cluster, stop it and delete its data",
             member.name
         );
-        return (refused(CrmExit::UNSAFE, message), None);
+        return (rejected_outcome(CrmExit::UNSAFE, message), None);
     }
     if state.owns_resources(id) {
         let message = format!(
             "resources may still be active on `{0}`: if it is powered off, run `crm node clearstate {0}` first",
             member.name
         );
-        return (refused(CrmExit::UNSAFE, message), None);
+        return (rejected_outcome(CrmExit::UNSAFE, message), None);
     }
     let node = Element::new("node").with("id", id.to_string());
     let node_state = Element::new("node_state").with("id", id.to_string());
@@ -452,7 +469,7 @@ fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>)
         Command::delete("status", node_state),
     ];
     let comment = format!("node {} removed", member.name);
-    let command = ours(Command::transaction(commands), comment, now_s);
+    let command = with_system_origin(Command::transaction(commands), comment, now_s);
     Arc::make_mut(&mut state.members).remove(&id);
     Arc::make_mut(&mut state.credentials).remove(&id);
     apply_cib(state, &command)
@@ -460,7 +477,7 @@ fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>)
 
 /// Returns the command that creates a new member's node entry in the CIB. An entry with the same
 /// name but another id is taken over, so its configuration applies to the new node.
-fn node_entry(cib: &Cib, member: &Member, now_s: i64) -> Command {
+fn node_entry_command(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let id = member.id.to_string();
     let nodes = cib.section("nodes").into_iter().flat_map(Element::children);
     let same: Vec<&Element> = nodes
@@ -474,10 +491,10 @@ fn node_entry(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let mut commands: Vec<Command> = same.iter().map(drop).collect();
     commands.push(Command::modify("nodes", entry).or_create());
     let comment = format!("node {} joined", member.name);
-    ours(Command::transaction(commands), comment, now_s)
+    with_system_origin(Command::transaction(commands), comment, now_s)
 }
 
-fn ours(command: Command, comment: String, now_s: i64) -> Command {
+fn with_system_origin(command: Command, comment: String, now_s: i64) -> Command {
     let origin = Origin {
         client: "systole".into(),
         comment,
@@ -487,11 +504,11 @@ fn ours(command: Command, comment: String, now_s: i64) -> Command {
 }
 
 fn apply_cib(state: &mut State, command: &Command) -> (Outcome, Option<Patch>) {
-    apply_for(state, command, &command.origin)
+    apply_cib_as(state, command, &command.origin)
 }
 
 /// Applies a CIB command and attributes it to `origin` in the history.
-fn apply_for(state: &mut State, command: &Command, origin: &Origin) -> (Outcome, Option<Patch>) {
+fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outcome, Option<Patch>) {
     let applied = cib::apply_by(&state.cib, command, state.measure());
     let outcome = match applied.answer {
         Ok(output) => Outcome::Done(output),
@@ -514,7 +531,7 @@ fn apply_for(state: &mut State, command: &Command, origin: &Origin) -> (Outcome,
             uid: origin.uid,
             comment: origin.comment.clone(),
             version: state.cib.version().to_string(),
-            objects: Touched::of(patch),
+            objects: AffectedObject::of(patch),
             patch: Some(compact(&patch.to_element()).into()),
             configuration,
         };
@@ -523,6 +540,6 @@ fn apply_for(state: &mut State, command: &Command, origin: &Origin) -> (Outcome,
     (outcome, patch)
 }
 
-fn refused(exit: CrmExit, message: String) -> Outcome {
+fn rejected_outcome(exit: CrmExit, message: String) -> Outcome {
     Outcome::Refused { exit, message }
 }

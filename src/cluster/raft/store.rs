@@ -20,22 +20,22 @@ use redb::{Database, ReadableDatabase};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::codec::Form;
-use super::records::{self, Commit, Loaded};
-use super::two_node::Record;
+use super::codec::RecordEncoding;
+use super::records::{self, Commit, LoadedStore};
+use super::two_node::TwoNodeRecord;
 use super::type_config::{Entry, LogId, SnapshotMeta, Vote};
 use super::types::Error;
-use super::write_order::Order;
+use super::write_order::WriteSequencer;
 use crate::clock;
 use crate::counts;
 use crate::files::{SEAL, seal, unseal};
 use crate::terms::NodeId;
 
 /// Names of the two files.
-const FILE: &str = "raft.redb";
-const TAIL: &str = "raft.tail";
+const DATABASE_FILE: &str = "raft.redb";
+const TAIL_FILE: &str = "raft.tail";
 /// Maximum number of queued writes per group commit.
-const GROUP: usize = 64;
+const MAX_GROUP_COMMIT_WRITES: usize = 64;
 
 /// Identity of a data directory. A directory copied from another node, or assembled from two, is
 /// rejected.
@@ -74,7 +74,7 @@ pub(crate) struct Contents {
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,
     /// Proof of the peer's death from the last time this node became, or was about to become, the
     /// sole voter.
-    pub(crate) peer_dead: Option<Record>,
+    pub(crate) peer_dead: Option<TwoNodeRecord>,
 }
 
 /// One write to the store. Queued writes share a commit.
@@ -89,17 +89,17 @@ pub(crate) enum Write {
     /// Writes only what every commit includes: the commit index and the store's encoding.
     Committed,
     /// Persists the proof of the peer's death before acting on it (`two_node`).
-    Proof(Record),
+    Proof(TwoNodeRecord),
     /// Makes this node the sole voter, writing the vote, entry and proof atomically.
     Alone {
         vote: Vote,
         index: u64,
         entry: Vec<u8>,
-        proof: Record,
+        proof: TwoNodeRecord,
     },
 }
 
-pub(super) type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
+pub(super) type WriteCallback = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
 /// The open store. Clones share it.
 #[derive(Clone)]
@@ -112,7 +112,7 @@ struct Inner {
     identity: Identity,
     /// `None` once closed.
     db: Mutex<Option<Arc<Database>>>,
-    jobs: Mutex<Option<mpsc::Sender<(Write, Done)>>>,
+    jobs: Mutex<Option<mpsc::Sender<(Write, WriteCallback)>>>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
     /// The commit index, persisted with the next commit. Losing it only delays startup.
     committed: Arc<Mutex<Option<LogId>>>,
@@ -144,34 +144,34 @@ impl Store {
     /// # Errors
     /// Fails if the files already exist or cannot be written.
     pub fn create(dir: &Path, identity: Identity) -> Result<(), Error> {
-        let path = dir.join(FILE);
+        let path = dir.join(DATABASE_FILE);
         let file = OpenOptions::new()
             .read(true)
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(&path)
-            .map_err(|e| disk("create", &path, &e))?;
+            .map_err(|e| disk_error("create", &path, &e))?;
         let db = Database::builder()
             .set_cache_size(records::CACHE_BYTES)
             .create_file(file)
-            .map_err(|e| disk("create", &path, &e))?;
+            .map_err(|e| disk_error("create", &path, &e))?;
         // Start with JSON: a new member may be joining a cluster that includes older releases.
         let first = Commit {
             number: 1,
             writes: &[],
             committed: None,
-            form: Form::Json,
+            form: RecordEncoding::Json,
             raises: false,
         };
         let written = first.write(&db, Some(&identity));
-        written.map_err(|e| disk("write to", &path, &e))?;
+        written.map_err(|e| disk_error("write to", &path, &e))?;
         drop(db);
         let tail = open_tail(dir)?;
         write_tail(&tail, identity.incarnation, 1)
             .and_then(|()| tail.sync_all())
             .and_then(|()| File::open(dir)?.sync_all())
-            .map_err(|e| disk("write to", &dir.join(TAIL), &e))
+            .map_err(|e| disk_error("write to", &dir.join(TAIL_FILE), &e))
     }
 
     /// Opens the files and verifies every record.
@@ -186,13 +186,13 @@ impl Store {
         dir: &Path,
         wanted: Option<&Identity>,
     ) -> Result<(Self, Contents), Error> {
-        let path = dir.join(FILE);
+        let path = dir.join(DATABASE_FILE);
         if !path.exists() {
-            return Err(missing(&path, wanted));
+            return Err(missing_store_error(&path, wanted));
         }
         // A corrupt file can trip redb's assertions, so a panic here means corruption.
         let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(&path)));
-        let Loaded {
+        let LoadedStore {
             db,
             identity,
             at,
@@ -200,12 +200,18 @@ impl Store {
             contents,
         } = match opened {
             Ok(loaded) => loaded?,
-            Err(_) => return Err(damaged(&path, "its structure", "it cannot be read")),
+            Err(_) => {
+                return Err(corruption_error(
+                    &path,
+                    "its structure",
+                    "it cannot be read",
+                ));
+            }
         };
         if let Some(wanted) = wanted
             && *wanted != identity
         {
-            return Err(foreign(&path, &identity, wanted));
+            return Err(identity_mismatch_error(&path, &identity, wanted));
         }
         let tail = open_tail(dir)?;
         if let Some(seen) = read_tail(&tail)
@@ -213,12 +219,16 @@ impl Store {
             && seen.commit > at
         {
             let lost = format!("{} is known to have been written", seen.commit);
-            return Err(damaged(&path, &format!("commit {at} as the newest"), &lost));
+            return Err(corruption_error(
+                &path,
+                &format!("commit {at} as the newest"),
+                &lost,
+            ));
         }
 
         let db = Arc::new(db);
         let committed = Arc::new(Mutex::new(contents.committed));
-        let numbered = Arc::new(AtomicBool::new(form == Form::Numbered));
+        let numbered = Arc::new(AtomicBool::new(form == RecordEncoding::Numbered));
         let refused = Arc::new(Mutex::new(None));
         let covered = contents.snapshot.as_ref();
         let covered = covered.and_then(|(about, _)| about.last_log_id);
@@ -234,7 +244,7 @@ impl Store {
             committed: Arc::clone(&committed),
             form,
             numbered: Arc::clone(&numbered),
-            order: Order::new(covered, contents.last.map(|id| id.index)),
+            order: WriteSequencer::new(covered, contents.last.map(|id| id.index)),
             refused: Arc::clone(&refused),
             #[cfg(test)]
             health: Arc::clone(&health),
@@ -242,7 +252,7 @@ impl Store {
         let thread = std::thread::Builder::new()
             .name("raft-store".into())
             .spawn(move || writer.run(&queue))
-            .map_err(|e| disk("start the writer of", &path, &e))?;
+            .map_err(|e| disk_error("start the writer of", &path, &e))?;
         let inner = Inner {
             path,
             identity,
@@ -265,7 +275,7 @@ impl Store {
     }
 
     /// Queues a write. `done` is called once it is durable, in submission order.
-    pub(crate) fn write(&self, write: Write, done: Done) {
+    pub(crate) fn write(&self, write: Write, done: WriteCallback) {
         let jobs = self.inner.jobs.lock().expect("no panic while held");
         if let Some(sender) = jobs.as_ref()
             && let Err(mpsc::SendError((_, done))) = sender.send((write, done))
@@ -289,16 +299,16 @@ impl Store {
     }
 
     /// Returns the encoding of new records.
-    pub(crate) fn form(&self) -> Form {
+    pub(crate) fn encoding(&self) -> RecordEncoding {
         match self.inner.numbered.load(Ordering::SeqCst) {
-            true => Form::Numbered,
-            false => Form::Json,
+            true => RecordEncoding::Numbered,
+            false => RecordEncoding::Json,
         }
     }
 
     /// Upgrades the store to protobuf with the next commit, once the cluster level allows it. This
     /// cannot be undone.
-    pub(crate) fn raise(&self) {
+    pub(crate) fn upgrade_encoding(&self) {
         if !self.inner.numbered.swap(true, Ordering::SeqCst) {
             self.write(Write::Committed, Box::new(|_| {}));
         }
@@ -306,7 +316,7 @@ impl Store {
 
     /// Reports that the snapshot for which the log was purged was rejected, which fails the writes
     /// that follow it.
-    pub(crate) fn refuse_snapshot(&self, why: &str) {
+    pub(crate) fn reject_snapshot(&self, why: &str) {
         let mut refused = self.inner.refused.lock().expect("no panic while held");
         *refused = Some(Error::Stopped(why.to_owned()));
         drop(refused);
@@ -314,7 +324,7 @@ impl Store {
     }
 
     /// Records the commit index, to be persisted with the next commit.
-    pub(crate) fn note_committed(&self, committed: Option<LogId>) {
+    pub(crate) fn set_committed(&self, committed: Option<LogId>) {
         *self.inner.committed.lock().expect("no panic while held") = committed;
     }
 
@@ -325,16 +335,21 @@ impl Store {
     /// Reads log entries from the file and verifies them again.
     pub(crate) fn read_log(&self, from: u64, to: u64) -> Result<Vec<(Entry, usize)>, Error> {
         let path = &self.inner.path;
-        let fail = |e: redb::Error| disk("read", path, &e);
+        let fail = |e: redb::Error| disk_error("read", path, &e);
         let db = self.inner.db.lock().expect("no panic while held").clone();
         let db = db.ok_or_else(|| Error::Stopped("its store is closed".into()))?;
         let txn = db.begin_read().map_err(|e| fail(e.into()))?;
-        let table = txn.open_table(records::LOG).map_err(|e| fail(e.into()))?;
+        let table = txn
+            .open_table(records::LOG_TABLE)
+            .map_err(|e| fail(e.into()))?;
         let mut entries = Vec::new();
         for item in table.range(from..to).map_err(|e| fail(e.into()))? {
             let (key, value) = item.map_err(|e| fail(e.into()))?;
             let bytes = value.value();
-            entries.push((records::entry(path, key.value(), bytes)?, bytes.len()));
+            entries.push((
+                records::decode_entry(path, key.value(), bytes)?,
+                bytes.len(),
+            ));
         }
         Ok(entries)
     }
@@ -366,27 +381,27 @@ struct Writer {
     tail: File,
     committed: Arc<Mutex<Option<LogId>>>,
     /// The current on-disk encoding.
-    form: Form,
+    form: RecordEncoding,
     numbered: Arc<AtomicBool>,
-    order: Order,
+    order: WriteSequencer,
     refused: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
     health: Arc<tests::Health>,
 }
 
 impl Writer {
-    fn run(mut self, queue: &mpsc::Receiver<(Write, Done)>) {
+    fn run(mut self, queue: &mpsc::Receiver<(Write, WriteCallback)>) {
         let mut broken: Option<Error> = None;
         while let Ok((first, done)) = queue.recv() {
             let mut sorted = Vec::new();
-            self.order.sort(first, done, &mut sorted);
-            while sorted.len() < GROUP
+            self.order.submit(first, done, &mut sorted);
+            while sorted.len() < MAX_GROUP_COMMIT_WRITES
                 && let Ok((write, done)) = queue.try_recv()
             {
-                self.order.sort(write, done, &mut sorted);
+                self.order.submit(write, done, &mut sorted);
             }
             if let Some(error) = self.refused.lock().expect("no panic while held").take() {
-                self.order.refuse(&error);
+                self.order.fail_deferred(&error);
             }
             if sorted.is_empty() {
                 continue;
@@ -401,7 +416,7 @@ impl Writer {
                 && broken.is_none()
             {
                 tracing::error!("{error}: this node can no longer participate in the cluster");
-                self.order.refuse(error);
+                self.order.fail_deferred(error);
                 broken = Some(error.clone());
             }
             for done in waiting {
@@ -409,20 +424,20 @@ impl Writer {
             }
         }
         let closed = Error::Stopped("its store is closed".into());
-        self.order.refuse(&closed);
+        self.order.fail_deferred(&closed);
     }
 
     fn commit(&mut self, writes: &[Write]) -> Result<(), Error> {
         #[cfg(test)]
         self.health
             .wait_or_fail()
-            .map_err(|e| disk("write to", &self.path, &e))?;
+            .map_err(|e| disk_error("write to", &self.path, &e))?;
         let committed = *self.committed.lock().expect("no panic while held");
         // Entries are encoded when appended, so the store is upgraded no later than its first
         // protobuf entry.
         let form = match self.numbered.load(Ordering::SeqCst) {
-            true => Form::Numbered,
-            false => Form::Json,
+            true => RecordEncoding::Numbered,
+            false => RecordEncoding::Json,
         };
         let commit = Commit {
             number: self.at + 1,
@@ -434,8 +449,14 @@ impl Writer {
         let write = || commit.write(&self.db, None);
         let began_us = clock::boot_us();
         match std::panic::catch_unwind(AssertUnwindSafe(write)) {
-            Ok(result) => result.map_err(|e| disk("write to", &self.path, &e))?,
-            Err(_) => return Err(damaged(&self.path, "its structure", "it cannot be written")),
+            Ok(result) => result.map_err(|e| disk_error("write to", &self.path, &e))?,
+            Err(_) => {
+                return Err(corruption_error(
+                    &self.path,
+                    "its structure",
+                    "it cannot be written",
+                ));
+            }
         }
         let took_us = clock::boot_us().saturating_sub(began_us);
         counts::DISK_SYNC.took(Duration::from_micros(took_us));
@@ -443,14 +464,14 @@ impl Writer {
         // The tail file only helps at the next start; a full disk must not stop a node whose log
         // was written.
         if let Err(e) = write_tail(&self.tail, self.incarnation, self.at) {
-            tracing::warn!("failed to write {TAIL}: {e}");
+            tracing::warn!("failed to write {TAIL_FILE}: {e}");
         }
         Ok(())
     }
 }
 
 fn open_tail(dir: &Path) -> Result<File, Error> {
-    let path = dir.join(TAIL);
+    let path = dir.join(TAIL_FILE);
     OpenOptions::new()
         .read(true)
         .write(true)
@@ -458,7 +479,7 @@ fn open_tail(dir: &Path) -> Result<File, Error> {
         .truncate(false)
         .mode(0o600)
         .open(&path)
-        .map_err(|e| disk("open", &path, &e))
+        .map_err(|e| disk_error("open", &path, &e))
 }
 
 /// Size of the tail file: one sector, padded with spaces, so that it is written atomically.
@@ -481,22 +502,22 @@ fn read_tail(file: &File) -> Option<Tail> {
     serde_json::from_slice(unseal("tail", &bytes).ok()?).ok()
 }
 
-fn missing(path: &Path, wanted: Option<&Identity>) -> Error {
+fn missing_store_error(path: &Path, wanted: Option<&Identity>) -> Error {
     match wanted {
         None => Error::NotJoined,
         Some(wanted) => Error::Foreign {
             path: path.display().to_string(),
             found: "no node (the file is missing)".into(),
             wanted: wanted.to_string(),
-            cure: CURE.into(),
+            cure: RECOVERY_HINT.into(),
         },
     }
 }
 
-const CURE: &str =
+const RECOVERY_HINT: &str =
     "remove this node from the cluster, move its data directory aside and join again";
 
-fn foreign(path: &Path, found: &Identity, wanted: &Identity) -> Error {
+fn identity_mismatch_error(path: &Path, found: &Identity, wanted: &Identity) -> Error {
     let incarnation = |identity: &Identity| {
         if found.cluster == wanted.cluster && found.node == wanted.node {
             format!("{identity}, incarnation {}", identity.incarnation)
@@ -508,11 +529,11 @@ fn foreign(path: &Path, found: &Identity, wanted: &Identity) -> Error {
         path: path.display().to_string(),
         found: incarnation(found),
         wanted: incarnation(wanted),
-        cure: format!("give this node its own directory, or {CURE}"),
+        cure: format!("give this node its own directory, or {RECOVERY_HINT}"),
     }
 }
 
-pub(super) fn damaged(path: &Path, record: &str, detail: &str) -> Error {
+pub(super) fn corruption_error(path: &Path, record: &str, detail: &str) -> Error {
     Error::Damaged {
         path: path.display().to_string(),
         record: record.into(),
@@ -520,7 +541,7 @@ pub(super) fn damaged(path: &Path, record: &str, detail: &str) -> Error {
     }
 }
 
-pub(super) fn disk(action: &'static str, path: &Path, e: &dyn std::fmt::Display) -> Error {
+pub(super) fn disk_error(action: &'static str, path: &Path, e: &dyn std::fmt::Display) -> Error {
     Error::Disk {
         action,
         path: path.display().to_string(),

@@ -10,50 +10,50 @@ use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::election::{Election, Step, View, would_vote};
-use super::handle::{Inner, RESIGN_MS};
+use super::election::{ElectionAction, ElectionInput, ElectionTimers, should_grant_pre_vote};
+use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
 use super::membership;
-use super::network::{Message, Reply, WouldVote, ask};
+use super::network::{Message, PreVoteRequest, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
 use super::types::{ClientWrite, ClusterChange, Error, Leadership, Member, MemberRole};
 use crate::clock::{self, Mono};
 use crate::terms::{NodeId, Term};
 
 /// Interval at which the leader reconciles voters with members while they differ.
-const MEMBERS: Duration = Duration::from_millis(200);
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs heartbeats and elections and publishes leadership, until Raft stops.
 pub(super) async fn run(inner: Arc<Inner>) {
-    let (mut metrics, mut number) = (inner.core().metrics(), inner.cores.number());
+    let (mut metrics, mut number) = (inner.core().metrics(), inner.cores.generation());
     let mut stop = inner.stop.subscribe();
     let seed = u64::from(inner.me.0) ^ inner.client.as_u64_pair().0;
-    let mut election = Election::new(inner.config.timing, seed);
+    let mut election = ElectionTimers::new(inner.config.timing, seed);
     let mut founding = false;
     loop {
         let now = Mono::now();
-        inner.reseat();
-        let step = if inner.two_node.open() {
-            election.step(now, inner.view())
+        inner.update_voting_status();
+        let step = if inner.two_node.is_raft_enabled() {
+            election.step(now, inner.election_input())
         } else {
             // Raft traffic is blocked, so this node neither leads nor votes.
-            Step::Wait(now.plus(inner.config.timing.heartbeat_ms))
+            ElectionAction::Wait(now.plus(inner.config.timing.heartbeat_ms))
         };
         inner.publish_leadership();
         let wake = match step {
-            Step::Wait(at) => at,
-            Step::Heartbeat(next) => {
+            ElectionAction::Wait(at) => at,
+            ElectionAction::Heartbeat(next) => {
                 // If Raft has stopped, the metrics check below detects it.
                 let _ = inner.core().trigger().heartbeat().await;
                 next
             }
-            Step::Elect => {
-                inner.stand().await;
+            ElectionAction::Elect => {
+                inner.campaign().await;
                 now.plus(inner.config.timing.heartbeat_ms)
             }
-            Step::Ask => {
-                if inner.agreed().await {
-                    election.stands(Mono::now());
-                    inner.stand().await;
+            ElectionAction::Ask => {
+                if inner.run_pre_vote().await {
+                    election.record_campaign(Mono::now());
+                    inner.campaign().await;
                 }
                 now.plus(inner.config.timing.heartbeat_ms)
             }
@@ -61,7 +61,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         if !founding && inner.leadership.borrow().mine && inner.state.borrow().uuid.is_none() {
             founding = inner.config.identity.founder;
             if founding {
-                tokio::spawn(Arc::clone(&inner).found());
+                tokio::spawn(Arc::clone(&inner).bootstrap());
             }
         }
         let ended = tokio::select! {
@@ -76,7 +76,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         };
         if ended {
             inner.leadership.send_modify(|now| now.mine = false);
-            let Some((core, next)) = inner.cores.after(number).await else {
+            let Some((core, next)) = inner.cores.wait_for_successor(number).await else {
                 return;
             };
             (metrics, number) = (core.metrics(), next);
@@ -86,10 +86,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
 
 /// Stops Raft after the failure of a leader write that openraft considers written. openraft sees
 /// the error only on its next write, so this triggers one.
-pub(super) async fn end_with_the_disk(inner: Arc<Inner>) {
+pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let failed = tokio::select! {
-        () = inner.log.disk().failed() => true,
+        () = inner.log.disk_progress().wait_for_failure() => true,
         _ = stop.wait_for(|stop| *stop) => false,
     };
     if failed {
@@ -102,12 +102,12 @@ pub(super) async fn end_with_the_disk(inner: Arc<Inner>) {
 
 /// Logs once when the disk stalls and once when it recovers. A leader whose disk makes no progress
 /// for one lease period stops sending (`network.rs`), so another node takes over.
-pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
+pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let patience_ms = inner.config.timing.lease_ms;
     let mut hung_ms = 0;
     loop {
-        let busy_ms = inner.log.disk().busy_ms(Mono::now());
+        let busy_ms = inner.log.disk_progress().stalled_ms(Mono::now());
         if busy_ms > patience_ms && hung_ms == 0 {
             tracing::error!(
                 "a disk write in {} has been stalled for {busy_ms} ms: until it completes, this \
@@ -130,35 +130,35 @@ pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
 
 /// On the leader, reconciles Raft's voters with the members. On every node, passes member changes
 /// to the transport.
-pub(super) async fn keep_members(inner: Arc<Inner>) {
+pub(super) async fn reconcile_members(inner: Arc<Inner>) {
     let mut state = inner.machine.state();
     let mut leadership = inner.leadership.subscribe();
     let mut stop = inner.stop.subscribe();
     let mut known = state.borrow_and_update().members.clone();
     loop {
         let mut busy = false;
-        if leadership.borrow_and_update().mine && inner.two_node.open() {
-            let answers = |id| inner.answers(id);
-            let plan = membership::plan(inner.me, &known, &inner.metrics(), answers);
+        if leadership.borrow_and_update().mine && inner.two_node.is_raft_enabled() {
+            let answers = |id| inner.has_responded_recently(id);
+            let plan = membership::plan_step(inner.me, &known, &inner.metrics(), answers);
             if !known.is_empty()
                 && let Some(step) = plan
             {
                 busy = true;
                 tracing::info!("membership: {step:?}");
-                if step == membership::Step::HandOver {
+                if step == membership::MembershipStep::HandOver {
                     if let Err(e) = Arc::clone(&inner).step_down(None).await {
                         tracing::warn!("failed to hand over leadership: {e}");
                     }
-                } else if let Err(e) = membership::take(&inner.core(), step).await {
+                } else if let Err(e) = membership::execute_step(&inner.core(), step).await {
                     tracing::warn!("failed to change voters, will try again: {e}");
                 }
             }
-            busy |= inner.waits_for_voters(&known);
+            busy |= inner.has_pending_voter_change(&known);
         }
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
-            () = sleep(MEMBERS), if busy => {}
+            () = sleep(RECONCILE_INTERVAL), if busy => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
         let members = state.borrow_and_update().members.clone();
@@ -170,7 +170,7 @@ pub(super) async fn keep_members(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    pub(super) fn tell_members(&self) {
+    pub(super) fn update_transport_members(&self) {
         let members = self.state.borrow().members.clone();
         if !members.is_empty() {
             self.transport.members(&members);
@@ -181,34 +181,36 @@ impl Inner {
         self.core().metrics().borrow().current_term
     }
 
-    fn view(&self) -> View {
+    fn election_input(&self) -> ElectionInput {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
         let before = |id: &&NodeId| **id < self.me && metrics.current_leader != Some(**id);
-        View {
+        ElectionInput {
             leading: metrics.state == ServerState::Leader,
             voter: voters.contains(&self.me),
             alone: voters.len() == 1,
             rank: voters.iter().filter(before).count() as u64,
-            heard: Mono(self.heard.load(Ordering::Relaxed))
-                .max(self.promised(|to| to != self.me).unwrap_or_default()),
+            heard: Mono(self.heard.load(Ordering::Relaxed)).max(
+                self.last_pre_vote_grant(|to| to != self.me)
+                    .unwrap_or_default(),
+            ),
             resigned_until: Mono(self.resigned_until.load(Ordering::Relaxed)),
         }
     }
 
-    pub(super) fn promise(&self, to: NodeId) {
+    pub(super) fn record_pre_vote_grant(&self, to: NodeId) {
         *self.promised.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
 
     /// Returns when this node last granted a pre-vote, if the recipient matches `to`.
-    fn promised(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
+    fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
         let promised = *self.promised.lock().expect("no panic while held");
         promised.filter(|(id, _)| to(*id)).map(|(_, at)| at)
     }
 
     /// Returns when a majority last acknowledged this node, if it is the leader.
-    pub(super) fn acked(&self) -> Option<Mono> {
-        self.acked_in(&self.metrics())
+    pub(super) fn majority_ack_time(&self) -> Option<Mono> {
+        self.majority_ack_time_in(&self.metrics())
     }
 
     /// Returns a copy of the metrics. Borrowing a watch channel twice deadlocks behind a waiting
@@ -217,13 +219,13 @@ impl Inner {
         self.core().metrics().borrow().clone()
     }
 
-    fn acked_in(&self, metrics: &Metrics) -> Option<Mono> {
+    fn majority_ack_time_in(&self, metrics: &Metrics) -> Option<Mono> {
         if metrics.state != ServerState::Leader {
             return None;
         }
         let joint = metrics.membership_config.membership().get_joint_config();
         self.acks
-            .majority(self.me, metrics.current_term, joint, Mono::now())
+            .majority_ack_time(self.me, metrics.current_term, joint, Mono::now())
     }
 
     /// Publishes leadership to the rest of the daemon. This node counts as leader only once a
@@ -231,13 +233,13 @@ impl Inner {
     /// are then applied locally.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
-        let view = self.view_quiet(&metrics);
+        let view = self.is_leader_overdue(&metrics);
         let now = Leadership {
             term: Term(metrics.current_term),
             leader: metrics
                 .current_leader
-                .filter(|id| (*id == self.me || !view) && self.two_node.open()),
-            mine: self.two_node.open() && self.leads(&metrics),
+                .filter(|id| (*id == self.me || !view) && self.two_node.is_raft_enabled()),
+            mine: self.two_node.is_raft_enabled() && self.is_established_leader(&metrics),
         };
         self.leadership.send_if_modified(|old| {
             let changed = *old != now;
@@ -247,14 +249,14 @@ impl Inner {
     }
 
     /// Returns whether no leader has been heard for much longer than the election timeout.
-    fn view_quiet(&self, metrics: &Metrics) -> bool {
+    fn is_leader_overdue(&self, metrics: &Metrics) -> bool {
         let timing = self.config.timing;
         let heard = Mono(self.heard.load(Ordering::Relaxed));
         let voters = metrics.membership_config.membership().voter_ids().count() as u64;
         Mono::now().since(heard) > timing.election_ms + (voters + 2) * timing.stagger_ms
     }
 
-    fn leads(&self, metrics: &Metrics) -> bool {
+    fn is_established_leader(&self, metrics: &Metrics) -> bool {
         let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
         let timing = self.config.timing;
         let patience = timing.lease_ms + 2 * timing.election_ms;
@@ -263,31 +265,34 @@ impl Inner {
             && metrics.current_leader == Some(self.me)
             && metrics.running_state.is_ok()
             && own_term
-            && self.acked_in(metrics).is_some_and(heard)
+            && self.majority_ack_time_in(metrics).is_some_and(heard)
             && Mono::now() >= Mono(self.resigned_until.load(Ordering::Relaxed))
     }
 
     /// Returns whether the voting members differ from Raft's current voters.
-    fn waits_for_voters(&self, members: &std::collections::BTreeMap<NodeId, Member>) -> bool {
+    fn has_pending_voter_change(
+        &self,
+        members: &std::collections::BTreeMap<NodeId, Member>,
+    ) -> bool {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
         let wanted = members.values().filter(|member| member.role.votes());
         wanted.map(|member| member.id).collect::<BTreeSet<_>>() != voters
     }
 
-    async fn stand(&self) {
+    async fn campaign(&self) {
         tracing::info!("node {} is starting an election", self.me);
-        self.promise(self.me);
+        self.record_pre_vote_grant(self.me);
         if let Err(e) = self.core().trigger().elect().await {
             tracing::warn!("failed to start an election: {e}");
         }
     }
 
     /// Runs a pre-vote. Returns true once a majority, including this node, would vote for it.
-    async fn agreed(&self) -> bool {
+    async fn run_pre_vote(&self) -> bool {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
-        let question = WouldVote {
+        let question = PreVoteRequest {
             term: metrics.current_term,
             last: self.log.last(),
         };
@@ -301,10 +306,10 @@ impl Inner {
                 .all(|voters| voters.intersection(agreed).count() > voters.len() / 2)
         };
         for id in membership.voter_ids().filter(|id| *id != self.me) {
-            let (transport, form) = (Arc::clone(&self.transport), self.log.form());
+            let (transport, form) = (Arc::clone(&self.transport), self.log.encoding());
             let message = Message::WouldVote(question.clone());
             answers.spawn(async move {
-                let asked = ask(transport.as_ref(), form, id, &message, &[]);
+                let asked = send_request(transport.as_ref(), form, id, &message, &[]);
                 let yes = matches!(timeout(wait, asked).await, Ok(Ok(Reply::WouldVote(true))));
                 (id, yes)
             });
@@ -324,36 +329,36 @@ impl Inner {
         false
     }
 
-    pub(super) fn would_vote(&self, from: NodeId, question: &WouldVote) -> bool {
+    pub(super) fn handle_pre_vote(&self, from: NodeId, question: &PreVoteRequest) -> bool {
         let place = |id: super::type_config::LogId| (term_of(&id), id.index);
         let theirs = question.last.map_or((0, 0), place);
         let mine = self.log.last().map_or((0, 0), place);
         let (timing, now) = (self.config.timing, Mono::now());
-        let promised = self.promised(|to| to != from);
-        let yes = would_vote(
+        let promised = self.last_pre_vote_grant(|to| to != from);
+        let yes = should_grant_pre_vote(
             &timing,
             now,
-            self.view(),
-            self.acked(),
+            self.election_input(),
+            self.majority_ack_time(),
             promised,
             theirs,
             mine,
         );
         if yes {
-            self.promise(from);
+            self.record_pre_vote_grant(from);
         }
         yes
     }
 
     /// Handles a leadership transfer to this node. The old leader has stopped sending heartbeats.
-    pub(super) async fn take_over(&self) {
+    pub(super) async fn accept_leadership_transfer(&self) {
         let timing = self.config.timing;
         let heard = Mono(self.heard.load(Ordering::Relaxed));
         // No node votes for another candidate before the old leader's lease expires.
         sleep(heard.plus(timing.lease_ms + 10).wait_from(Mono::now())).await;
         for _ in 0..10 {
-            if self.agreed().await {
-                self.stand().await;
+            if self.run_pre_vote().await {
+                self.campaign().await;
                 return;
             }
             sleep(Duration::from_millis(timing.heartbeat_ms / 2)).await;
@@ -374,12 +379,12 @@ impl Inner {
                 .successor(&metrics)
                 .ok_or_else(|| Error::Refused("there is no other voter to hand over to".into()))?,
         };
-        let resigned = Mono::now().plus(RESIGN_MS);
+        let resigned = Mono::now().plus(TRANSFER_TIMEOUT_MS);
         self.resigned_until.store(resigned.0, Ordering::Relaxed);
         self.publish_leadership();
-        let asked = ask(
+        let asked = send_request(
             self.transport.as_ref(),
-            self.log.form(),
+            self.log.encoding(),
             to,
             &Message::TakeOver,
             &[],
@@ -394,14 +399,14 @@ impl Inner {
         let wait = metrics.wait_for(|now| {
             now.state != ServerState::Leader && now.current_leader.is_some_and(|id| id != me)
         });
-        let deadline = Instant::now() + Duration::from_millis(RESIGN_MS);
+        let deadline = Instant::now() + Duration::from_millis(TRANSFER_TIMEOUT_MS);
         let done = matches!(tokio::time::timeout_at(deadline, wait).await, Ok(Ok(_)));
         self.resigned_until.store(0, Ordering::Relaxed);
         if done {
             Ok(())
         } else {
             Err(Error::Refused(format!(
-                "node {to} did not take over within {RESIGN_MS} ms"
+                "node {to} did not take over within {TRANSFER_TIMEOUT_MS} ms"
             )))
         }
     }
@@ -414,7 +419,10 @@ impl Inner {
         let (now, lease_ms) = (Mono::now(), self.config.timing.lease_ms);
         let others = voters.last()?.iter().copied().filter(|id| *id != self.me);
         others.max_by_key(|id| {
-            let responds = self.acks.of(*id).is_some_and(|at| now.since(at) < lease_ms);
+            let responds = self
+                .acks
+                .last_ack(*id)
+                .is_some_and(|at| now.since(at) < lease_ms);
             let stays = members.get(id).is_some_and(|member| member.role.votes());
             let matched = replication.get(id).copied().flatten();
             (responds, stays, matched.map(|at| at.index))
@@ -422,7 +430,7 @@ impl Inner {
     }
 
     /// Bootstraps a new cluster with its first write.
-    async fn found(self: Arc<Self>) {
+    async fn bootstrap(self: Arc<Self>) {
         let config = &self.config;
         let change = ClusterChange::Found {
             name: config.cluster_name.clone(),
@@ -436,7 +444,7 @@ impl Inner {
             },
             now_s: clock::wall_s(),
         };
-        let (client, seq) = self.next_write();
+        let (client, seq) = self.next_write_id();
         let write = ClientWrite::cluster(client, seq, change);
         let _ = self.submit(write, 0).await;
     }

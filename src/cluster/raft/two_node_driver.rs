@@ -9,28 +9,29 @@ use std::time::Duration;
 use openraft::EmptyNode;
 use tokio::sync::mpsc;
 
-use super::handle::{Inner, Raft, core_config};
-use super::network::{Message, Reply, ask};
+use super::handle::{Inner, Raft, openraft_config};
+use super::network::{Message, Reply, send_request};
 use super::store::Write;
 use super::two_node::{
-    Effect, Event, Hello, Machine, Phase, Picture, Place, Proof, Record, Says, Seat,
+    Effect, Event, Hello, LogPosition, Machine, PeerDownProof, Phase, ReportedState, TwoNodeRecord,
+    TwoNodeStatus, VotingStatus,
 };
-use super::type_config::{Core, term_of};
+use super::type_config::{RaftInstance, term_of};
 use super::types::{Error, Member, MemberRole, Transport, TransportError};
 use crate::clock::{self, Mono};
 use crate::terms::NodeId;
 
 /// Delay before retrying a failed fencing attempt.
-const AGAIN_MS: u64 = 5_000;
+const FENCING_RETRY_DELAY_MS: u64 = 5_000;
 /// How long the peer may be unresponsive before it is fenced, until [`Raft::set_loss_timeout`] is
 /// called.
-const LOSS_TIMEOUT_MS: u64 = 5_000;
+const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
-const FRESH_MS: u64 = 1_000;
+const RECENT_RESPONSE_MS: u64 = 1_000;
 
 /// A request from this module to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Want {
+pub enum TwoNodeRequest {
     /// Fence the peer, and report the result to [`Raft::peer_fenced`].
     Fence {
         /// Number of the fencing attempt.
@@ -44,7 +45,7 @@ pub enum Want {
 
 /// A loss of the peer, since this daemon started, after which this node continued alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Loss {
+pub struct PeerLoss {
     /// Sequence number of the loss.
     pub number: u64,
     /// The dead peer.
@@ -55,35 +56,35 @@ pub struct Loss {
 
 /// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
-    inside: Mutex<Inside>,
+    inside: Mutex<TwoNodeState>,
     gate: Arc<AtomicBool>,
     /// When the peer last responded to a request.
     answered: AtomicU64,
     /// How long the peer may be unresponsive before it is fenced.
     loss_timeout_ms: AtomicU64,
     effects: mpsc::UnboundedSender<Effect>,
-    wants: mpsc::UnboundedSender<Want>,
-    wanted: Mutex<Option<mpsc::UnboundedReceiver<Want>>>,
+    wants: mpsc::UnboundedSender<TwoNodeRequest>,
+    wanted: Mutex<Option<mpsc::UnboundedReceiver<TwoNodeRequest>>>,
 }
 
-struct Inside {
+struct TwoNodeState {
     machine: Machine,
     peer: Option<NodeId>,
     /// The peer and mode that have been persisted, and so are known after a crash.
     noted: (Option<NodeId>, bool),
     /// This node's voting status according to the log, whether or not two-node mode is on.
-    seat: (Seat, Place),
+    seat: (VotingStatus, LogPosition),
     peers_term: u64,
     /// Whether the peer was the leader when it was last heard.
     led: bool,
     failed: Option<(Mono, String)>,
-    proof: Option<Proof>,
+    proof: Option<PeerDownProof>,
     /// Number of proofs written so far.
     losses: u64,
 }
 
 impl TwoNode {
-    pub(super) fn new(record: Option<Record>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
+    pub(super) fn new(record: Option<TwoNodeRecord>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
         if let Some(record) = record.filter(|record| !record.alone) {
             tracing::warn!(
                 "ignoring the stored proof that node {} was down ({}): this node stopped before \
@@ -94,11 +95,11 @@ impl TwoNode {
         }
         let (effects, todo) = mpsc::unbounded_channel();
         let (wants, wanted) = mpsc::unbounded_channel();
-        let inside = Inside {
+        let inside = TwoNodeState {
             machine: Machine::new(rand::random()),
             peer: None,
             noted: (None, false),
-            seat: (Seat::Other, Place::default()),
+            seat: (VotingStatus::Other, LogPosition::default()),
             peers_term: 0,
             led: false,
             failed: None,
@@ -109,7 +110,7 @@ impl TwoNode {
             inside: Mutex::new(inside),
             gate: Arc::new(AtomicBool::new(true)),
             answered: AtomicU64::new(Mono::now().0),
-            loss_timeout_ms: AtomicU64::new(LOSS_TIMEOUT_MS),
+            loss_timeout_ms: AtomicU64::new(INITIAL_LOSS_TIMEOUT_MS),
             effects,
             wants,
             wanted: Mutex::new(Some(wanted)),
@@ -118,33 +119,34 @@ impl TwoNode {
     }
 
     /// Returns whether Raft may send messages, campaign and lead.
-    pub(super) fn open(&self) -> bool {
+    pub(super) fn is_raft_enabled(&self) -> bool {
         self.gate.load(Ordering::SeqCst)
     }
 
     /// Returns the phase of the state machine.
     pub(super) fn phase(&self) -> Phase {
-        self.inside().machine.phase()
+        self.lock_state().machine.phase()
     }
 
     /// Returns a transport that blocks all Raft traffic while the gate is closed.
-    pub(super) fn gated(&self, wire: &Arc<dyn Transport>) -> Gated {
-        Gated {
+    pub(super) fn gated_transport(&self, wire: &Arc<dyn Transport>) -> GatedTransport {
+        GatedTransport {
             wire: Arc::clone(wire),
             gate: Arc::clone(&self.gate),
         }
     }
 
-    fn inside(&self) -> MutexGuard<'_, Inside> {
+    fn lock_state(&self) -> MutexGuard<'_, TwoNodeState> {
         self.inside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Steps the state machine, and updates the gate before the lock is released.
-    fn step(&self, inside: &mut Inside, event: Event) -> Result<(), String> {
+    fn step(&self, inside: &mut TwoNodeState, event: Event) -> Result<(), String> {
         let before = inside.machine.phase();
         let mut effects = Vec::new();
         let result = inside.machine.step(event, &mut effects);
-        self.gate.store(inside.machine.open(), Ordering::SeqCst);
+        self.gate
+            .store(inside.machine.is_raft_enabled(), Ordering::SeqCst);
         let now = inside.machine.phase();
         if now != before {
             tracing::info!("two nodes: {before:?} -> {now:?}");
@@ -160,14 +162,14 @@ impl TwoNode {
     }
 }
 
-/// See [`TwoNode::gated`].
-pub(super) struct Gated {
+/// See [`TwoNode::gated_transport`].
+pub(super) struct GatedTransport {
     wire: Arc<dyn Transport>,
     gate: Arc<AtomicBool>,
 }
 
 #[async_trait::async_trait]
-impl Transport for Gated {
+impl Transport for GatedTransport {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
         let shut = || TransportError::Unreachable {
             to,
@@ -194,7 +196,7 @@ impl Transport for Gated {
 
 impl Raft {
     /// Returns the receiver of this module's requests to the daemon. Can be taken only once.
-    pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<Want>> {
+    pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<TwoNodeRequest>> {
         let wanted = &self.inner.two_node.wanted;
         wanted.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
@@ -207,22 +209,26 @@ impl Raft {
         two_node.loss_timeout_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Returns the number of the pending [`Want::Fence`] if the same incarnation of the peer answers
+    /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the same incarnation of the peer answers
     /// again. If the request can still be cancelled, report it to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
-        self.inner.two_node.inside().machine.withdrawable()
+        self.inner
+            .two_node
+            .lock_state()
+            .machine
+            .withdrawable_request()
     }
 
     /// Reports the result of fencing the peer: who fenced it, or why success is not certain.
     /// `human` is true for a manual confirmation.
     pub fn peer_fenced(&self, number: u64, result: Result<String, String>, human: bool) {
         let proof = |by| match human {
-            true => Proof::Human(by),
-            false => Proof::Device(by),
+            true => PeerDownProof::Human(by),
+            false => PeerDownProof::Device(by),
         };
         let result = result.map(proof);
         let two_node = &self.inner.two_node;
-        let mut inside = two_node.inside();
+        let mut inside = two_node.lock_state();
         inside.failed = result.as_ref().err().map(|why| (Mono::now(), why.clone()));
         // This event is never rejected.
         let _ = two_node.step(&mut inside, Event::Fenced { number, result });
@@ -234,7 +240,7 @@ impl Raft {
     /// Why the confirmation does not apply, and what to do instead.
     pub fn peer_is_off(&self, peer: NodeId, who: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
-        let mut inside = two_node.inside();
+        let mut inside = two_node.lock_state();
         if inside.peer != Some(peer) {
             return Err(
                 "manual confirmation applies only to a cluster of two voters in two-node mode"
@@ -249,7 +255,7 @@ impl Raft {
     pub async fn leave(&self) {
         let inner = &self.inner;
         let peer = {
-            let mut inside = inner.two_node.inside();
+            let mut inside = inner.two_node.lock_state();
             let _ = inner.two_node.step(&mut inside, Event::Leave);
             match inside.machine.phase() {
                 Phase::Leaving => inside.peer,
@@ -257,17 +263,17 @@ impl Raft {
             }
         };
         if let Some(peer) = peer {
-            let _ = tokio::time::timeout(Duration::from_secs(1), inner.say_hello(peer)).await;
+            let _ = tokio::time::timeout(Duration::from_secs(1), inner.send_hello(peer)).await;
         }
     }
 
     /// Returns the two-node status, or `None` if two-node mode is off.
-    pub fn two_node(&self) -> Option<Picture> {
+    pub fn two_node(&self) -> Option<TwoNodeStatus> {
         let two_node = &self.inner.two_node;
-        let inside = two_node.inside();
+        let inside = two_node.lock_state();
         let phase = inside.machine.phase();
         let answered = Mono(two_node.answered.load(Ordering::Relaxed));
-        (phase != Phase::Off).then(|| Picture {
+        (phase != Phase::Off).then(|| TwoNodeStatus {
             phase,
             peer: inside.peer.unwrap_or(self.inner.me),
             silent_ms: Mono::now().since(answered),
@@ -278,15 +284,15 @@ impl Raft {
 
     /// Returns the lost peer and the proof of its death while this node is alone. Returns `None`
     /// once a new incarnation of the peer is heard.
-    pub fn lost_peer(&self) -> Option<Loss> {
-        let inside = self.inner.two_node.inside();
+    pub fn lost_peer(&self) -> Option<PeerLoss> {
+        let inside = self.inner.two_node.lock_state();
         let proof = inside.proof.as_ref()?;
         let alone = inside.machine.phase() == Phase::Alone;
         alone.then_some(())?;
-        Some(Loss {
+        Some(PeerLoss {
             number: inside.losses,
             peer: inside.peer?,
-            by: proof.by().to_owned(),
+            by: proof.actor().to_owned(),
         })
     }
 }
@@ -309,37 +315,37 @@ pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Eff
             _ = stop.wait_for(|stop| *stop) => return,
         };
         if let Some(effect) = effect {
-            inner.carry_out(effect).await;
+            inner.perform_effect(effect).await;
             continue;
         }
         let now = Mono::now();
         // A stalled loop could not hear the peer, so that time does not count toward the loss
         // timeout.
         let gap_ms = now.since(std::mem::replace(&mut last, now));
-        let stalled_ms = if gap_ms > inner.min_silence_ms() / 2 {
+        let stalled_ms = if gap_ms > inner.min_peer_timeout_ms() / 2 {
             gap_ms
         } else {
             0
         };
-        inner.look(now, stalled_ms, &asking);
+        inner.poll_peer(now, stalled_ms, &asking);
     }
 }
 
 impl Inner {
     /// Returns how long the peer may be unresponsive.
-    fn silence_ms(&self) -> u64 {
+    fn peer_timeout_ms(&self) -> u64 {
         let configured = self.two_node.loss_timeout_ms.load(Ordering::Relaxed);
-        configured.max(self.min_silence_ms())
+        configured.max(self.min_peer_timeout_ms())
     }
 
     /// The shortest silence that cannot be explained by Raft's own timers.
-    fn min_silence_ms(&self) -> u64 {
+    fn min_peer_timeout_ms(&self) -> u64 {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }
 
     /// Derives this node's voting status from the log, and passes any change to the state machine.
-    pub(super) fn reseat(&self) {
-        if self.cores.number() % 2 == 1 {
+    pub(super) fn update_voting_status(&self) {
+        if self.cores.generation() % 2 == 1 {
             return;
         }
         let metrics = self.metrics();
@@ -353,28 +359,32 @@ impl Inner {
             _ => None,
         };
         let stored = &metrics.membership_config;
-        let place = stored.log_id().map_or(Place::default(), |id| Place {
-            term: term_of(&id),
-            index: id.index,
-        });
+        let place = stored
+            .log_id()
+            .map_or(LogPosition::default(), |id| LogPosition {
+                term: term_of(&id),
+                index: id.index,
+            });
         let voters: BTreeSet<NodeId> = stored.membership().voter_ids().collect();
         if voters.is_empty() {
             return; // A newly started openraft instance has no metrics yet.
         }
         let seat = match peer {
-            None => Seat::Other,
-            Some(peer) if voters.iter().any(|id| *id != self.me && *id != peer) => Seat::Other,
+            None => VotingStatus::Other,
+            Some(peer) if voters.iter().any(|id| *id != self.me && *id != peer) => {
+                VotingStatus::Other
+            }
             Some(peer) => match (voters.contains(&self.me), voters.contains(&peer)) {
-                (true, true) => Seat::Both,
-                (true, false) => Seat::Sole,
-                (false, true) => Seat::Outside,
-                (false, false) => Seat::Other,
+                (true, true) => VotingStatus::Both,
+                (true, false) => VotingStatus::Sole,
+                (false, true) => VotingStatus::Outside,
+                (false, false) => VotingStatus::Other,
             },
         };
-        let mut inside = self.two_node.inside();
+        let mut inside = self.two_node.lock_state();
         let now = match state.two_node {
             true => (seat, place),
-            false => (Seat::Other, place),
+            false => (VotingStatus::Other, place),
         };
         let known = (inside.seat, inside.machine.phase() == Phase::Off);
         inside.peer = peer;
@@ -384,7 +394,7 @@ impl Inner {
             self.store.write(Write::Committed, Box::new(|_| {}));
         }
         inside.seat = (seat, place);
-        if known == ((seat, place), now.0 == Seat::Other) {
+        if known == ((seat, place), now.0 == VotingStatus::Other) {
             return;
         }
         // This event is never rejected.
@@ -393,31 +403,31 @@ impl Inner {
 
     /// Returns whether this node responded recently. An unresponsive peer is not made a voter,
     /// since every write would then wait for it.
-    pub(super) fn answers(&self, id: NodeId) -> bool {
-        let inside = self.two_node.inside();
+    pub(super) fn has_responded_recently(&self, id: NodeId) -> bool {
+        let inside = self.two_node.lock_state();
         let answered = Mono(self.two_node.answered.load(Ordering::Relaxed));
         inside.machine.phase() == Phase::Off
             || inside.peer != Some(id)
-            || Mono::now().since(answered) < FRESH_MS
+            || Mono::now().since(answered) < RECENT_RESPONSE_MS
     }
 
-    fn mine(&self, inside: &Inside) -> Hello {
+    fn own_hello(&self, inside: &TwoNodeState) -> Hello {
         let term = self.log.highest_term().load(Ordering::SeqCst);
         let hello = inside.machine.hello(term);
-        let written = self.log.disk().durable() >= Some(inside.seat.1.index);
+        let written = self.log.disk_progress().durable_index() >= Some(inside.seat.1.index);
         if inside.machine.phase() != Phase::Off {
             return match written {
                 true => hello,
-                false => hello.unwritten(),
+                false => hello.before_durable(),
             };
         }
         // The peer may learn that two-node mode is on before this node does.
         let (seat, place) = inside.seat;
         let says = match seat {
-            Seat::Other => Says::Other,
-            Seat::Both => Says::Both,
-            Seat::Sole => Says::Sole,
-            Seat::Outside => Says::Outside,
+            VotingStatus::Other => ReportedState::Other,
+            VotingStatus::Both => ReportedState::Both,
+            VotingStatus::Sole => ReportedState::Sole,
+            VotingStatus::Outside => ReportedState::Outside,
         };
         Hello {
             says,
@@ -427,46 +437,46 @@ impl Inner {
     }
 
     /// Handles the peer's request for this node's state.
-    pub(super) fn asked(&self, from: NodeId, hello: Hello) -> Reply {
-        self.reseat();
-        let mut inside = self.two_node.inside();
+    pub(super) fn handle_hello(&self, from: NodeId, hello: Hello) -> Reply {
+        self.update_voting_status();
+        let mut inside = self.two_node.lock_state();
         if inside.peer == Some(from) {
-            self.note(&mut inside, Event::Asked(hello), hello);
+            self.record_peer_hello(&mut inside, Event::Asked(hello), hello);
         }
-        Reply::Hello(self.mine(&inside))
+        Reply::Hello(self.own_hello(&inside))
     }
 
-    fn note(&self, inside: &mut Inside, event: Event, hello: Hello) {
+    fn record_peer_hello(&self, inside: &mut TwoNodeState, event: Event, hello: Hello) {
         inside.peers_term = inside.peers_term.max(hello.term);
-        let dead = inside.machine.peer_life();
+        let dead = inside.machine.peer_incarnation();
         let _ = self.two_node.step(inside, event);
-        if inside.machine.phase() == Phase::Alone && inside.machine.peer_life() != dead {
+        if inside.machine.phase() == Phase::Alone && inside.machine.peer_incarnation() != dead {
             inside.proof = None;
         }
     }
 
     /// Requests the peer's state. Returns false if there is no response.
-    async fn say_hello(&self, peer: NodeId) -> bool {
-        let question = self.mine(&self.two_node.inside());
+    async fn send_hello(&self, peer: NodeId) -> bool {
+        let question = self.own_hello(&self.two_node.lock_state());
         let message = Message::Hello(question);
         let Ok(Reply::Hello(hello)) =
-            ask(self.wire.as_ref(), self.log.form(), peer, &message, &[]).await
+            send_request(self.wire.as_ref(), self.log.encoding(), peer, &message, &[]).await
         else {
             return false;
         };
-        self.reseat();
-        let mut inside = self.two_node.inside();
+        self.update_voting_status();
+        let mut inside = self.two_node.lock_state();
         self.two_node
             .answered
             .fetch_max(Mono::now().0, Ordering::Relaxed);
-        self.note(&mut inside, Event::Answered(hello), hello);
+        self.record_peer_hello(&mut inside, Event::Answered(hello), hello);
         true
     }
 
     /// Polls the peer and checks the loss timeout.
-    fn look(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
-        self.reseat();
-        let mut inside = self.two_node.inside();
+    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
+        self.update_voting_status();
+        let mut inside = self.two_node.lock_state();
         let (Some(peer), false) = (inside.peer, inside.machine.phase() == Phase::Off) else {
             return;
         };
@@ -475,14 +485,14 @@ impl Inner {
             tokio::spawn(async move {
                 let limit = Duration::from_millis(inner.config.timing.lease_ms);
                 // Ignore failures: the loss timeout is measured from the last response.
-                let _ = tokio::time::timeout(limit, inner.say_hello(peer)).await;
+                let _ = tokio::time::timeout(limit, inner.send_hello(peer)).await;
                 asking.store(false, Ordering::Release);
             });
         }
         let metrics = self.metrics();
         let heard = [
             Some(Mono(self.two_node.answered.load(Ordering::Relaxed))),
-            self.acks.of(peer),
+            self.acks.last_ack(peer),
             (metrics.current_leader == Some(peer))
                 .then(|| Mono(self.heard.load(Ordering::Relaxed))),
         ];
@@ -491,36 +501,42 @@ impl Inner {
             heard = heard.plus(stalled_ms).min(now);
             self.two_node.answered.fetch_max(heard.0, Ordering::Relaxed);
         }
-        if now.since(heard) < self.silence_ms() {
+        if now.since(heard) < self.peer_timeout_ms() {
             inside.led = metrics.current_leader == Some(peer);
             if inside.machine.phase() == Phase::Together {
                 inside.failed = None;
             }
             return;
         }
-        let waits = inside.failed.as_ref().map(|(at, _)| at.plus(AGAIN_MS));
+        let waits = inside
+            .failed
+            .as_ref()
+            .map(|(at, _)| at.plus(FENCING_RETRY_DELAY_MS));
         if waits.is_none_or(|until| now >= until) {
             let _ = self.two_node.step(&mut inside, Event::Silent);
         }
     }
 
-    async fn carry_out(self: &Arc<Self>, effect: Effect) {
+    async fn perform_effect(self: &Arc<Self>, effect: Effect) {
         match effect {
             Effect::Say(text) => tracing::warn!("two nodes: {text}"),
             Effect::Fence(number) => {
                 let (peer, led) = {
-                    let inside = self.two_node.inside();
+                    let inside = self.two_node.lock_state();
                     (inside.peer, inside.led)
                 };
                 let Some(peer) = peer else { return };
                 tracing::warn!("node {peer} is not responding; requesting fencing");
-                let _ = self.two_node.wants.send(Want::Fence { number, peer, led });
+                let _ = self
+                    .two_node
+                    .wants
+                    .send(TwoNodeRequest::Fence { number, peer, led });
             }
             Effect::WriteProof(proof) => {
-                let record = self.record(&proof, false);
+                let record = self.build_two_node_record(&proof, false);
                 match self.store.write_wait(Write::Proof(record)).await {
                     Ok(()) => {
-                        let mut inside = self.two_node.inside();
+                        let mut inside = self.two_node.lock_state();
                         inside.proof = Some(proof);
                         inside.losses += 1;
                         let _ = self.two_node.step(&mut inside, Event::ProofWritten);
@@ -531,17 +547,17 @@ impl Inner {
                 }
             }
             Effect::GoOnAlone => {
-                if let Err(e) = self.go_on_alone().await {
+                if let Err(e) = self.continue_alone().await {
                     tracing::error!("failed to continue as the sole voter: {e}");
-                    self.cores.end(None);
+                    self.cores.finish_restart(None);
                 }
             }
         }
     }
 
-    fn record(&self, proof: &Proof, alone: bool) -> Record {
-        Record {
-            peer: self.two_node.inside().peer.unwrap_or(self.me),
+    fn build_two_node_record(&self, proof: &PeerDownProof, alone: bool) -> TwoNodeRecord {
+        TwoNodeRecord {
+            peer: self.two_node.lock_state().peer.unwrap_or(self.me),
             proof: proof.clone(),
             at_s: clock::wall_s(),
             alone,
@@ -549,15 +565,15 @@ impl Inner {
     }
 
     /// Stops openraft, persists the decision to continue alone, and restarts openraft.
-    async fn go_on_alone(self: &Arc<Self>) -> Result<(), Error> {
+    async fn continue_alone(self: &Arc<Self>) -> Result<(), Error> {
         let (peers_term, proof) = {
-            let inside = self.two_node.inside();
+            let inside = self.two_node.lock_state();
             (inside.peers_term, inside.proof.clone())
         };
         let Some(proof) = proof else {
             return Err(Error::Refused("no proof that the peer is down".into()));
         };
-        self.cores.begin();
+        self.cores.begin_restart();
         let old = self.core();
         if let Err(e) = old.shutdown().await {
             tracing::warn!("raft did not stop cleanly: {e}");
@@ -572,17 +588,17 @@ impl Inner {
             .map(|(id, node)| (*id, node.clone()))
             .collect();
         let membership = openraft::Membership::new(vec![BTreeSet::from([self.me])], nodes);
-        let record = self.record(&proof, true);
+        let record = self.build_two_node_record(&proof, true);
         let place = self
             .log
-            .go_on_alone(membership, self.me, peers_term, record)
+            .force_sole_voter(membership, self.me, peers_term, record)
             .await?;
-        let core = Core::new(
+        let core = RaftInstance::new(
             self.me,
-            Arc::new(core_config(&self.config)?),
+            Arc::new(openraft_config(&self.config)?),
             self.lines.clone(),
             self.log.clone(),
-            self.machine.renewed(),
+            self.machine.clone_for_restart(),
         )
         .await
         .map_err(|e| Error::Stopped(e.to_string()))?;
@@ -591,8 +607,8 @@ impl Inner {
             place.index,
             term_of(&place)
         );
-        self.cores.end(Some(core));
-        self.reseat();
+        self.cores.finish_restart(Some(core));
+        self.update_voting_status();
         Ok(())
     }
 }

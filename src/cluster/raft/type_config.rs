@@ -5,7 +5,7 @@ use std::io::Cursor;
 use openraft::EmptyNode;
 use serde::{Deserialize, Serialize};
 
-use super::types::{Answer, Body, ClientWrite, ClusterChange, Level};
+use super::types::{ClientWrite, ClusterChange, Level, WriteBody, WriteResponse};
 use crate::terms::NodeId;
 
 /// Payload of one log entry: the writes that were queued when the leader proposed it.
@@ -15,9 +15,9 @@ pub(crate) struct Request(pub(crate) Vec<ClientWrite>);
 impl Request {
     /// Returns the level to which this entry raises the cluster, if this release does not support
     /// it.
-    pub(crate) fn beyond_us(&self) -> Option<Level> {
+    pub(crate) fn unsupported_level(&self) -> Option<Level> {
         self.0.iter().find_map(|write| match &write.body {
-            Body::Cluster(ClusterChange::Raise { level, .. }) => {
+            WriteBody::Cluster(ClusterChange::Raise { level, .. }) => {
                 Some(*level).filter(|level| *level > Level::OURS)
             }
             _ => None,
@@ -27,7 +27,7 @@ impl Request {
 
 /// The responses to an entry's writes, in the same order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Response(pub(crate) Vec<Answer>);
+pub(crate) struct Response(pub(crate) Vec<WriteResponse>);
 
 openraft::declare_raft_types!(
     pub(crate) TypeConfig:
@@ -47,7 +47,7 @@ pub(crate) type Membership = openraft::Membership<NodeId, EmptyNode>;
 pub(crate) type StoredMembership = openraft::StoredMembership<NodeId, EmptyNode>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<NodeId, EmptyNode>;
 pub(crate) type Metrics = openraft::RaftMetrics<NodeId, EmptyNode>;
-pub(crate) type Core = openraft::Raft<TypeConfig>;
+pub(crate) type RaftInstance = openraft::Raft<TypeConfig>;
 
 /// Returns the term in which an entry was proposed.
 pub(crate) fn term_of(id: &LogId) -> u64 {
@@ -56,7 +56,7 @@ pub(crate) fn term_of(id: &LogId) -> u64 {
 
 /// For a membership entry, returns its index and whether each of its majorities needs a node other
 /// than the leader.
-pub(crate) fn seats(entry: &Entry) -> Option<(u64, bool)> {
+pub(crate) fn membership_needs_peers(entry: &Entry) -> Option<(u64, bool)> {
     let openraft::EntryPayload::Membership(membership) = &entry.payload else {
         return None;
     };

@@ -24,21 +24,21 @@ pub struct ClientWrite {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<Term>,
     /// The content of the write.
-    pub body: Body,
+    pub body: WriteBody,
 }
 
 impl ClientWrite {
     /// Creates a CIB write.
     pub fn cib(client: Uuid, seq: u64, command: Command) -> Self {
-        Self::new(client, seq, Body::Cib(Box::new(command)))
+        Self::new(client, seq, WriteBody::Cib(Box::new(command)))
     }
 
     /// Creates a cluster change.
     pub fn cluster(client: Uuid, seq: u64, change: ClusterChange) -> Self {
-        Self::new(client, seq, Body::Cluster(change))
+        Self::new(client, seq, WriteBody::Cluster(change))
     }
 
-    fn new(client: Uuid, seq: u64, body: Body) -> Self {
+    fn new(client: Uuid, seq: u64, body: WriteBody) -> Self {
         Self {
             client,
             seq,
@@ -58,7 +58,7 @@ impl ClientWrite {
 
 /// The content of a write.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Body {
+pub enum WriteBody {
     /// A CIB command.
     Cib(Box<Command>),
     /// A change to the cluster state outside the CIB.
@@ -174,7 +174,7 @@ pub enum ClusterChange {
 /// The response to a write. It is computed when the write is applied, so it is the same on every
 /// node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct WriteResponse {
     /// Log index of the write.
     pub index: u64,
     /// Whether the write was applied or rejected.

@@ -8,7 +8,7 @@ use crate::terms::NodeId;
 
 /// A member as seen by the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct ObservedMember {
     /// The member's id.
     pub id: NodeId,
     /// The member's role.
@@ -21,20 +21,20 @@ pub struct Seen {
 
 /// Returns the next role change, if any, to replace a voter that has been unresponsive for longer
 /// than `patience_ms`.
-pub fn spare(members: &[Seen], patience_ms: u64) -> Option<(NodeId, MemberRole)> {
-    let voters: Vec<&Seen> = members.iter().filter(|m| m.role.votes()).collect();
+pub fn spare(members: &[ObservedMember], patience_ms: u64) -> Option<(NodeId, MemberRole)> {
+    let voters: Vec<&ObservedMember> = members.iter().filter(|m| m.role.votes()).collect();
     // Two voters are handled by the two-node rules.
     if voters.len() < 3 {
         return None;
     }
-    let gone = |m: &&&Seen| m.silent_ms > patience_ms;
+    let gone = |m: &&&ObservedMember| m.silent_ms > patience_ms;
     let lost = voters.iter().filter(|m| m.role == MemberRole::Voter);
     let lost = lost.filter(gone).max_by_key(|m| (m.silent_ms, m.id))?;
     if voters.len().is_multiple_of(2) {
         return Some((lost.id, MemberRole::Learner));
     }
     let crowd = |domain: &Option<String>| {
-        let shares = |m: &&&Seen| domain.is_some() && m.domain == *domain && !gone(m);
+        let shares = |m: &&&ObservedMember| domain.is_some() && m.domain == *domain && !gone(m);
         voters.iter().filter(shares).count()
     };
     members
@@ -53,14 +53,14 @@ mod tests {
         let member = |word: &str| {
             let mut parts = word.split(':');
             let mut part = || parts.next().expect("four parts");
-            Seen {
+            ObservedMember {
                 id: part().parse().expect("a number"),
                 role: part().parse().expect("a role"),
                 domain: Some(part().to_owned()).filter(|d| d != "-"),
                 silent_ms: part().parse().expect("a number"),
             }
         };
-        let members: Vec<Seen> = text.split_whitespace().map(member).collect();
+        let members: Vec<ObservedMember> = text.split_whitespace().map(member).collect();
         spare(&members, 1_000).map(|(id, role)| (id.0, role))
     }
 

@@ -10,13 +10,13 @@
 //!   snapshot 100   is written with both, in one commit
 //! ```
 
-use super::store::{Done, Write};
+use super::store::{Write, WriteCallback};
 use super::type_config::LogId;
 use super::types::Error;
 
 /// Extent of the snapshot and log on disk, including all writes released so far.
 #[derive(Default)]
-pub(super) struct Order {
+pub(super) struct WriteSequencer {
     /// The last entry that the stored snapshot covers.
     snapshot: Option<LogId>,
     /// The last entry of the log.
@@ -24,12 +24,12 @@ pub(super) struct Order {
     /// Pending purge: the log is purged up to this entry once a snapshot covers it.
     cut: Option<LogId>,
     /// Writes that must wait for the pending purge.
-    waiting: Vec<(Write, Done)>,
+    waiting: Vec<(Write, WriteCallback)>,
     /// Set if the expected snapshot will not arrive.
     refused: Option<Error>,
 }
 
-impl Order {
+impl WriteSequencer {
     pub(super) fn new(snapshot: Option<LogId>, last: Option<u64>) -> Self {
         Self {
             snapshot,
@@ -40,7 +40,12 @@ impl Order {
 
     /// Appends the writes that may proceed to `now`, in order. A deferred write's `done` is called
     /// once it has been written.
-    pub(super) fn sort(&mut self, write: Write, done: Done, now: &mut Vec<(Write, Done)>) {
+    pub(super) fn submit(
+        &mut self,
+        write: Write,
+        done: WriteCallback,
+        now: &mut Vec<(Write, WriteCallback)>,
+    ) {
         match &write {
             Write::Snapshot(about, _) => {
                 // A snapshot that was being built must not replace a newer one received meanwhile.
@@ -51,16 +56,16 @@ impl Order {
                 self.snapshot = about.last_log_id;
                 self.refused = None;
                 now.push((write, done));
-                self.cut_if_covered(now);
+                self.purge_if_covered(now);
             }
             Write::Purge(upto) => {
                 // Recording the purge is all that openraft needs.
                 self.cut = self.cut.max(Some(*upto));
                 now.push((Write::Committed, done));
-                self.cut_if_covered(now);
+                self.purge_if_covered(now);
             }
             Write::Append(_) | Write::Truncate(_) | Write::Alone { .. } => {
-                self.log(write, done, now)
+                self.submit_log_write(write, done, now)
             }
             Write::Vote(_) | Write::Committed | Write::Proof(_) => {
                 now.push((write, done));
@@ -68,7 +73,7 @@ impl Order {
         }
     }
 
-    fn cut_if_covered(&mut self, now: &mut Vec<(Write, Done)>) {
+    fn purge_if_covered(&mut self, now: &mut Vec<(Write, WriteCallback)>) {
         let Some(upto) = self.cut.filter(|upto| Some(*upto) <= self.snapshot) else {
             return;
         };
@@ -76,11 +81,16 @@ impl Order {
         self.last = self.last.max(Some(upto.index));
         now.push((Write::Purge(upto), Box::new(|_| {})));
         for (write, done) in std::mem::take(&mut self.waiting) {
-            self.log(write, done, now);
+            self.submit_log_write(write, done, now);
         }
     }
 
-    fn log(&mut self, write: Write, done: Done, now: &mut Vec<(Write, Done)>) {
+    fn submit_log_write(
+        &mut self,
+        write: Write,
+        done: WriteCallback,
+        now: &mut Vec<(Write, WriteCallback)>,
+    ) {
         let (first, last) = match &write {
             Write::Append(entries) => {
                 let index = |entry: Option<&(u64, Vec<u8>)>| entry.map(|(index, _)| *index);
@@ -104,7 +114,7 @@ impl Order {
 
     /// Fails all deferred writes, because the snapshot will not arrive or the store is no longer
     /// writable.
-    pub(super) fn refuse(&mut self, error: &Error) {
+    pub(super) fn fail_deferred(&mut self, error: &Error) {
         for (_, done) in std::mem::take(&mut self.waiting) {
             done(Err(error.clone()));
         }
@@ -139,10 +149,10 @@ mod tests {
     }
 
     /// Describes the disk writes that this write releases.
-    fn sorted(order: &mut Order, write: Write) -> String {
+    fn sorted(order: &mut WriteSequencer, write: Write) -> String {
         let mut now = Vec::new();
-        order.sort(write, Box::new(|_| {}), &mut now);
-        let name = |(write, _): &(Write, Done)| match write {
+        order.submit(write, Box::new(|_| {}), &mut now);
+        let name = |(write, _): &(Write, WriteCallback)| match write {
             Write::Append(entries) => format!("add {}", entries[0].0),
             Write::Truncate(from) => format!("drop {from}"),
             Write::Purge(upto) => format!("cut {}", upto.index),
@@ -156,7 +166,7 @@ mod tests {
 
     #[test]
     fn log_is_purged_only_together_with_the_snapshot() {
-        let mut order = Order::new(Some(id(40)), Some(60));
+        let mut order = WriteSequencer::new(Some(id(40)), Some(60));
         assert_eq!(sorted(&mut order, Write::Purge(id(100))), "-");
         assert_eq!(sorted(&mut order, append(101)), "", "it would leave a gap");
         assert_eq!(sorted(&mut order, Write::Truncate(101)), "", "in order");
@@ -170,23 +180,23 @@ mod tests {
 
     #[test]
     fn older_snapshot_is_ignored() {
-        let mut order = Order::new(Some(id(40)), Some(60));
+        let mut order = WriteSequencer::new(Some(id(40)), Some(60));
         assert_eq!(sorted(&mut order, snapshot(30)), "-");
         assert_eq!(sorted(&mut order, snapshot(50)), "snapshot 50");
     }
 
     #[test]
     fn deferred_writes_fail_when_the_snapshot_is_rejected() {
-        let mut order = Order::new(None, Some(5));
+        let mut order = WriteSequencer::new(None, Some(5));
         sorted(&mut order, Write::Purge(id(100)));
         let heard = Arc::new(Mutex::new(Vec::new()));
-        let listen = || -> Done {
+        let listen = || -> WriteCallback {
             let heard = Arc::clone(&heard);
             Box::new(move |result| heard.lock().expect("ok").push(result.is_err()))
         };
-        order.sort(append(101), listen(), &mut Vec::new());
-        order.refuse(&Error::Stopped("refused".into()));
-        order.sort(append(102), listen(), &mut Vec::new());
+        order.submit(append(101), listen(), &mut Vec::new());
+        order.fail_deferred(&Error::Stopped("refused".into()));
+        order.submit(append(102), listen(), &mut Vec::new());
         assert_eq!(*heard.lock().expect("ok"), [true, true]);
         assert_eq!(
             sorted(&mut order, append(6)),

@@ -17,20 +17,20 @@ use tonic::transport::server::UdsConnectInfo;
 use tonic::transport::{Channel, Endpoint, Server, Uri};
 use tonic::{Request, Response, Status};
 
-use super::authorise::Grant;
-use super::impersonation::Behalf;
+use super::authorise::AccessGrant;
+use super::impersonation::ImpersonatedRequest;
 use super::wire::Frame;
 use super::wire::admin_client::AdminClient;
 use super::wire::admin_server::{Admin, AdminServer};
 use super::{
-    AdminAnswer, AdminRequest, AdminService, Caller, ChangeNotice, Error, Listening, MESSAGE_BYTES,
-    REQUEST_BYTES, convert,
+    AdminRequest, AdminResponse, AdminService, Caller, ChangeNotice, Error, ListenerHandle,
+    MAX_ADMIN_REQUEST_BYTES, MAX_MESSAGE_BYTES, convert,
 };
 use crate::process::nss;
 use crate::terms::CrmExit;
 
 /// Maximum number of concurrent requests per connection.
-const CONCURRENT: usize = 32;
+const MAX_CONCURRENT_REQUESTS: usize = 32;
 
 /// Listens on the socket. Any user may connect; each request is authorized separately.
 ///
@@ -40,23 +40,23 @@ pub async fn serve(
     socket: &Path,
     admin_group: &str,
     service: Arc<dyn AdminService>,
-) -> Result<Listening, Error> {
-    let listener = bind(socket).map_err(|e| super::node::disk("listen on", socket, &e))?;
+) -> Result<ListenerHandle, Error> {
+    let listener = bind(socket).map_err(|e| super::node::file_error("listen on", socket, &e))?;
     let (stop, mut stopped) = watch::channel(false);
-    let door = Door {
+    let door = AdminGrpcService {
         service,
         admin_group: admin_group.into(),
     };
     let door = AdminServer::new(door)
-        .max_decoding_message_size(REQUEST_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES);
+        .max_decoding_message_size(MAX_ADMIN_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     tokio::spawn(async move {
         let end = async move {
             // An error means that the listener was dropped, which also means stop.
             let _ = stopped.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .concurrency_limit_per_connection(CONCURRENT)
+            .concurrency_limit_per_connection(MAX_CONCURRENT_REQUESTS)
             .add_service(door)
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), end)
             .await;
@@ -64,7 +64,7 @@ pub async fn serve(
             tracing::error!("admin socket listener failed: {e}");
         }
     });
-    Ok(Listening::at(Vec::new(), stop))
+    Ok(ListenerHandle::with_addresses(Vec::new(), stop))
 }
 
 fn bind(socket: &Path) -> std::io::Result<UnixListener> {
@@ -86,41 +86,43 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
     Ok(listener)
 }
 
-struct Door {
+struct AdminGrpcService {
     service: Arc<dyn AdminService>,
     admin_group: String,
 }
 
-impl Door {
+impl AdminGrpcService {
     /// Authenticates the caller, decodes the request and authorizes it.
-    async fn enter(
+    async fn authorize_request(
         &self,
         request: &Request<Frame>,
-    ) -> Result<(Caller, Grant, AdminRequest), Refusal> {
+    ) -> Result<(Caller, AccessGrant, AdminRequest), AdminRejection> {
         let info = request.extensions().get::<UdsConnectInfo>();
         let peer = info.and_then(|info| info.peer_cred);
         let peer = peer.ok_or_else(|| {
-            Refusal::Status("cannot get the peer credentials of the client".into())
+            AdminRejection::Status("cannot get the peer credentials of the client".into())
         })?;
         let admin_group = self.admin_group.clone();
         let caller = tokio::task::spawn_blocking(move || {
             Caller::known(peer.uid(), Some(peer.gid()), &admin_group)
         });
         let caller = caller.await;
-        let mut caller = caller.map_err(|e| Refusal::Status(e.to_string()))?;
-        let mut wanted: AdminRequest =
-            convert::message(request.get_ref()).map_err(|e| Refusal::Status(e.message().into()))?;
-        if let Some(behalf) = Behalf::of(&wanted).map_err(Refusal::Status)? {
+        let mut caller = caller.map_err(|e| AdminRejection::Status(e.to_string()))?;
+        let mut wanted: AdminRequest = convert::decode_frame(request.get_ref())
+            .map_err(|e| AdminRejection::Status(e.message().into()))?;
+        if let Some(behalf) =
+            ImpersonatedRequest::decode(&wanted).map_err(AdminRejection::Status)?
+        {
             let (service, admin_group) = (Arc::clone(&self.service), self.admin_group.clone());
             // Looking up users and access tokens reads files.
             let looked_up = tokio::task::spawn_blocking(move || {
-                let holder = behalf.holder(&caller, &admin_group, service.as_ref());
+                let holder = behalf.resolve_caller(&caller, &admin_group, service.as_ref());
                 holder.map(|holder| (holder, behalf.request))
             });
             let holder = looked_up.await;
-            let holder = holder.map_err(|e| Refusal::Status(e.to_string()))?;
+            let holder = holder.map_err(|e| AdminRejection::Status(e.to_string()))?;
             (caller, wanted) = holder.map_err(|why| {
-                Refusal::Answer(AdminAnswer::failed(CrmExit::INSUFFICIENT_PRIV, why))
+                AdminRejection::Answer(AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, why))
             })?;
         }
         let grant = self.service.grant(&caller, &self.admin_group, &wanted);
@@ -128,7 +130,7 @@ impl Door {
             Ok(grant) => Ok((caller, grant, wanted)),
             Err(denied) => {
                 tracing::warn!("{denied}");
-                Err(Refusal::Answer(AdminAnswer::failed(
+                Err(AdminRejection::Answer(AdminResponse::failed(
                     CrmExit::INSUFFICIENT_PRIV,
                     denied.to_string(),
                 )))
@@ -137,9 +139,9 @@ impl Door {
     }
 }
 
-enum Refusal {
+enum AdminRejection {
     Status(String),
-    Answer(AdminAnswer),
+    Answer(AdminResponse),
 }
 
 impl Caller {
@@ -164,14 +166,14 @@ impl Caller {
 }
 
 #[tonic::async_trait]
-impl Admin for Door {
+impl Admin for AdminGrpcService {
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let answer = match self.enter(&request).await {
+        let answer = match self.authorize_request(&request).await {
             Ok((caller, grant, wanted)) => self.service.admin(caller, grant, wanted).await,
-            Err(Refusal::Answer(answer)) => answer,
-            Err(Refusal::Status(why)) => return Err(Status::invalid_argument(why)),
+            Err(AdminRejection::Answer(answer)) => answer,
+            Err(AdminRejection::Status(why)) => return Err(Status::invalid_argument(why)),
         };
-        Ok(Response::new(convert::frame(&answer)))
+        Ok(Response::new(convert::encode_frame(&answer)))
     }
 
     type SubscribeStream = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
@@ -180,18 +182,18 @@ impl Admin for Door {
         &self,
         request: Request<Frame>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        let (caller, grant, _) = self
-            .enter(&request)
-            .await
-            .map_err(|refusal| match refusal {
-                Refusal::Status(why) => Status::invalid_argument(why),
-                Refusal::Answer(AdminAnswer::Failed { message, .. }) => {
-                    Status::permission_denied(message)
-                }
-                Refusal::Answer(_) => Status::permission_denied("refused"),
-            })?;
+        let (caller, grant, _) =
+            self.authorize_request(&request)
+                .await
+                .map_err(|refusal| match refusal {
+                    AdminRejection::Status(why) => Status::invalid_argument(why),
+                    AdminRejection::Answer(AdminResponse::Failed { message, .. }) => {
+                        Status::permission_denied(message)
+                    }
+                    AdminRejection::Answer(_) => Status::permission_denied("refused"),
+                })?;
         let notices = ReceiverStream::new(self.service.subscribe(caller, grant).await);
-        let frames = notices.map(|notice| Ok(convert::frame(&notice)));
+        let frames = notices.map(|notice| Ok(convert::encode_frame(&notice)));
         Ok(Response::new(Box::pin(frames)))
     }
 }
@@ -215,8 +217,8 @@ impl Client {
         // error".
         let first = UnixStream::connect(socket).await;
         let first = first.map_err(|e| match e.kind() {
-            std::io::ErrorKind::PermissionDenied => no_permission(&name),
-            _ => no_daemon(&name, &e.to_string()),
+            std::io::ErrorKind::PermissionDenied => permission_denied_error(&name),
+            _ => daemon_unreachable_error(&name, &e.to_string()),
         })?;
         let mut first = Some(first);
         let connector = tower::service_fn(move |_: Uri| {
@@ -232,10 +234,10 @@ impl Client {
         let channel = endpoint.connect_with_connector(connector);
         let channel = channel
             .await
-            .map_err(|e| no_daemon(&name, &e.to_string()))?;
+            .map_err(|e| daemon_unreachable_error(&name, &e.to_string()))?;
         let client = AdminClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(REQUEST_BYTES);
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_ADMIN_REQUEST_BYTES);
         let socket = name;
         Ok(Self { client, socket })
     }
@@ -244,14 +246,15 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the connection to the daemon is lost.
-    pub async fn call(&mut self, request: &AdminRequest) -> Result<AdminAnswer, Error> {
-        let wanted = convert::frame(request);
-        if wanted.body.len() > REQUEST_BYTES {
-            return Err(too_large(wanted.body.len()));
+    pub async fn call(&mut self, request: &AdminRequest) -> Result<AdminResponse, Error> {
+        let wanted = convert::encode_frame(request);
+        if wanted.body.len() > MAX_ADMIN_REQUEST_BYTES {
+            return Err(request_too_large_error(wanted.body.len()));
         }
         let answer = self.client.call(wanted).await;
-        let answer = answer.map_err(|e| no_daemon(&self.socket, e.message()))?;
-        convert::message(answer.get_ref()).map_err(|e| no_daemon(&self.socket, e.message()))
+        let answer = answer.map_err(|e| daemon_unreachable_error(&self.socket, e.message()))?;
+        convert::decode_frame(answer.get_ref())
+            .map_err(|e| daemon_unreachable_error(&self.socket, e.message()))
     }
 
     /// Subscribes to future CIB changes.
@@ -261,21 +264,21 @@ impl Client {
     pub async fn subscribe(
         &mut self,
     ) -> Result<impl Stream<Item = Result<ChangeNotice, Error>> + use<>, Error> {
-        let wanted = convert::frame(&AdminRequest::Subscribe);
+        let wanted = convert::encode_frame(&AdminRequest::Subscribe);
         let frames = self.client.subscribe(wanted).await;
         let frames = frames
-            .map_err(|e| no_daemon(&self.socket, e.message()))?
+            .map_err(|e| daemon_unreachable_error(&self.socket, e.message()))?
             .into_inner();
         let socket = self.socket.clone();
         Ok(frames.map(move |frame| {
             frame
-                .and_then(|frame| convert::message(&frame))
-                .map_err(|e| no_daemon(&socket, e.message()))
+                .and_then(|frame| convert::decode_frame(&frame))
+                .map_err(|e| daemon_unreachable_error(&socket, e.message()))
         }))
     }
 }
 
-fn no_permission(socket: &str) -> Error {
+fn permission_denied_error(socket: &str) -> Error {
     let uid = nix::unistd::geteuid();
     Error::Refused {
         exit: CrmExit::INSUFFICIENT_PRIV,
@@ -287,19 +290,19 @@ fn no_permission(socket: &str) -> Error {
 
 /// Builds the error for an oversized request. It is checked before sending, because the daemon
 /// would just close the connection.
-fn too_large(bytes: usize) -> Error {
+fn request_too_large_error(bytes: usize) -> Error {
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     Error::Refused {
         exit: CrmExit::DATA,
         message: format!(
             "the request is {} MiB and the limit is {} MiB: make the change in smaller parts",
             mib(bytes),
-            mib(REQUEST_BYTES)
+            mib(MAX_ADMIN_REQUEST_BYTES)
         ),
     }
 }
 
-fn no_daemon(socket: &str, detail: &str) -> Error {
+fn daemon_unreachable_error(socket: &str, detail: &str) -> Error {
     Error::NoDaemon {
         socket: socket.into(),
         detail: detail.into(),
@@ -314,7 +317,7 @@ pub fn call_blocking(
     socket: &Path,
     request: &AdminRequest,
     limit: Duration,
-) -> Result<AdminAnswer, Error> {
+) -> Result<AdminResponse, Error> {
     let mut answers = call_all_blocking(socket, std::slice::from_ref(request), limit)?;
     Ok(answers.pop().expect("one response per request"))
 }
@@ -328,12 +331,12 @@ pub fn call_all_blocking(
     socket: &Path,
     requests: &[AdminRequest],
     limit: Duration,
-) -> Result<Vec<AdminAnswer>, Error> {
+) -> Result<Vec<AdminResponse>, Error> {
     let name = socket.display().to_string();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let runtime = runtime.map_err(|e| no_daemon(&name, &e.to_string()))?;
+    let runtime = runtime.map_err(|e| daemon_unreachable_error(&name, &e.to_string()))?;
     runtime.block_on(async {
         let asked = async {
             let client = Client::connect(socket).await?;
@@ -345,7 +348,10 @@ pub fn call_all_blocking(
         };
         match tokio::time::timeout(limit, asked).await {
             Ok(answer) => answer,
-            Err(_) => Err(no_daemon(&name, &format!("no answer within {limit:?}"))),
+            Err(_) => Err(daemon_unreachable_error(
+                &name,
+                &format!("no answer within {limit:?}"),
+            )),
         }
     })
 }

@@ -17,7 +17,7 @@ use crate::xml::Element;
 
 /// The permissions granted to a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Grant {
+pub enum AccessGrant {
     /// Full access.
     All,
     /// Access as granted by the ACLs in the CIB.
@@ -27,7 +27,7 @@ pub enum Grant {
 /// Error for a request that the caller is not authorized to make.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("permission denied for user `{user}` (uid {uid}): {why}; run it as root{cure}")]
-pub struct Denied {
+pub struct AuthorizationError {
     uid: u32,
     user: String,
     why: &'static str,
@@ -36,19 +36,23 @@ pub struct Denied {
 }
 
 /// The cluster's service user, as named in ACLs.
-const OWN_USER: &str = "hacluster";
+const SERVICE_USER: &str = "hacluster";
 
 impl Caller {
     /// Whether the user is exempt from ACLs: root, `hacluster`, or the daemon's own user.
     pub fn is_trusted(&self) -> bool {
-        self.uid == 0 || self.own || self.user == OWN_USER
+        self.uid == 0 || self.own || self.user == SERVICE_USER
     }
 
     /// Records the caller in the origin. The user comes from the peer credentials; the tool's own
     /// claims are overwritten.
     pub fn sign(&self, origin: &mut Origin, cib: &Cib) {
-        let known = self.uid == 0 || !self.own || !acls_are_on(cib);
-        let name = if known { self.user.as_str() } else { OWN_USER };
+        let known = self.uid == 0 || !self.own || !is_acl_enabled(cib);
+        let name = if known {
+            self.user.as_str()
+        } else {
+            SERVICE_USER
+        };
         name.clone_into(&mut origin.user);
         origin.uid = Some(self.uid);
         origin.groups.clone_from(&self.groups);
@@ -65,25 +69,25 @@ pub fn authorise(
     admin_group: &str,
     request: &AdminRequest,
     cib: &Cib,
-) -> Result<Grant, Denied> {
+) -> Result<AccessGrant, AuthorizationError> {
     let deny = |why, cure| {
-        Err(Denied {
+        Err(AuthorizationError {
             uid: caller.uid,
             user: caller.user.clone(),
             why,
             cure,
         })
     };
-    if caller.is_trusted() && only_looks(request) {
-        return Ok(Grant::All);
+    if caller.is_trusted() && is_monitoring_request(request) {
+        return Ok(AccessGrant::All);
     }
-    let needed = Needed::of(request);
-    if !acls_are_on(cib) {
+    let needed = RequiredPermission::for_request(request);
+    if !is_acl_enabled(cib) {
         if caller.admin {
-            return Ok(Grant::All);
+            return Ok(AccessGrant::All);
         }
         let mut cure = format!(", or add the user to the group `{admin_group}`");
-        if needed != Needed::Role {
+        if needed != RequiredPermission::Role {
             return deny("only administrators may do this", cure);
         }
         let target = format!("`acl_target id=\"{}\"`", caller.user);
@@ -93,7 +97,7 @@ pub fn authorise(
         return deny("the user is not an administrator and ACLs are off", cure);
     }
     if caller.admin && caller.is_trusted() {
-        return Ok(Grant::All);
+        return Ok(AccessGrant::All);
     }
     let mut origin = Origin::default();
     caller.sign(&mut origin, cib);
@@ -103,23 +107,23 @@ pub fn authorise(
         acl.is_some_and(|acl| right(acl, cib.root()))
     };
     match needed {
-        Needed::Role if has_role(caller, cib) => Ok(Grant::Acl),
-        Needed::ReadAll if may(Acl::reads_all) => Ok(Grant::Acl),
-        Needed::WriteStatus if may(Acl::writes_status) => Ok(Grant::Acl),
-        Needed::Role => {
+        RequiredPermission::Role if has_role(caller, cib) => Ok(AccessGrant::Acl),
+        RequiredPermission::ReadAll if may(Acl::reads_all) => Ok(AccessGrant::Acl),
+        RequiredPermission::WriteStatus if may(Acl::writes_status) => Ok(AccessGrant::Acl),
+        RequiredPermission::Role => {
             let target = format!("`acl_target id=\"{}\"`", caller.user);
             let cure = format!(", or grant it a role with {target}");
             deny("no ACL in the CIB applies to the user", cure)
         }
-        Needed::ReadAll => deny(
+        RequiredPermission::ReadAll => deny(
             "the response may contain data that is hidden from the user",
             ", or grant it a role that reads /cib and has no deny permissions".into(),
         ),
-        Needed::WriteStatus => deny(
+        RequiredPermission::WriteStatus => deny(
             "this changes the status",
             ", or grant it a role that writes /cib/status and has no deny permissions".into(),
         ),
-        Needed::Administrator => deny(
+        RequiredPermission::Administrator => deny(
             "with `enable-acl`, only root and hacluster may do this",
             String::new(),
         ),
@@ -128,7 +132,7 @@ pub fn authorise(
 
 /// Whether this is one of the read-only requests of the metrics and web UI process. That process
 /// runs as the cluster's service user, regardless of the admin group.
-fn only_looks(request: &AdminRequest) -> bool {
+fn is_monitoring_request(request: &AdminRequest) -> bool {
     match request {
         AdminRequest::Query { command, .. } => !command.op.writes(),
         AdminRequest::Status
@@ -144,7 +148,7 @@ fn only_looks(request: &AdminRequest) -> bool {
 
 /// The permission that a non-administrator needs for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Needed {
+enum RequiredPermission {
     /// Any ACL role. Reads and writes are then checked per element.
     Role,
     /// Permission to read everything.
@@ -155,8 +159,8 @@ enum Needed {
     Administrator,
 }
 
-impl Needed {
-    fn of(request: &AdminRequest) -> Self {
+impl RequiredPermission {
+    fn for_request(request: &AdminRequest) -> Self {
         match request {
             AdminRequest::Query { .. }
             | AdminRequest::Write { .. }
@@ -190,7 +194,7 @@ impl Needed {
 }
 
 /// Whether the `enable-acl` cluster option is set. // rules/cluster §6.1
-fn acls_are_on(cib: &Cib) -> bool {
+fn is_acl_enabled(cib: &Cib) -> bool {
     options::boolean(cib, "enable-acl")
 }
 

@@ -11,24 +11,24 @@ use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer};
 use uuid::Uuid;
 
 use super::tls::{
-    cluster_name, crypto, fingerprint, generation_name, node_name, remote_name, to_pem,
+    cluster_name, crypto_error, fingerprint, generation_name, node_name, remote_name, to_pem,
 };
 use super::{Error, node, tls};
 use crate::terms::{NodeId, NodeName};
 
 /// File names of the keys of the current signing CA and of the next one.
-const KEY: &str = "ca.key";
-const NEXT_KEY: &str = "ca.next.key";
+const CA_KEY_FILE: &str = "ca.key";
+const NEXT_CA_KEY_FILE: &str = "ca.next.key";
 
 /// The cluster CA with its private key, which can issue node certificates.
-pub struct Authority {
+pub struct ClusterCa {
     ca: CertificateDer<'static>,
     key: KeyPair,
 }
 
 /// The contents of a node certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Issue {
+pub struct CertificateSpec {
     /// The cluster's UUID.
     pub cluster: Uuid,
     /// The node id.
@@ -39,13 +39,13 @@ pub struct Issue {
     pub until_s: Option<i64>,
 }
 
-impl Authority {
+impl ClusterCa {
     /// Creates a new CA.
     ///
     /// # Errors
     /// Fails if the system random number generator is unavailable.
     pub fn create(cluster: Uuid) -> Result<Self, Error> {
-        let key = KeyPair::generate().map_err(crypto)?;
+        let key = KeyPair::generate().map_err(crypto_error)?;
         let mut params = CertificateParams::default();
         // Each CA needs a unique name, because certificates identify their issuer by name.
         let number = Uuid::new_v4().simple().to_string();
@@ -53,8 +53,8 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        good_until(&mut params, None);
-        let certificate = params.self_signed(&key).map_err(crypto)?;
+        set_validity(&mut params, None);
+        let certificate = params.self_signed(&key).map_err(crypto_error)?;
         let ca = certificate.der().clone();
         Ok(Self { ca, key })
     }
@@ -76,7 +76,7 @@ impl Authority {
 
     /// Derives a secret for one purpose from the CA key. The derivation is deterministic and
     /// one-way.
-    pub(super) fn derive(&self, purpose: &[u8]) -> String {
+    pub(super) fn derive_secret(&self, purpose: &[u8]) -> String {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.key.serialize_der());
         let tag = ring::hmac::sign(&key, purpose);
         tag.as_ref().iter().map(|it| format!("{it:02x}")).collect()
@@ -87,12 +87,13 @@ impl Authority {
     /// # Errors
     /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
-        let ca = tls::certificate(pem.as_bytes(), "the CA certificate")?;
-        Self::of(ca, KeyPair::from_pem(pem).map_err(crypto)?)
+        let ca = tls::parse_pem_certificate(pem.as_bytes(), "the CA certificate")?;
+        Self::from_parts(ca, KeyPair::from_pem(pem).map_err(crypto_error)?)
     }
 
-    fn of(ca: CertificateDer<'static>, key: KeyPair) -> Result<Self, Error> {
-        let fits = tls::facts(&ca).is_some_and(|facts| facts.key == fingerprint(key.der_bytes()));
+    fn from_parts(ca: CertificateDer<'static>, key: KeyPair) -> Result<Self, Error> {
+        let fits = tls::parse_certificate_fields(&ca)
+            .is_some_and(|facts| facts.key == fingerprint(key.der_bytes()));
         match fits {
             true => Ok(Self { ca, key }),
             false => Err(Error::Tls(
@@ -107,21 +108,21 @@ impl Authority {
     /// Fails if a file cannot be read.
     pub fn all(dir: &Path) -> Result<Vec<Self>, Error> {
         let mut all = Vec::new();
-        for name in [KEY, NEXT_KEY] {
+        for name in [CA_KEY_FILE, NEXT_CA_KEY_FILE] {
             let path = dir.join(name);
             if !path.exists() {
                 continue;
             }
-            let text = node::read(&path)?;
+            let text = node::read_text_file(&path)?;
             if text.contains("BEGIN CERTIFICATE") {
                 all.push(Self::from_pem(&text)?);
                 continue;
             }
             // Legacy format of `init` and `join`: the certificate is among the trusted ones in
             // `ca.pem`.
-            for ca in tls::certificates(&node::read(&dir.join("ca.pem"))?)? {
-                let key = KeyPair::from_pem(&text).map_err(crypto)?;
-                all.extend(Self::of(ca, key).ok());
+            for ca in tls::parse_pem_certificates(&node::read_text_file(&dir.join("ca.pem"))?)? {
+                let key = KeyPair::from_pem(&text).map_err(crypto_error)?;
+                all.extend(Self::from_parts(ca, key).ok());
             }
         }
         Ok(all)
@@ -132,15 +133,15 @@ impl Authority {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn keep_as_next(&self, dir: &Path) -> Result<(), Error> {
-        node::write(&dir.join(NEXT_KEY), &self.to_pem())
+        node::write_private_file(&dir.join(NEXT_CA_KEY_FILE), &self.to_pem())
     }
 
     /// Stores this CA as the signing CA.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub(super) fn keep(&self, dir: &Path) -> Result<(), Error> {
-        node::write(&dir.join(KEY), &self.to_pem())
+    pub(super) fn save(&self, dir: &Path) -> Result<(), Error> {
+        node::write_private_file(&dir.join(CA_KEY_FILE), &self.to_pem())
     }
 
     /// Replaces the previous CA's key with the next one, once only the latter is trusted. Writes
@@ -149,14 +150,14 @@ impl Authority {
     /// # Errors
     /// Fails if a file cannot be read or written.
     pub fn forget_former(dir: &Path, trusted: &str) -> Result<(), Error> {
-        let next = dir.join(NEXT_KEY);
+        let next = dir.join(NEXT_CA_KEY_FILE);
         if !next.exists() {
             return Ok(());
         }
-        let authority = Self::from_pem(&node::read(&next)?)?;
+        let authority = Self::from_pem(&node::read_text_file(&next)?)?;
         if authority.fingerprint() == trusted {
-            authority.keep(dir)?;
-            std::fs::remove_file(&next).map_err(|e| node::disk("remove", &next, &e))?;
+            authority.save(dir)?;
+            std::fs::remove_file(&next).map_err(|e| node::file_error("remove", &next, &e))?;
         }
         Ok(())
     }
@@ -165,7 +166,11 @@ impl Authority {
     ///
     /// # Errors
     /// Fails if the request does not prove possession of the private key.
-    pub fn sign(&self, request: &[u8], issue: Issue) -> Result<CertificateDer<'static>, Error> {
+    pub fn sign(
+        &self,
+        request: &[u8],
+        issue: CertificateSpec,
+    ) -> Result<CertificateDer<'static>, Error> {
         let names = [
             node_name(issue.cluster, issue.node),
             cluster_name(issue.cluster),
@@ -198,31 +203,35 @@ impl Authority {
         until_s: Option<i64>,
     ) -> Result<CertificateDer<'static>, Error> {
         let der = CertificateSigningRequestDer::from(request.to_vec());
-        let mut request = CertificateSigningRequestParams::from_der(&der).map_err(crypto)?;
+        let mut request = CertificateSigningRequestParams::from_der(&der).map_err(crypto_error)?;
         let mut params = CertificateParams::default();
         // The common name is limited to 64 characters. It is informational only.
         common.truncate(64);
         params.distinguished_name.push(DnType::CommonName, common);
         for name in names {
-            let name = name.as_str().try_into().map_err(crypto)?;
+            let name = name.as_str().try_into().map_err(crypto_error)?;
             params.subject_alt_names.push(SanType::DnsName(name));
         }
-        good_until(&mut params, until_s);
+        set_validity(&mut params, until_s);
         request.params = params;
-        let issuer = Issuer::from_ca_cert_der(&self.ca, &self.key).map_err(crypto)?;
-        Ok(request.signed_by(&issuer).map_err(crypto)?.der().clone())
+        let issuer = Issuer::from_ca_cert_der(&self.ca, &self.key).map_err(crypto_error)?;
+        Ok(request
+            .signed_by(&issuer)
+            .map_err(crypto_error)?
+            .der()
+            .clone())
     }
 }
 
 /// A node's new key and its certificate signing request.
-pub struct NewKey {
+pub struct KeyAndCsr {
     /// The key, as PEM.
     pub(super) key_pem: String,
     /// The request (DER).
     pub request: Vec<u8>,
 }
 
-impl NewKey {
+impl KeyAndCsr {
     /// Generates a key, or reuses the one from an earlier attempt.
     ///
     /// # Errors
@@ -232,10 +241,10 @@ impl NewKey {
             Some(pem) => KeyPair::from_pem(pem),
             None => KeyPair::generate(),
         };
-        let key = key.map_err(crypto)?;
+        let key = key.map_err(crypto_error)?;
         let request = CertificateParams::default()
             .serialize_request(&key)
-            .map_err(crypto)?;
+            .map_err(crypto_error)?;
         Ok(Self {
             key_pem: key.serialize_pem(),
             request: request.der().to_vec(),
@@ -247,15 +256,15 @@ impl NewKey {
 ///
 /// # Errors
 /// Fails if the request is invalid.
-pub(super) fn key_of(request: &[u8]) -> Result<String, Error> {
+pub(super) fn csr_key_fingerprint(request: &[u8]) -> Result<String, Error> {
     let der = CertificateSigningRequestDer::from(request.to_vec());
-    let request = CertificateSigningRequestParams::from_der(&der).map_err(crypto)?;
+    let request = CertificateSigningRequestParams::from_der(&der).map_err(crypto_error)?;
     Ok(fingerprint(request.public_key.der_bytes()))
 }
 
 /// Sets the validity period. It starts in the past, so that a node with a slow clock can connect,
 /// and ends at a day boundary.
-fn good_until(params: &mut CertificateParams, until_s: Option<i64>) {
+fn set_validity(params: &mut CertificateParams, until_s: Option<i64>) {
     params.not_before = rcgen::date_time_ymd(2000, 1, 1);
     let day = until_s
         .and_then(|at| jiff::Timestamp::from_second(at + 86_399).ok())

@@ -7,19 +7,21 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::health_report::{CHECKUP, CheckupRequest, NodeReport};
-use super::metrics::{METRICS, Measured};
-use super::report_part::{PART, PartAnswer, PartAsk, PartRequest};
-use super::scheduler_inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, NodeInputs};
-use super::secrets::{SECRETS, SecretAsk, SecretTold};
+use super::health_report::{CHECKUP, HealthReportRequest, NodeHealthReport};
+use super::metrics::{METRICS, MetricsResponse};
+use super::report_part::{NodeReportPartRequest, PART, ReportPartRequest, ReportPartResponse};
+use super::scheduler_inputs::{
+    INPUTS, InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse,
+};
+use super::secrets::{SECRETS, SecretRequest, SecretResponse};
 use super::types::{AdminRequest, PeerRequest};
-use super::web_auth::{GUESTS, GuestAsk, GuestTold, Taken};
+use super::web_auth::{GUESTS, RedeemResult, WebAuthRequest, WebAuthResponse};
 use crate::process::secrets::Secret;
 use crate::{attributes, executor, fencer};
 
 /// Error for a call that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
-pub enum Unread {
+pub enum CallDecodeError {
     /// The name is unknown. The call may come from a newer release.
     #[error("nothing is called `{0}`")]
     Unknown(String),
@@ -51,11 +53,11 @@ macro_rules! calls {
 
         impl $calls {
             /// Decodes the call with this name.
-            pub fn read(name: &str, body: Value) -> Result<Self, Unread> {
+            pub fn read(name: &str, body: Value) -> Result<Self, CallDecodeError> {
                 $(if name == $name {
                     return Ok(Self::$call(serde_json::from_value(body)?));
                 })*
-                Err(Unread::Unknown(name.to_owned()))
+                Err(CallDecodeError::Unknown(name.to_owned()))
             }
         }
 
@@ -85,56 +87,56 @@ calls! {
     /// A message between attribute managers.
     Attributes(attributes::Message) -> () = attributes::NAME,
     /// Requests the node's health report.
-    Checkup(CheckupRequest) -> NodeReport = CHECKUP,
+    Checkup(HealthReportRequest) -> NodeHealthReport = CHECKUP,
     /// Requests the output of these resources' failed agents.
-    Said(Vec<String>) -> Vec<executor::Words> = executor::SAID,
+    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::SAID,
     /// Requests the node's part of a report.
-    Part(PartAsk) -> PartAnswer = PART,
-    /// Stores or requests resource secrets. The response is empty except for `SecretAsk::Newer`.
-    Secrets(SecretAsk) -> Vec<Secret> = SECRETS,
+    Part(NodeReportPartRequest) -> ReportPartResponse = PART,
+    /// Stores or requests resource secrets. The response is empty except for `SecretRequest::Newer`.
+    Secrets(SecretRequest) -> Vec<Secret> = SECRETS,
     /// Keys and certificates.
-    Certificates(CertificateQuestion) -> String = "certificates",
+    Certificates(PeerCertificateRequest) -> String = "certificates",
     /// Asks the node to verify these addresses and listen on them.
     Addresses(Vec<SocketAddr>) -> () = "addresses",
     /// Redeems the login code with this digest and returns its user.
-    Note(NoteAsk) -> Taken = "guests-note",
+    Note(RedeemLoginCode) -> RedeemResult = "guests-note",
     /// Requests the scheduler inputs that the node saved as DC.
-    Inputs(InputsAsk) -> InputsTold = INPUTS,
+    Inputs(NodeInputsRequest) -> NodeInputsResponse = INPUTS,
 }
 
 calls! {
     /// Named calls from a tool to the local daemon.
     AdminCall in AdminRequest,
     /// Transient attributes.
-    Attributes(attributes::Request) -> attributes::Answer = attributes::NAME,
+    Attributes(attributes::Request) -> attributes::AttributeResponse = attributes::NAME,
     /// Requests the health reports of all nodes.
-    Checkup(CheckupRequest) -> Vec<NodeReport> = CHECKUP,
+    Checkup(HealthReportRequest) -> Vec<NodeHealthReport> = CHECKUP,
     /// Requests the output of these resources' failed agents from all nodes.
-    Said(Vec<String>) -> Vec<executor::Words> = executor::SAID,
+    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::SAID,
     /// Requests one node's part of a report.
-    Part(PartRequest) -> PartAnswer = PART,
+    Part(ReportPartRequest) -> ReportPartResponse = PART,
     /// Manages resource secrets on all members.
-    Secrets(SecretAsk) -> Vec<SecretTold> = SECRETS,
+    Secrets(SecretRequest) -> Vec<SecretResponse> = SECRETS,
     /// A query or command for the node's fencer.
-    Fencer(fencer::Question) -> fencer::Reply = fencer::NAME,
+    Fencer(fencer::FencerToolRequest) -> fencer::Reply = fencer::NAME,
     /// Requests the node's metrics.
-    Metrics(()) -> Measured = METRICS,
+    Metrics(()) -> MetricsResponse = METRICS,
     /// Issues and verifies credentials of web clients.
-    Guests(GuestAsk) -> GuestTold = GUESTS,
+    Guests(WebAuthRequest) -> WebAuthResponse = GUESTS,
     /// Requests saved scheduler inputs from one node or all.
     Inputs(InputsRequest) -> Vec<NodeInputs> = INPUTS,
 }
 
 /// Request to redeem a login code that the receiving member may have issued.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NoteAsk {
+pub struct RedeemLoginCode {
     /// The digest of the code.
     pub digest: String,
 }
 
 /// Key and certificate requests between nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CertificateQuestion {
+pub enum PeerCertificateRequest {
     /// Requests a certificate for the calling node, with this generation, from this CA.
     Sign {
         /// The signing request, in base64.
@@ -152,7 +154,7 @@ pub enum CertificateQuestion {
 
 #[cfg(test)]
 mod tests {
-    use super::super::secrets::KnownSecret;
+    use super::super::secrets::SecretVersionInfo;
     use super::*;
 
     /// The wire format of each call between nodes. Other releases read it, so it must never change.
@@ -168,22 +170,22 @@ mod tests {
             PeerCall::Part(_) => {
                 r#"{"Call":["report-part",{"Read":{"offset":7,"part":"00000000-0000-0000-0000-000000000000"}}]}"#
             }
-            PeerCall::Secrets(SecretAsk::Keep(_)) => {
+            PeerCall::Secrets(SecretRequest::Keep(_)) => {
                 r#"{"Call":["secrets",{"Keep":{"param":"pw","rsc":"db","since_ms":7,"value":"s"}}]}"#
             }
-            PeerCall::Secrets(SecretAsk::Forget { .. }) => {
+            PeerCall::Secrets(SecretRequest::Forget { .. }) => {
                 r#"{"Call":["secrets",{"Forget":{"param":"pw","rsc":"db"}}]}"#
             }
-            PeerCall::Secrets(SecretAsk::Newer(_)) => {
+            PeerCall::Secrets(SecretRequest::Newer(_)) => {
                 r#"{"Call":["secrets",{"Newer":[{"param":"pw","rsc":"db","since_ms":null}]}]}"#
             }
-            PeerCall::Certificates(CertificateQuestion::Sign { .. }) => {
+            PeerCall::Certificates(PeerCertificateRequest::Sign { .. }) => {
                 r#"{"Call":["certificates",{"Sign":{"authority":"a","generation":2,"request":"r"}}]}"#
             }
-            PeerCall::Certificates(CertificateQuestion::Key(_)) => {
+            PeerCall::Certificates(PeerCertificateRequest::Key(_)) => {
                 r#"{"Call":["certificates",{"Key":"a"}]}"#
             }
-            PeerCall::Certificates(CertificateQuestion::Renew) => {
+            PeerCall::Certificates(PeerCertificateRequest::Renew) => {
                 r#"{"Call":["certificates","Renew"]}"#
             }
             PeerCall::Addresses(_) => {
@@ -217,8 +219,8 @@ mod tests {
         }
     }
 
-    fn forget() -> SecretAsk {
-        SecretAsk::Forget {
+    fn forget() -> SecretRequest {
+        SecretRequest::Forget {
             rsc: "db".into(),
             param: "pw".into(),
         }
@@ -239,41 +241,41 @@ mod tests {
     fn peer_call_wire_format_is_stable() {
         let calls = [
             PeerCall::Attributes(attributes::Message::default()),
-            PeerCall::Checkup(CheckupRequest {
+            PeerCall::Checkup(HealthReportRequest {
                 agents: vec!["ocf:heartbeat:Dummy".into()],
                 names: vec!["h1".into()],
                 cib: true,
             }),
             PeerCall::Said(vec!["db".into()]),
-            PeerCall::Part(PartAsk::Read {
+            PeerCall::Part(NodeReportPartRequest::Read {
                 part: uuid::Uuid::nil(),
                 offset: 7,
             }),
-            PeerCall::Secrets(SecretAsk::Keep(Secret {
+            PeerCall::Secrets(SecretRequest::Keep(Secret {
                 rsc: "db".into(),
                 param: "pw".into(),
                 value: "s".into(),
                 since_ms: Some(7),
             })),
             PeerCall::Secrets(forget()),
-            PeerCall::Secrets(SecretAsk::Newer(vec![KnownSecret {
+            PeerCall::Secrets(SecretRequest::Newer(vec![SecretVersionInfo {
                 rsc: "db".into(),
                 param: "pw".into(),
                 since_ms: None,
             }])),
-            PeerCall::Certificates(CertificateQuestion::Sign {
+            PeerCall::Certificates(PeerCertificateRequest::Sign {
                 request: "r".into(),
                 generation: 2,
                 authority: "a".into(),
             }),
-            PeerCall::Certificates(CertificateQuestion::Key("a".into())),
-            PeerCall::Certificates(CertificateQuestion::Renew),
+            PeerCall::Certificates(PeerCertificateRequest::Key("a".into())),
+            PeerCall::Certificates(PeerCertificateRequest::Renew),
             PeerCall::Addresses(vec![
                 "10.0.0.1:7300".parse().expect("an address"),
                 "[fd00::1]:7300".parse().expect("an address"),
             ]),
-            PeerCall::Note(NoteAsk { digest: "d".into() }),
-            PeerCall::Inputs(InputsAsk::List { last: 9 }),
+            PeerCall::Note(RedeemLoginCode { digest: "d".into() }),
+            PeerCall::Inputs(NodeInputsRequest::List { last: 9 }),
         ];
         for call in calls {
             let request = PeerRequest::from(call.clone());
@@ -293,27 +295,27 @@ mod tests {
                 node: Some("h1".into()),
                 all: false,
             }),
-            AdminCall::Checkup(CheckupRequest::default()),
+            AdminCall::Checkup(HealthReportRequest::default()),
             AdminCall::Said(vec!["db".into()]),
-            AdminCall::Part(PartRequest {
+            AdminCall::Part(ReportPartRequest {
                 node: "h1".into(),
-                ask: PartAsk::Collect(super::super::PartWanted {
+                ask: NodeReportPartRequest::Collect(super::super::ReportPartSpec {
                     from_s: 1,
                     to_s: 2,
                     ..Default::default()
                 }),
             }),
             AdminCall::Secrets(forget()),
-            AdminCall::Fencer(fencer::Question::Able("h1".into(), 5000)),
+            AdminCall::Fencer(fencer::FencerToolRequest::Able("h1".into(), 5000)),
             AdminCall::Metrics(()),
-            AdminCall::Guests(GuestAsk::Token {
+            AdminCall::Guests(WebAuthRequest::Token {
                 name: "p".into(),
                 scope: super::super::Scope::Read,
                 valid_s: 60,
             }),
             AdminCall::Inputs(InputsRequest {
                 node: Some("h1".into()),
-                ask: InputsAsk::Read {
+                ask: NodeInputsRequest::Read {
                     name: "pe-input-7".into(),
                     offset: 9,
                 },

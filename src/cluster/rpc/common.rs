@@ -3,28 +3,28 @@
 
 use std::sync::Arc;
 
-use super::authorise::Grant;
-use super::short_token::Code;
+use super::authorise::AccessGrant;
+use super::short_token::ShortCode;
 use super::{
-    AdminAnswer, AdminRequest, Caller, CertificateNote, ClusterStatus, Error, Keyring, NodeConfig,
-    Peers, ShortToken, Token, TrialNote,
+    AdminRequest, AdminResponse, Caller, CertificateSummary, ClusterStatus, Error, JoinToken,
+    Keyring, NodeConfig, Peers, ShortToken, UnconfirmedChangeInfo,
 };
 use crate::cib;
 use crate::clock;
 use crate::counts;
 use crate::raft::{
-    Answer, Body, ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State,
-    TokenRecord,
+    ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, TokenRecord,
+    WriteBody, WriteResponse,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{Element, write::compact};
 
 /// Maximum lifetime of a join token, in seconds.
-const TOKEN_S: u64 = 30 * 86_400;
+const MAX_TOKEN_LIFETIME_S: u64 = 30 * 86_400;
 
 /// The handler for common admin requests.
 #[derive(Clone)]
-pub struct Common {
+pub struct CommonAdminHandler {
     /// The replicated state.
     pub raft: Raft,
     /// Connections to the peers.
@@ -35,7 +35,7 @@ pub struct Common {
     pub keys: Keyring,
 }
 
-impl Common {
+impl CommonAdminHandler {
     /// Creates the handler.
     pub fn new(raft: Raft, peers: Peers, config: Arc<NodeConfig>, keys: Keyring) -> Self {
         Self {
@@ -57,9 +57,9 @@ impl Common {
     pub async fn answer(
         &self,
         caller: &Caller,
-        grant: Grant,
+        grant: AccessGrant,
         request: &AdminRequest,
-    ) -> Option<AdminAnswer> {
+    ) -> Option<AdminResponse> {
         let answer = match request {
             AdminRequest::Query { local, command } => self.query(caller, *local, command).await,
             AdminRequest::Write {
@@ -68,7 +68,7 @@ impl Common {
                 command,
             } => {
                 let mut command = command.clone();
-                self.sign(caller, &mut command);
+                self.set_origin(caller, &mut command);
                 if command.flags.dry_run || !command.op.writes() {
                     self.dry_run(&command).await
                 } else {
@@ -83,41 +83,44 @@ impl Common {
                 within_s,
             } => {
                 let mut command = command.clone();
-                self.sign(caller, &mut command);
+                self.set_origin(caller, &mut command);
                 let within_s = *within_s;
                 let change = ClusterChange::Try { command, within_s };
                 self.raft
                     .write(ClientWrite::cluster(*client, *seq, change))
                     .await
-                    .map(AdminAnswer::Written)
+                    .map(AdminResponse::Written)
                     .map_err(Error::from)
             }
             AdminRequest::EndTrial { keep, comment } => {
-                self.end_trial(caller, *keep, comment).await
+                self.resolve_unconfirmed(caller, *keep, comment).await
             }
-            AdminRequest::Status => Ok(AdminAnswer::Status(Box::new(self.status()))),
+            AdminRequest::Status => Ok(AdminResponse::Status(Box::new(self.status()))),
             AdminRequest::Token {
                 role,
                 valid_s,
                 remote,
                 short,
             } => {
-                let code = short.then(Code::draw);
+                let code = short.then(ShortCode::generate);
                 let secret = match code.clone() {
-                    Some(code) => code.secret(),
-                    None => Token::draw_secret(),
+                    Some(code) => code.derive_secret(),
+                    None => JoinToken::generate_secret(),
                 };
                 let whom = (*role, remote.clone());
                 let ca = self.ca_fingerprint();
-                let token = token_with(&self.raft, &ca, whom, *valid_s, secret).await;
-                token.map(|token| AdminAnswer::Text(self.written(&token, code)))
+                let token = issue_token_with_secret(&self.raft, &ca, whom, *valid_s, secret).await;
+                token.map(|token| AdminResponse::Text(self.format_token(&token, code)))
             }
-            AdminRequest::Remove { node } => self.remove(node).await,
+            AdminRequest::Remove { node } => self.remove_member(node).await,
             AdminRequest::SetRole { node, role } => self.set_role(node, *role).await,
-            AdminRequest::TwoNode { on } => self.change(ClusterChange::TwoNode { on: *on }).await,
-            AdminRequest::Log { last } => Ok(self.log(*last)),
-            AdminRequest::Show { number } => self.show(*number),
-            AdminRequest::About { ids } => Ok(self.about(ids)),
+            AdminRequest::TwoNode { on } => {
+                self.change_cluster(ClusterChange::TwoNode { on: *on })
+                    .await
+            }
+            AdminRequest::Log { last } => Ok(self.list_history(*last)),
+            AdminRequest::Show { number } => self.show_history_entry(*number),
+            AdminRequest::About { ids } => Ok(self.last_changes(ids)),
             AdminRequest::StepDown { node } => self.step_down(node.as_deref()).await,
             AdminRequest::Subscribe
             | AdminRequest::SetAddresses { .. }
@@ -129,12 +132,12 @@ impl Common {
             | AdminRequest::Confirm { .. }
             | AdminRequest::Call(..) => return None,
         };
-        Some(answer.unwrap_or_else(|e| AdminAnswer::failed(e.exit(), e.to_string())))
+        Some(answer.unwrap_or_else(|e| AdminResponse::failed(e.exit(), e.to_string())))
     }
 
     /// Formats a token in long form, or as a short token with the address of this node or of
     /// another that can resolve it.
-    fn written(&self, token: &Token, code: Option<Code>) -> String {
+    fn format_token(&self, token: &JoinToken, code: Option<ShortCode>) -> String {
         let own = self.config.addresses.first();
         let own = own.filter(|own| token.addresses.contains(own));
         match (code, own.or(token.addresses.first())) {
@@ -143,7 +146,7 @@ impl Common {
         }
     }
 
-    fn sign(&self, caller: &Caller, command: &mut cib::Command) {
+    fn set_origin(&self, caller: &Caller, command: &mut cib::Command) {
         caller.sign(&mut command.origin, &self.raft.local().cib);
         if command.origin.node.is_empty() {
             self.config
@@ -156,7 +159,7 @@ impl Common {
         }
         if let cib::Op::CommitTransaction(parts) = &mut command.op {
             for part in parts {
-                self.sign(caller, part);
+                self.set_origin(caller, part);
             }
         }
     }
@@ -174,17 +177,17 @@ impl Common {
         caller: &Caller,
         local: bool,
         command: &cib::Command,
-    ) -> Result<AdminAnswer, Error> {
+    ) -> Result<AdminResponse, Error> {
         let state = self.state(local).await?;
         let mut command = command.clone();
         caller.sign(&mut command.origin, &state.cib);
-        Ok(told(cib::query(&state.cib, &command)))
+        Ok(query_response(cib::query(&state.cib, &command)))
     }
 
     /// Writes to the CIB. A write by an ACL-restricted user reaches the log only if it changes
     /// something.
-    async fn write(&self, grant: Grant, write: ClientWrite) -> Result<AdminAnswer, Error> {
-        if let (Grant::Acl, Body::Cib(command)) = (grant, &write.body) {
+    async fn write(&self, grant: AccessGrant, write: ClientWrite) -> Result<AdminResponse, Error> {
+        if let (AccessGrant::Acl, WriteBody::Cib(command)) = (grant, &write.body) {
             // Use a linearizable read: the local copy may lack the user's latest change.
             let state = self.state(false).await?;
             let outcome = match cib::is_change(&state.cib, command) {
@@ -194,16 +197,16 @@ impl Common {
             };
             if let Some(outcome) = outcome {
                 let index = state.index;
-                return Ok(AdminAnswer::Written(Answer { index, outcome }));
+                return Ok(AdminResponse::Written(WriteResponse { index, outcome }));
             }
         }
-        Ok(AdminAnswer::Written(self.raft.write(write).await?))
+        Ok(AdminResponse::Written(self.raft.write(write).await?))
     }
 
     /// Returns the CIB that the command would produce.
-    async fn dry_run(&self, command: &cib::Command) -> Result<AdminAnswer, Error> {
+    async fn dry_run(&self, command: &cib::Command) -> Result<AdminResponse, Error> {
         let state = self.state(false).await?;
-        Ok(told(cib::preview(&state.cib, command)))
+        Ok(query_response(cib::preview(&state.cib, command)))
     }
 
     /// Returns the cluster status as seen by this node.
@@ -225,36 +228,38 @@ impl Common {
             members: state.members.values().cloned().collect(),
             paths: self.peers.paths(),
             links: self.peers.every_path(),
-            certificates: certificates(&state),
+            certificates: certificate_summaries(&state),
             authorities: state.authorities.len().max(1),
-            trial: state.trial.as_deref().map(TrialNote::of),
+            trial: state.trial.as_deref().map(UnconfirmedChangeInfo::of),
             more: serde_json::Value::Null,
         }
     }
 
-    async fn change(&self, change: ClusterChange) -> Result<AdminAnswer, Error> {
+    async fn change_cluster(&self, change: ClusterChange) -> Result<AdminResponse, Error> {
         let answer = self.raft.change(change).await?;
         Ok(match answer.outcome.message() {
-            None => AdminAnswer::Done,
-            Some(message) => AdminAnswer::failed(answer.outcome.exit(), message),
+            None => AdminResponse::Done,
+            Some(message) => AdminResponse::failed(answer.outcome.exit(), message),
         })
     }
 
-    async fn remove(&self, node: &str) -> Result<AdminAnswer, Error> {
+    async fn remove_member(&self, node: &str) -> Result<AdminResponse, Error> {
         let state = self.raft.barrier().await?;
-        let id = find(&state, node)?;
+        let id = find_member(&state, node)?;
         self.check_majority_without(&state, id).await?;
         let now_s = clock::wall_s();
-        self.change(ClusterChange::Remove { id, now_s }).await
+        self.change_cluster(ClusterChange::Remove { id, now_s })
+            .await
     }
 
-    async fn set_role(&self, node: &str, role: MemberRole) -> Result<AdminAnswer, Error> {
+    async fn set_role(&self, node: &str, role: MemberRole) -> Result<AdminResponse, Error> {
         let state = self.raft.barrier().await?;
-        let id = find(&state, node)?;
+        let id = find_member(&state, node)?;
         if !role.votes() {
             self.check_majority_without(&state, id).await?;
         }
-        self.change(ClusterChange::SetRole { id, role }).await
+        self.change_cluster(ClusterChange::SetRole { id, role })
+            .await
     }
 
     async fn check_majority_without(&self, state: &State, id: NodeId) -> Result<(), Error> {
@@ -265,7 +270,7 @@ impl Common {
         })
     }
 
-    fn log(&self, last: usize) -> AdminAnswer {
+    fn list_history(&self, last: usize) -> AdminResponse {
         let state = self.raft.local();
         let mut newest: Vec<_> = state
             .history
@@ -279,20 +284,20 @@ impl Common {
             })
             .collect();
         newest.reverse();
-        AdminAnswer::History(newest)
+        AdminResponse::History(newest)
     }
 
-    fn show(&self, number: u64) -> Result<AdminAnswer, Error> {
+    fn show_history_entry(&self, number: u64) -> Result<AdminResponse, Error> {
         let state = self.raft.local();
         let entry = state.history.get(number).ok_or_else(|| Error::Refused {
             exit: CrmExit::NO_SUCH,
             message: format!("change {number} is not in the history: see `crm cib log`"),
         })?;
-        Ok(AdminAnswer::History(vec![entry.as_ref().clone()]))
+        Ok(AdminResponse::History(vec![entry.as_ref().clone()]))
     }
 
     /// Returns the latest history entry, if any, for each of these objects.
-    fn about(&self, ids: &[String]) -> AdminAnswer {
+    fn last_changes(&self, ids: &[String]) -> AdminResponse {
         let state = self.raft.local();
         let found = ids.iter().filter_map(|id| state.history.newest_about(id));
         let bare = |entry: &Arc<HistoryEntry>| HistoryEntry {
@@ -303,16 +308,16 @@ impl Common {
         let mut entries: Vec<HistoryEntry> = found.map(bare).collect();
         entries.sort_by_key(|entry| entry.number);
         entries.dedup_by_key(|entry| entry.number);
-        AdminAnswer::History(entries)
+        AdminResponse::History(entries)
     }
 
     /// Confirms or rolls back the unconfirmed change.
-    async fn end_trial(
+    async fn resolve_unconfirmed(
         &self,
         caller: &Caller,
         keep: bool,
         comment: &str,
-    ) -> Result<AdminAnswer, Error> {
+    ) -> Result<AdminResponse, Error> {
         let state = self.raft.barrier().await?;
         let Some(trial) = &state.trial else {
             return Err(Error::Refused {
@@ -339,16 +344,16 @@ impl Common {
             origin,
             now_s: clock::wall_s(),
         };
-        let ended = self.change(change).await;
+        let ended = self.change_cluster(change).await;
         if ended.is_ok() {
             counts::TRIALS.add([if keep { "confirmed" } else { "returned" }]);
         }
         ended
     }
 
-    async fn step_down(&self, node: Option<&str>) -> Result<AdminAnswer, Error> {
+    async fn step_down(&self, node: Option<&str>) -> Result<AdminResponse, Error> {
         let to = node
-            .map(|node| find(&self.raft.local(), node))
+            .map(|node| find_member(&self.raft.local(), node))
             .transpose()?;
         let leader = self.raft.leadership().borrow().leader;
         match leader {
@@ -359,31 +364,31 @@ impl Common {
                     exit: CrmExit::DISCONNECTED,
                     message: e.to_string(),
                 })? {
-                    super::PeerAnswer::Refused(message) => {
-                        Ok(AdminAnswer::failed(CrmExit::ERROR, message))
+                    super::PeerResponse::Refused(message) => {
+                        Ok(AdminResponse::failed(CrmExit::ERROR, message))
                     }
-                    _ => Ok(AdminAnswer::Done),
+                    _ => Ok(AdminResponse::Done),
                 }
             }
             _ => {
                 self.raft.step_down(to).await?;
-                Ok(AdminAnswer::Done)
+                Ok(AdminResponse::Done)
             }
         }
     }
 }
 
-fn told(answer: Result<Option<Element>, cib::Error>) -> AdminAnswer {
+fn query_response(answer: Result<Option<Element>, cib::Error>) -> AdminResponse {
     match answer {
-        Ok(Some(element)) => AdminAnswer::Xml(compact(&element)),
-        Ok(None) => AdminAnswer::Done,
-        Err(e) => AdminAnswer::failed(e.exit(), e.to_string()),
+        Ok(Some(element)) => AdminResponse::Xml(compact(&element)),
+        Ok(None) => AdminResponse::Done,
+        Err(e) => AdminResponse::failed(e.exit(), e.to_string()),
     }
 }
 
-fn certificates(state: &State) -> Vec<CertificateNote> {
+fn certificate_summaries(state: &State) -> Vec<CertificateSummary> {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
-    let note = |(id, it): (&NodeId, &crate::raft::Credential)| CertificateNote {
+    let note = |(id, it): (&NodeId, &crate::raft::Credential)| CertificateSummary {
         node: *id,
         generation: it.generation,
         until_s: it.until_s,
@@ -393,7 +398,7 @@ fn certificates(state: &State) -> Vec<CertificateNote> {
 }
 
 /// Finds a member by name or id.
-fn find(state: &State, node: &str) -> Result<NodeId, Error> {
+fn find_member(state: &State, node: &str) -> Result<NodeId, Error> {
     let by_id = || {
         node.parse()
             .ok()
@@ -418,31 +423,38 @@ pub async fn make_token(
     ca_fingerprint: &str,
     whom: (MemberRole, Option<NodeName>),
     valid_s: u64,
-) -> Result<Token, Error> {
-    token_with(raft, ca_fingerprint, whom, valid_s, Token::draw_secret()).await
+) -> Result<JoinToken, Error> {
+    issue_token_with_secret(
+        raft,
+        ca_fingerprint,
+        whom,
+        valid_s,
+        JoinToken::generate_secret(),
+    )
+    .await
 }
 
 /// Issues a join token with this secret.
-async fn token_with(
+async fn issue_token_with_secret(
     raft: &Raft,
     ca_fingerprint: &str,
     (role, remote): (MemberRole, Option<NodeName>),
     valid_s: u64,
     secret: String,
-) -> Result<Token, Error> {
+) -> Result<JoinToken, Error> {
     let state = raft.barrier().await?;
     if let Some(name) = &remote {
         super::join::check_name(name)?;
-        super::remote_enrollment::check_free(&state, name)?;
+        super::remote_enrollment::check_name_unused(&state, name)?;
     }
-    let valid_s = i64::try_from(valid_s.min(TOKEN_S)).expect("a month fits");
+    let valid_s = i64::try_from(valid_s.min(MAX_TOKEN_LIFETIME_S)).expect("a month fits");
     let expires_s = clock::wall_s() + valid_s;
-    let token = Token {
+    let token = JoinToken {
         secret,
-        ..Token::open(&state, ca_fingerprint, expires_s)?
+        ..JoinToken::without_secret(&state, ca_fingerprint, expires_s)?
     };
     let record = TokenRecord {
-        hash: Token::hash(&token.secret),
+        hash: JoinToken::hash(&token.secret),
         expires_s,
         role,
         used: None,

@@ -44,32 +44,32 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use uuid::Uuid;
 
 use super::authkey::{Authkey, Secret, Side};
-use super::remote_enrollment::Enrolled;
-use super::tls::{self, crypto};
-use super::{Error, Keyring, NewKey, Paths, RemoteConfig, node, path};
+use super::remote_enrollment::EnrollmentResponse;
+use super::tls::{self, crypto_error};
+use super::{Error, KeyAndCsr, Keyring, Paths, RemoteConfig, node, path};
 use crate::policy::AUTHKEY;
 use crate::process::nss;
 use crate::terms::{CrmExit, NodeName};
 
 /// The ALPN protocol. An enrolled node uses a different one and closes the connection.
-const PROTOCOL: &[u8] = b"systole-newcomer";
-const LABEL: &[u8] = b"EXPORTER-systole-newcomer";
+const ALPN_PROTOCOL: &[u8] = b"systole-newcomer";
+const TLS_EXPORTER_LABEL: &[u8] = b"EXPORTER-systole-newcomer";
 /// Maximum message size in bytes.
-const LONGEST: u32 = 256 << 10;
+const MAX_ENROLLMENT_MESSAGE_BYTES: u32 = 256 << 10;
 /// Timeout for the whole exchange.
-const PATIENCE: Duration = Duration::from_secs(5);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent unauthenticated connections. Further ones are closed.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT_CONNECTIONS: usize = 16;
 
 /// The member's first message: a proof for each secret that it knows.
 #[derive(Debug, Serialize, Deserialize)]
-struct Knock {
+struct MemberProofs {
     proofs: Vec<Vec<u8>>,
 }
 
 /// The container's response.
 #[derive(Debug, Serialize, Deserialize)]
-enum Answer {
+enum ContainerResponse {
     /// No proof matches the secret in the container's authkey.
     Strange,
     Known {
@@ -81,13 +81,13 @@ enum Answer {
 
 /// The member's final message.
 #[derive(Serialize, Deserialize)]
-struct Named {
+struct EnrollmentGrant {
     cluster: Uuid,
-    enrolled: Enrolled,
+    enrolled: EnrollmentResponse,
 }
 
 /// The member's parameters for enrolling a container.
-pub struct Introduction {
+pub struct EnrollmentParams {
     /// The expected node name.
     pub name: NodeName,
     /// The cluster's name.
@@ -104,7 +104,7 @@ pub struct Introduction {
 pub async fn introduce(
     keys: &Keyring,
     (server, port): (&str, u16),
-    introduction: Introduction,
+    introduction: EnrollmentParams,
     sign: impl Fn(&[u8]) -> Result<String, String> + Send,
 ) -> Result<bool, Error> {
     let host = server.to_owned();
@@ -114,8 +114,8 @@ pub async fn introduce(
     };
     for address in addresses {
         let address = SocketAddr::new(address, port);
-        let introduced = introduce_at(keys, address, &introduction, &sign);
-        match timeout(PATIENCE, introduced).await {
+        let introduced = enroll_container_at(keys, address, &introduction, &sign);
+        match timeout(EXCHANGE_TIMEOUT, introduced).await {
             Ok(Ok(false)) | Err(_) => {}
             Ok(done) => return done,
         }
@@ -123,45 +123,49 @@ pub async fn introduce(
     Ok(false)
 }
 
-async fn introduce_at(
+async fn enroll_container_at(
     keys: &Keyring,
     address: SocketAddr,
-    introduction: &Introduction,
+    introduction: &EnrollmentParams,
     sign: &(impl Fn(&[u8]) -> Result<String, String> + Send),
 ) -> Result<bool, Error> {
     let Ok(stream) = TcpStream::connect(address).await else {
         return Ok(false);
     };
     let mut config = ClientConfig::clone(&keys.client());
-    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.alpn_protocols = vec![ALPN_PROTOCOL.to_vec()];
     // The container has only a self-signed certificate. It authenticates with the secret instead.
-    config.dangerous().set_certificate_verifier(tls::anybody());
-    let nobody = ServerName::try_from("newcomer").map_err(crypto)?;
+    config
+        .dangerous()
+        .set_certificate_verifier(tls::accept_any_verifier());
+    let nobody = ServerName::try_from("newcomer").map_err(crypto_error)?;
     let tls = TlsConnector::from(Arc::new(config));
     let Ok(mut stream) = tls.connect(nobody, stream).await else {
         return Ok(false);
     };
     let session = stream.get_ref().1;
-    if session.alpn_protocol() != Some(PROTOCOL) {
+    if session.alpn_protocol() != Some(ALPN_PROTOCOL) {
         return Ok(false);
     }
-    let channel = session.export_keying_material([0; 32], LABEL, None);
-    let channel: [u8; 32] = channel.map_err(crypto)?;
+    let channel = session.export_keying_material([0; 32], TLS_EXPORTER_LABEL, None);
+    let channel: [u8; 32] = channel.map_err(crypto_error)?;
     let proofs = introduction.secrets.iter();
     let proofs = proofs.map(|it| it.proof(Side::Member, &channel)).collect();
     let name = &introduction.name;
     let broken = |e: std::io::Error| Error::Unreachable {
         to: format!("container {name}"),
-        detail: format!("{address}: {}", tls::explain(&e)),
+        detail: format!("{address}: {}", tls::explain_handshake_error(&e)),
     };
-    say(&mut stream, &Knock { proofs }).await.map_err(broken)?;
-    let answer: Answer = hear(&mut stream).await.map_err(broken)?;
+    write_message(&mut stream, &MemberProofs { proofs })
+        .await
+        .map_err(broken)?;
+    let answer: ContainerResponse = read_message(&mut stream).await.map_err(broken)?;
     let known = match answer {
-        Answer::Strange => None,
-        Answer::Known { proof, request } => {
+        ContainerResponse::Strange => None,
+        ContainerResponse::Known { proof, request } => {
             let mut secrets = introduction.secrets.iter();
             secrets
-                .any(|it| it.is_proven(Side::Container, &channel, &proof))
+                .any(|it| it.verify_proof(Side::Container, &channel, &proof))
                 .then_some(request)
         }
     };
@@ -173,17 +177,17 @@ async fn introduce_at(
         ),
     })?;
     let certificate = sign(&request).map_err(Error::Tls)?;
-    let named = Named {
+    let named = EnrollmentGrant {
         cluster: keys.identity().0,
-        enrolled: Enrolled {
+        enrolled: EnrollmentResponse {
             name: name.clone(),
             cluster_name: introduction.cluster_name.clone(),
             ca: keys.trusted().into_values().collect(),
             certificate,
         },
     };
-    say(&mut stream, &named).await.map_err(broken)?;
-    let done: bool = hear(&mut stream).await.map_err(broken)?;
+    write_message(&mut stream, &named).await.map_err(broken)?;
+    let done: bool = read_message(&mut stream).await.map_err(broken)?;
     Ok(done)
 }
 
@@ -196,17 +200,20 @@ pub async fn await_name(
     authkey: &Path,
     addresses: &[SocketAddr],
 ) -> Result<RemoteConfig, Error> {
-    let key = NewKey::create(None)?;
-    let here = Arc::new(Here::of(Authkey::read(authkey)?, &key)?);
-    node::make_dir(&paths.data)?;
+    let key = KeyAndCsr::create(None)?;
+    let here = Arc::new(EnrollingContainer::from_keys(
+        Authkey::read(authkey)?,
+        &key,
+    )?);
+    node::create_data_dir(&paths.data)?;
     let listener = listen(addresses).await?;
     let mut talks = JoinSet::new();
     loop {
         let heard = tokio::select! {
             accepted = listener.accept() => {
-                if let Ok((stream, from)) = accepted && talks.len() < AT_ONCE {
+                if let Ok((stream, from)) = accepted && talks.len() < MAX_CONCURRENT_CONNECTIONS {
                     let here = Arc::clone(&here);
-                    talks.spawn(async move { (from, timeout(PATIENCE, here.talk(stream)).await) });
+                    talks.spawn(async move { (from, timeout(EXCHANGE_TIMEOUT, here.run_exchange(stream)).await) });
                 }
                 continue;
             }
@@ -216,9 +223,12 @@ pub async fn await_name(
             Ok((_, Ok(Ok(heard)))) => heard,
             // The member first connects as to an enrolled remote node. The ALPN failure tells it to
             // enroll this one.
-            Ok((_, Ok(Err(e)))) if speaks_otherwise(&e) => continue,
+            Ok((_, Ok(Err(e)))) if is_alpn_mismatch(&e) => continue,
             Ok((from, Ok(Err(e)))) => {
-                tracing::warn!("refused a connection from {from}: {}", tls::explain(&e));
+                tracing::warn!(
+                    "refused a connection from {from}: {}",
+                    tls::explain_handshake_error(&e)
+                );
                 continue;
             }
             Ok((from, Err(_))) => {
@@ -227,15 +237,15 @@ pub async fn await_name(
             }
             Err(_) => continue,
         };
-        let config = named.enrolled.settle(paths, named.cluster, &key)?;
+        let config = named.enrolled.save(paths, named.cluster, &key)?;
         drop(listener);
         // If the member has disconnected, it will reconnect.
-        let _ = timeout(PATIENCE, say(&mut stream, &true)).await;
+        let _ = timeout(EXCHANGE_TIMEOUT, write_message(&mut stream, &true)).await;
         return Ok(config);
     }
 }
 
-fn speaks_otherwise(e: &std::io::Error) -> bool {
+fn is_alpn_mismatch(e: &std::io::Error) -> bool {
     let inner = e.get_ref().and_then(|e| e.downcast_ref());
     matches!(inner, Some(rustls::Error::NoApplicationProtocol))
 }
@@ -263,7 +273,7 @@ async fn listen(addresses: &[SocketAddr]) -> Result<TcpListener, Error> {
 type Stream = tokio_rustls::server::TlsStream<TcpStream>;
 
 /// The state of a container that is waiting for enrollment.
-struct Here {
+struct EnrollingContainer {
     secret: Secret,
     /// Whether members must present a certificate from a known CA.
     strict: bool,
@@ -271,30 +281,31 @@ struct Here {
     tls: TlsAcceptor,
 }
 
-impl Here {
-    fn of(authkey: Authkey, key: &NewKey) -> Result<Self, Error> {
-        let pair = KeyPair::from_pem(&key.key_pem).map_err(crypto)?;
+impl EnrollingContainer {
+    fn from_keys(authkey: Authkey, key: &KeyAndCsr) -> Result<Self, Error> {
+        let pair = KeyPair::from_pem(&key.key_pem).map_err(crypto_error)?;
         let own = CertificateParams::default()
             .self_signed(&pair)
-            .map_err(crypto)?;
-        let config = ServerConfig::builder_with_provider(tls::provider())
+            .map_err(crypto_error)?;
+        let config = ServerConfig::builder_with_provider(tls::crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(crypto)?;
+            .map_err(crypto_error)?;
         let authorities = authkey.roots()?;
         let strict = authorities.is_some();
         let config = match authorities {
             Some(all) => {
-                let roots = tls::roots(all)?;
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, tls::provider());
-                config.with_client_cert_verifier(verifier.build().map_err(crypto)?)
+                let roots = tls::build_root_store(all)?;
+                let verifier =
+                    WebPkiClientVerifier::builder_with_provider(roots, tls::crypto_provider());
+                config.with_client_cert_verifier(verifier.build().map_err(crypto_error)?)
             }
             None => config.with_no_client_auth(),
         };
-        let private = tls::private_key(&key.key_pem)?;
+        let private = tls::parse_private_key(&key.key_pem)?;
         let mut config = config
             .with_single_cert(vec![own.der().clone()], private)
-            .map_err(crypto)?;
-        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+            .map_err(crypto_error)?;
+        config.alpn_protocols = vec![ALPN_PROTOCOL.to_vec()];
         Ok(Self {
             secret: authkey.secret,
             strict,
@@ -303,38 +314,38 @@ impl Here {
         })
     }
 
-    async fn talk(&self, stream: TcpStream) -> std::io::Result<(Stream, Named)> {
-        path::tune(&stream)?;
+    async fn run_exchange(&self, stream: TcpStream) -> std::io::Result<(Stream, EnrollmentGrant)> {
+        path::configure_socket(&stream)?;
         let mut stream = self.tls.accept(stream).await?;
         let session = stream.get_ref().1;
         let shown = session.peer_certificates().and_then(<[_]>::first);
-        if self.strict && shown.and_then(|it| tls::node_of(it)).is_none() {
+        if self.strict && shown.and_then(|it| tls::certificate_node_id(it)).is_none() {
             // Remote nodes have certificates from the same CA.
             return Err(std::io::Error::other(
                 "the peer's certificate is not a member certificate",
             ));
         }
-        let channel = session.export_keying_material([0; 32], LABEL, None);
+        let channel = session.export_keying_material([0; 32], TLS_EXPORTER_LABEL, None);
         let channel: [u8; 32] = channel.map_err(std::io::Error::other)?;
-        let knock: Knock = hear(&mut stream).await?;
+        let knock: MemberProofs = read_message(&mut stream).await?;
         let mut proofs = knock.proofs.iter();
-        if !proofs.any(|it| self.secret.is_proven(Side::Member, &channel, it)) {
-            say(&mut stream, &Answer::Strange).await?;
+        if !proofs.any(|it| self.secret.verify_proof(Side::Member, &channel, it)) {
+            write_message(&mut stream, &ContainerResponse::Strange).await?;
             return Err(std::io::Error::other(
                 "the peer does not know the secret in the authkey of this container's host",
             ));
         }
-        let known = Answer::Known {
+        let known = ContainerResponse::Known {
             proof: self.secret.proof(Side::Container, &channel),
             request: self.request.clone(),
         };
-        say(&mut stream, &known).await?;
-        let named = hear(&mut stream).await?;
+        write_message(&mut stream, &known).await?;
+        let named = read_message(&mut stream).await?;
         Ok((stream, named))
     }
 }
 
-async fn say<T: Serialize>(
+async fn write_message<T: Serialize>(
     stream: &mut (impl AsyncWrite + Unpin),
     word: &T,
 ) -> std::io::Result<()> {
@@ -345,9 +356,11 @@ async fn say<T: Serialize>(
     stream.flush().await
 }
 
-async fn hear<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<T> {
+async fn read_message<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + Unpin),
+) -> std::io::Result<T> {
     let length = stream.read_u32().await?;
-    if length > LONGEST {
+    if length > MAX_ENROLLMENT_MESSAGE_BYTES {
         return Err(std::io::Error::other("the message exceeds the size limit"));
     }
     let mut word = vec![0; length as usize];

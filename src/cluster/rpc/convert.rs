@@ -7,7 +7,7 @@ use tonic::Status;
 use super::wire::Frame;
 
 /// Encodes a typed message as a frame.
-pub(super) fn frame(message: &impl Serialize) -> Frame {
+pub(super) fn encode_frame(message: &impl Serialize) -> Frame {
     Frame {
         body: serde_json::to_vec(message).expect("our types have only string map keys"),
         data: Bytes::new(),
@@ -15,7 +15,7 @@ pub(super) fn frame(message: &impl Serialize) -> Frame {
 }
 
 /// Raw bytes as a frame.
-pub(super) fn raw(data: Vec<u8>) -> Frame {
+pub(super) fn raw_frame(data: Vec<u8>) -> Frame {
     Frame {
         body: Vec::new(),
         data: data.into(),
@@ -23,7 +23,7 @@ pub(super) fn raw(data: Vec<u8>) -> Frame {
 }
 
 /// Decodes the typed message in a frame.
-pub(super) fn message<T: DeserializeOwned>(frame: &Frame) -> Result<T, Status> {
+pub(super) fn decode_frame<T: DeserializeOwned>(frame: &Frame) -> Result<T, Status> {
     serde_json::from_slice(&frame.body).map_err(|e| {
         Status::invalid_argument(format!(
             "failed to decode the message ({e}): check that both sides run the same version"

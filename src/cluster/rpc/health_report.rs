@@ -18,7 +18,7 @@ pub const DISK_FULL_MIB: u64 = 64;
 
 /// A request for a health report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckupRequest {
+pub struct HealthReportRequest {
     /// Agents to check, as `class:provider:type`.
     pub agents: Vec<String>,
     /// Host names to resolve.
@@ -31,7 +31,7 @@ pub struct CheckupRequest {
 /// One node's health report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct NodeReport {
+pub struct NodeHealthReport {
     /// The node name.
     pub name: String,
     /// Why the node did not respond. If set, the other fields are empty.

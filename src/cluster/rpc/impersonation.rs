@@ -4,44 +4,44 @@
 use serde::{Deserialize, Serialize};
 
 use super::types::{AdminRequest, AdminService, Caller};
-use super::web_auth::Hidden;
+use super::web_auth::BearerSecret;
 
 /// The call name on the wire.
-const NAME: &str = "behalf";
+const IMPERSONATION_CALL: &str = "behalf";
 
 /// The credential that identifies the user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Pass {
+pub enum UserCredential {
     /// A local user, identified by peer credentials.
     User(u32),
     /// The bearer of this access token. The daemon verifies the token itself.
-    Token(Hidden),
+    Token(BearerSecret),
 }
 
 /// A request made on behalf of a user.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Behalf {
+pub struct ImpersonatedRequest {
     /// The user's credential.
-    pub pass: Pass,
+    pub pass: UserCredential,
     /// The user's request.
     pub request: AdminRequest,
 }
 
-impl From<Behalf> for AdminRequest {
-    fn from(behalf: Behalf) -> Self {
+impl From<ImpersonatedRequest> for AdminRequest {
+    fn from(behalf: ImpersonatedRequest) -> Self {
         let body = serde_json::to_value(behalf).expect("our types have only string map keys");
-        Self::Call(NAME.to_owned(), body)
+        Self::Call(IMPERSONATION_CALL.to_owned(), body)
     }
 }
 
-impl Behalf {
+impl ImpersonatedRequest {
     /// Decodes an impersonated request. Returns `None` if the request is the caller's own.
     ///
     /// # Errors
     /// Fails if the body cannot be decoded.
-    pub(super) fn of(request: &AdminRequest) -> Result<Option<Self>, String> {
+    pub(super) fn decode(request: &AdminRequest) -> Result<Option<Self>, String> {
         match request {
-            AdminRequest::Call(name, body) if name == NAME => {
+            AdminRequest::Call(name, body) if name == IMPERSONATION_CALL => {
                 let read = serde_json::from_value(body.clone());
                 read.map(Some)
                     .map_err(|e| format!("failed to decode the request: {e}"))
@@ -51,27 +51,33 @@ impl Behalf {
     }
 }
 
-impl Behalf {
+impl ImpersonatedRequest {
     /// Returns the impersonated user. Only a caller with full access may assert a local user. An
     /// access token authenticates itself, and its scope may restrict its creator's permissions.
     ///
     /// # Errors
     /// Returns the reason for the denial.
-    pub(super) fn holder(
+    pub(super) fn resolve_caller(
         &self,
         says: &Caller,
         admin_group: &str,
         service: &dyn AdminService,
     ) -> Result<Caller, String> {
         match &self.pass {
-            Pass::User(uid) => vouched(*uid, says, admin_group),
-            Pass::Token(Hidden(shown)) => service.guest(shown, admin_group, &self.request),
+            UserCredential::User(uid) => asserted_local_user(*uid, says, admin_group),
+            UserCredential::Token(BearerSecret(shown)) => {
+                service.guest(shown, admin_group, &self.request)
+            }
         }
     }
 }
 
 /// Returns the local user that the caller asserts, if the caller may impersonate users.
-pub(super) fn vouched(uid: u32, says: &Caller, admin_group: &str) -> Result<Caller, String> {
+pub(super) fn asserted_local_user(
+    uid: u32,
+    says: &Caller,
+    admin_group: &str,
+) -> Result<Caller, String> {
     if says.admin && says.is_trusted() {
         return Ok(Caller::known(uid, None, admin_group));
     }

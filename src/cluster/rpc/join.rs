@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::ca::{self, Authority, Issue, NewKey};
-use super::node::{make_dir, read, write};
-use super::remote_enrollment::Enrolled;
+use super::ca::{self, CertificateSpec, ClusterCa, KeyAndCsr};
+use super::node::{create_data_dir, read_text_file, write_private_file};
+use super::remote_enrollment::EnrollmentResponse;
 use super::wire::peer_client::PeerClient;
-use super::{ADMIN_GROUP, Error, NodeConfig, Paths, Profile, Token, convert, path};
+use super::{ADMIN_GROUP, Error, JoinToken, NodeConfig, Paths, Profile, convert, path};
 use super::{short_token, tls};
 use crate::cib::Cib;
 use crate::cib::config::options;
@@ -20,7 +20,7 @@ use crate::terms::{CrmExit, NodeId, NodeName};
 
 /// Parameters of `init`.
 #[derive(Debug, Clone)]
-pub struct Founding {
+pub struct BootstrapParams {
     /// Name of the cluster.
     pub cluster_name: String,
     /// Name of this node.
@@ -33,9 +33,9 @@ pub struct Founding {
 
 /// Parameters of `join`.
 #[derive(Debug, Clone)]
-pub struct Joining {
+pub struct JoinParams {
     /// The token.
-    pub token: Token,
+    pub token: JoinToken,
     /// Name of this node.
     pub name: NodeName,
     /// As for `init`.
@@ -48,29 +48,29 @@ pub struct Joining {
 ///
 /// # Errors
 /// Fails if the node is already a member, or a file cannot be written.
-pub fn init(paths: &Paths, founding: Founding) -> Result<NodeConfig, Error> {
+pub fn init(paths: &Paths, founding: BootstrapParams) -> Result<NodeConfig, Error> {
     refuse_member(paths)?;
     check_name(&founding.name)?;
-    make_dir(&paths.data)?;
+    create_data_dir(&paths.data)?;
     let (cluster, node) = (Uuid::new_v4(), NodeId(1));
-    let authority = Authority::create(cluster)?;
-    let key = NewKey::create(None)?;
-    let issue = Issue {
+    let authority = ClusterCa::create(cluster)?;
+    let key = KeyAndCsr::create(None)?;
+    let issue = CertificateSpec {
         cluster,
         node,
         generation: 1,
         until_s: good_until(&Cib::default(), clock::wall_s()),
     };
     let certificate = authority.sign(&key.request, issue)?;
-    authority.keep(&paths.data)?;
-    write(&paths.data.join("node.key"), &key.key_pem)?;
+    authority.save(&paths.data)?;
+    write_private_file(&paths.data.join("node.key"), &key.key_pem)?;
     let config = NodeConfig {
         cluster_name: founding.cluster_name,
         cluster,
         node,
         incarnation: Uuid::new_v4(),
         founder: true,
-        key: ca::key_of(&key.request)?,
+        key: ca::csr_key_fingerprint(&key.request)?,
         name: founding.name,
         role: MemberRole::Voter,
         addresses: founding.addresses,
@@ -83,21 +83,26 @@ pub fn init(paths: &Paths, founding: Founding) -> Result<NodeConfig, Error> {
         web: None,
     };
     let ca = tls::to_pem(authority.certificate());
-    finish(paths, &config, &ca, &certificate)?;
+    write_member_files(paths, &config, &ca, &certificate)?;
     Ok(config)
 }
 
 /// Writes the certificates, the store and finally the configuration, which marks the node as a
 /// member.
-fn finish(paths: &Paths, config: &NodeConfig, ca: &str, own: &[u8]) -> Result<(), Error> {
-    write(&paths.data.join("ca.pem"), ca)?;
-    write(&paths.data.join("node.pem"), &tls::to_pem(own))?;
+fn write_member_files(
+    paths: &Paths,
+    config: &NodeConfig,
+    ca: &str,
+    own: &[u8],
+) -> Result<(), Error> {
+    write_private_file(&paths.data.join("ca.pem"), ca)?;
+    write_private_file(&paths.data.join("node.pem"), &tls::to_pem(own))?;
     // Remove leftovers of an attempt that failed before writing the configuration.
     for name in ["raft.redb", "raft.tail"] {
         let path = paths.data.join(name);
         match std::fs::remove_file(&path) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                return Err(super::node::disk("remove", &path, &e));
+                return Err(super::node::file_error("remove", &path, &e));
             }
             _ => {}
         }
@@ -161,23 +166,23 @@ pub(super) struct JoinRequest {
 /// The requests allowed without a certificate.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Wish {
+pub(super) enum UnauthenticatedRequest {
     /// Resolves a short token's code to the rest of the token.
-    Rest(short_token::Ask),
+    Rest(short_token::ResolveRequest),
     Join(JoinRequest),
 }
 
 /// The response to an unauthenticated request.
 #[derive(Serialize, Deserialize)]
-pub(super) enum JoinAnswer {
-    Welcome(Box<Welcome>),
-    Told(Box<short_token::Told>),
-    Enrolled(Box<Enrolled>),
+pub(super) enum JoinResponse {
+    Welcome(Box<JoinAccepted>),
+    Told(Box<short_token::ResolveResponse>),
+    Enrolled(Box<EnrollmentResponse>),
     Refused { exit: CrmExit, message: String },
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Welcome {
+pub(super) struct JoinAccepted {
     id: NodeId,
     role: MemberRole,
     cluster_name: String,
@@ -193,35 +198,35 @@ pub(super) struct Welcome {
 }
 
 /// Admits joining nodes on a member that has the CA key.
-pub struct Doorkeeper {
+pub struct JoinHandler {
     pub(super) paths: Paths,
     pub(super) cluster: Uuid,
-    tries: short_token::Tries,
+    tries: short_token::FailedAttempts,
     /// This member's timing profile, which new members inherit.
     profile: Profile,
 }
 
-impl Doorkeeper {
+impl JoinHandler {
     /// Returns `None` on a member without the CA key.
     ///
     /// # Errors
     /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, cluster: Uuid) -> Result<Option<Self>, Error> {
         let paths = paths.clone();
-        let signs = !Authority::all(&paths.data)?.is_empty();
+        let signs = !ClusterCa::all(&paths.data)?.is_empty();
         let profile = NodeConfig::load(&paths)?.profile;
         Ok(signs.then(|| Self {
             paths,
             cluster,
-            tries: short_token::Tries::default(),
+            tries: short_token::FailedAttempts::default(),
             profile,
         }))
     }
 
     /// Returns the signing CA and the PEM of all trusted CAs, the signing one first.
-    pub(super) fn authority(&self, state: &State) -> Result<(Authority, String), Error> {
+    pub(super) fn signing_ca(&self, state: &State) -> Result<(ClusterCa, String), Error> {
         let wanted = state.signing();
-        let all = Authority::all(&self.paths.data)?.into_iter();
+        let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let mut all = all.filter(|it| wanted.is_none_or(|w| w.fingerprint == it.fingerprint()));
         let authority = all.next().ok_or_else(|| Error::Refused {
             exit: CrmExit::UNSATISFIED,
@@ -238,48 +243,56 @@ impl Doorkeeper {
         Ok((authority, trusted))
     }
 
-    pub(super) async fn admit(&self, raft: &Raft, wish: Wish) -> JoinAnswer {
+    pub(super) async fn handle_request(
+        &self,
+        raft: &Raft,
+        wish: UnauthenticatedRequest,
+    ) -> JoinResponse {
         let admitted = match wish {
-            Wish::Rest(ask) => self
-                .tell(raft, &ask)
+            UnauthenticatedRequest::Rest(ask) => self
+                .resolve_short_token(raft, &ask)
                 .await
-                .map(|told| JoinAnswer::Told(Box::new(told))),
-            Wish::Join(wanted) => self.let_in(raft, wanted).await,
+                .map(|told| JoinResponse::Told(Box::new(told))),
+            UnauthenticatedRequest::Join(wanted) => self.admit_node(raft, wanted).await,
         };
-        admitted.unwrap_or_else(|e| JoinAnswer::Refused {
+        admitted.unwrap_or_else(|e| JoinResponse::Refused {
             exit: e.exit(),
             message: e.to_string(),
         })
     }
 
-    async fn tell(&self, raft: &Raft, ask: &short_token::Ask) -> Result<short_token::Told, Error> {
+    async fn resolve_short_token(
+        &self,
+        raft: &Raft,
+        ask: &short_token::ResolveRequest,
+    ) -> Result<short_token::ResolveResponse, Error> {
         // The local copy may be stale.
         let state = raft.barrier().await?;
-        let (authority, _) = self.authority(&state)?;
-        self.tries.tell(&state, &authority.fingerprint(), ask)
+        let (authority, _) = self.signing_ca(&state)?;
+        self.tries.resolve(&state, &authority.fingerprint(), ask)
     }
 
-    async fn let_in(&self, raft: &Raft, wanted: JoinRequest) -> Result<JoinAnswer, Error> {
+    async fn admit_node(&self, raft: &Raft, wanted: JoinRequest) -> Result<JoinResponse, Error> {
         if wanted.remote {
             self.enrol(raft, &wanted.secret, &wanted.request)
                 .await
-                .map(|enrolled| JoinAnswer::Enrolled(Box::new(enrolled)))
+                .map(|enrolled| JoinResponse::Enrolled(Box::new(enrolled)))
         } else {
-            self.try_admit(raft, wanted)
+            self.admit_member(raft, wanted)
                 .await
-                .map(|welcome| JoinAnswer::Welcome(Box::new(welcome)))
+                .map(|welcome| JoinResponse::Welcome(Box::new(welcome)))
         }
     }
 
-    async fn try_admit(&self, raft: &Raft, wanted: JoinRequest) -> Result<Welcome, Error> {
+    async fn admit_member(&self, raft: &Raft, wanted: JoinRequest) -> Result<JoinAccepted, Error> {
         check_name(&wanted.name)?;
-        let request = decode(&wanted.request)?;
-        let key = ca::key_of(&request)?;
+        let request = decode_csr(&wanted.request)?;
+        let key = ca::csr_key_fingerprint(&request)?;
         // Check that this member can sign before consuming the token.
-        self.authority(&raft.local())?;
+        self.signing_ca(&raft.local())?;
         let now_s = clock::wall_s();
         let join = |speaks| ClusterChange::Join {
-            hash: Token::hash(&wanted.secret),
+            hash: JoinToken::hash(&wanted.secret),
             now_s,
             name: wanted.name.clone(),
             addresses: wanted.addresses.clone(),
@@ -307,8 +320,8 @@ impl Doorkeeper {
             .members
             .get(&id)
             .map_or(MemberRole::Learner, |member| member.role);
-        let (authority, trusted) = self.authority(&state)?;
-        let issue = Issue {
+        let (authority, trusted) = self.signing_ca(&state)?;
+        let issue = CertificateSpec {
             cluster: self.cluster,
             node: id,
             generation: 1,
@@ -316,7 +329,7 @@ impl Doorkeeper {
         };
         let certificate = authority.sign(&request, issue)?;
         tracing::info!("node {id} joined as {role}");
-        Ok(Welcome {
+        Ok(JoinAccepted {
             id,
             role,
             cluster_name: state.name.clone(),
@@ -350,7 +363,7 @@ pub fn good_until(cib: &Cib, now_s: i64) -> Option<i64> {
 /// The cluster option for certificate validity in days.
 pub const LIFETIME: &str = "certificate-days";
 
-pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
+pub(super) fn decode_csr(base64: &str) -> Result<Vec<u8>, Error> {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD
         .decode(base64)
@@ -362,17 +375,20 @@ pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
 ///
 /// # Errors
 /// Fails if the token is invalid or the cluster rejects the request.
-pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> {
+pub async fn join(paths: &Paths, joining: JoinParams) -> Result<NodeConfig, Error> {
     use base64::Engine as _;
     refuse_member(paths)?;
-    super::remote_enrollment::refuse_remote(paths)?;
+    super::remote_enrollment::reject_if_remote_node(paths)?;
     check_name(&joining.name)?;
     let token = &joining.token;
-    make_dir(&paths.data)?;
+    create_data_dir(&paths.data)?;
     let key_path = paths.data.join("node.key");
-    let old = key_path.exists().then(|| read(&key_path)).transpose()?;
-    let key = NewKey::create(old.as_deref())?;
-    write(&key_path, &key.key_pem)?;
+    let old = key_path
+        .exists()
+        .then(|| read_text_file(&key_path))
+        .transpose()?;
+    let key = KeyAndCsr::create(old.as_deref())?;
+    write_private_file(&key_path, &key.key_pem)?;
 
     let request = JoinRequest {
         secret: token.secret.clone(),
@@ -382,19 +398,22 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         remote: false,
         speaks: Level::OURS,
     };
-    let JoinAnswer::Welcome(welcome) = knock(token, &request).await? else {
+    let JoinResponse::Welcome(welcome) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));
     };
     let welcome = *welcome;
-    let ca = tls::certificate(welcome.ca.as_bytes(), "the cluster's certificate")?;
-    let own = tls::certificate(welcome.certificate.as_bytes(), "this node's certificate")?;
-    if tls::fingerprint(&ca) != token.ca_fingerprint || tls::node_of(&own) != Some(welcome.id) {
+    let ca = tls::parse_pem_certificate(welcome.ca.as_bytes(), "the cluster's certificate")?;
+    let own =
+        tls::parse_pem_certificate(welcome.certificate.as_bytes(), "this node's certificate")?;
+    if tls::fingerprint(&ca) != token.ca_fingerprint
+        || tls::certificate_node_id(&own) != Some(welcome.id)
+    {
         return Err(Error::Tls(
             "the cluster's response does not match the token".into(),
         ));
     }
     if let Some(ca_key) = &welcome.ca_key {
-        write(&paths.data.join("ca.key"), ca_key)?;
+        write_private_file(&paths.data.join("ca.key"), ca_key)?;
     }
     let config = NodeConfig {
         cluster_name: welcome.cluster_name,
@@ -402,7 +421,7 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         node: welcome.id,
         incarnation: Uuid::new_v4(),
         founder: false,
-        key: ca::key_of(&key.request)?,
+        key: ca::csr_key_fingerprint(&key.request)?,
         name: joining.name,
         role: welcome.role,
         addresses: joining.addresses,
@@ -414,26 +433,32 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         metrics: None,
         web: None,
     };
-    finish(paths, &config, &welcome.ca, &own)?;
+    write_member_files(paths, &config, &welcome.ca, &own)?;
     Ok(config)
 }
 
 /// Sends the request to each member in the token until one responds.
-pub(super) async fn knock(token: &Token, request: &JoinRequest) -> Result<JoinAnswer, Error> {
-    let config = tls::pinned(token.ca_fingerprint.clone())?;
+pub(super) async fn send_join_request(
+    token: &JoinToken,
+    request: &JoinRequest,
+) -> Result<JoinResponse, Error> {
+    let config = tls::pinned_client_config(token.ca_fingerprint.clone())?;
     let mut failed = Vec::new();
     for address in &token.addresses {
         let name = tls::any_node(token.cluster);
-        let channel = path::stranger(*address, name, Arc::clone(&config));
-        match PeerClient::new(channel).join(convert::frame(request)).await {
-            Ok(answer) => match convert::message(answer.get_ref()) {
-                Ok(JoinAnswer::Refused { exit, message }) => {
+        let channel = path::one_shot_channel(*address, name, Arc::clone(&config));
+        match PeerClient::new(channel)
+            .join(convert::encode_frame(request))
+            .await
+        {
+            Ok(answer) => match convert::decode_frame(answer.get_ref()) {
+                Ok(JoinResponse::Refused { exit, message }) => {
                     return Err(Error::Refused { exit, message });
                 }
                 Ok(welcome) => return Ok(welcome),
                 Err(e) => failed.push(format!("{address}: {}", e.message())),
             },
-            Err(e) => failed.push(reason(*address, &e)),
+            Err(e) => failed.push(describe_rpc_failure(*address, &e)),
         }
     }
     // Only the cluster's clock decides expiry, so this is just a hint. The cluster may no longer
@@ -450,7 +475,7 @@ pub(super) async fn knock(token: &Token, request: &JoinRequest) -> Result<JoinAn
     })
 }
 
-pub(super) fn reason(address: SocketAddr, status: &tonic::Status) -> String {
+pub(super) fn describe_rpc_failure(address: SocketAddr, status: &tonic::Status) -> String {
     use std::error::Error as _;
     let mut why = format!("{address}: {}", status.message());
     let mut source = status.source();

@@ -15,9 +15,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme};
 use uuid::Uuid;
 
-use super::ca::NewKey;
-use super::tls::{self, Facts, crypto};
-use super::{Authority, Credentials, Error, Issue, NodeConfig, Paths, node};
+use super::ca::KeyAndCsr;
+use super::tls::{self, CertificateFields, crypto_error};
+use super::{CertificateSpec, ClusterCa, Credentials, Error, NodeConfig, Paths, node};
 use crate::terms::NodeId;
 
 /// The keyring. Clones share their state.
@@ -28,27 +28,27 @@ pub struct Keyring {
 
 struct Inner {
     paths: Paths,
-    current: Mutex<Arc<Current>>,
-    floors: Arc<Floors>,
+    current: Mutex<Arc<TlsConfigs>>,
+    floors: Arc<MinGenerations>,
 }
 
 /// The minimum accepted certificate generation of each node.
 #[derive(Debug, Default)]
-pub(super) struct Floors {
+pub(super) struct MinGenerations {
     nodes: Mutex<BTreeMap<NodeId, u64>>,
     /// Incremented whenever the minimum generations or the trusted CAs change.
     revision: AtomicU64,
 }
 
-impl Floors {
-    fn refuses(&self, facts: &Facts) -> bool {
+impl MinGenerations {
+    fn rejects(&self, facts: &CertificateFields) -> bool {
         let nodes = self.nodes.lock().expect("no panic while held");
         let floor = facts.node.and_then(|node| nodes.get(&node));
         floor.is_some_and(|floor| facts.generation < *floor)
     }
 }
 
-struct Current {
+struct TlsConfigs {
     credentials: Credentials,
     server: Arc<ServerConfig>,
     strict: Arc<ServerConfig>,
@@ -62,9 +62,9 @@ impl Keyring {
     /// # Errors
     /// Fails if a file is unreadable or inconsistent with the others.
     pub fn load(paths: &Paths, cluster: Uuid, node: NodeId) -> Result<Self, Error> {
-        let floors = Arc::<Floors>::default();
+        let floors = Arc::<MinGenerations>::default();
         let credentials = Credentials::load(&paths.data, cluster, node)?;
-        let current = Mutex::new(Arc::new(Current::of(credentials, &floors, 0)?));
+        let current = Mutex::new(Arc::new(TlsConfigs::build(credentials, &floors, 0)?));
         let inner = Inner {
             paths: paths.clone(),
             current,
@@ -75,7 +75,7 @@ impl Keyring {
         })
     }
 
-    fn current(&self) -> Arc<Current> {
+    fn current(&self) -> Arc<TlsConfigs> {
         Arc::clone(&self.inner.current.lock().expect("no panic while held"))
     }
 
@@ -112,8 +112,8 @@ impl Keyring {
     }
 
     /// Returns the fields of this node's certificate.
-    pub fn facts(&self) -> Facts {
-        tls::facts(self.current().credentials.certificate()).unwrap_or_default()
+    pub fn facts(&self) -> CertificateFields {
+        tls::parse_certificate_fields(self.current().credentials.certificate()).unwrap_or_default()
     }
 
     /// Returns the fingerprint of the CA that signed this node's certificate, if it is still
@@ -126,7 +126,7 @@ impl Keyring {
     /// Returns the trusted CA certificates as PEM, keyed by their SHA-256.
     pub fn trusted(&self) -> BTreeMap<String, String> {
         let current = self.current();
-        let all = current.credentials.trusted().iter();
+        let all = current.credentials.trusted_cas().iter();
         all.map(|ca| (tls::fingerprint(ca), tls::to_pem(ca)))
             .collect()
     }
@@ -134,20 +134,23 @@ impl Keyring {
     /// Returns the node that a TLS-verified certificate belongs to, or `None` if the certificate is
     /// superseded.
     pub fn member_of(&self, certificate: &[u8]) -> Option<NodeId> {
-        let (node, generation) = self.shown(certificate).ok()?;
-        (!self.is_replaced(node, generation)).then_some(node)
+        let (node, generation) = self.identify_certificate(certificate).ok()?;
+        (!self.is_superseded(node, generation)).then_some(node)
     }
 
     /// Returns a certificate's node and generation, even if it is superseded.
-    pub(super) fn shown(&self, certificate: &[u8]) -> std::io::Result<(NodeId, u64)> {
-        let facts = tls::facts(certificate).unwrap_or_default();
+    pub(super) fn identify_certificate(
+        &self,
+        certificate: &[u8],
+    ) -> std::io::Result<(NodeId, u64)> {
+        let facts = tls::parse_certificate_fields(certificate).unwrap_or_default();
         let node = facts.node;
         let node = node.ok_or_else(|| std::io::Error::other("its certificate names no node"))?;
         Ok((node, facts.generation))
     }
 
     /// Whether the node's certificate of this generation is superseded.
-    pub(super) fn is_replaced(&self, node: NodeId, generation: u64) -> bool {
+    pub(super) fn is_superseded(&self, node: NodeId, generation: u64) -> bool {
         let nodes = self.inner.floors.nodes.lock();
         let nodes = nodes.expect("no panic while held");
         nodes.get(&node).is_some_and(|floor| generation < *floor)
@@ -166,18 +169,18 @@ impl Keyring {
     ///
     /// # Errors
     /// Fails without changes if the file cannot be written.
-    pub fn replace(&self, key: &NewKey, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+    pub fn replace(&self, key: &KeyAndCsr, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let before = self.current();
         let pair = key.key_pem.clone() + &tls::to_pem(certificate);
         let data = &self.inner.paths.data;
         // Validate before writing, so that the file can be loaded again.
-        let new = Credentials::of(
+        let new = Credentials::with_key_and_certificate(
             &before.credentials,
             &pair,
-            before.credentials.trusted().to_vec(),
+            before.credentials.trusted_cas().to_vec(),
         )?;
-        let new = Current::of(new, &self.inner.floors, before.round + 1)?;
-        node::write(&data.join("node.pem"), &pair)?;
+        let new = TlsConfigs::build(new, &self.inner.floors, before.round + 1)?;
+        node::write_private_file(&data.join("node.pem"), &pair)?;
         *self.inner.current.lock().expect("no panic while held") = Arc::new(new);
         // `node.key` is now ignored, so a crash before its removal is harmless.
         match std::fs::remove_file(data.join("node.key")) {
@@ -196,9 +199,11 @@ impl Keyring {
     pub fn trust(&self, pems: &[String]) -> Result<(), Error> {
         let before = self.current();
         let text: String = pems.concat();
-        let new = before.credentials.with_trusted(tls::certificates(&text)?);
-        let new = Current::of(new, &self.inner.floors, before.round)?;
-        node::write(&self.inner.paths.data.join("ca.pem"), &text)?;
+        let new = before
+            .credentials
+            .with_trusted(tls::parse_pem_certificates(&text)?);
+        let new = TlsConfigs::build(new, &self.inner.floors, before.round)?;
+        node::write_private_file(&self.inner.paths.data.join("ca.pem"), &text)?;
         *self.inner.current.lock().expect("no panic while held") = Arc::new(new);
         self.inner.floors.revision.fetch_add(1, Ordering::AcqRel);
         Ok(())
@@ -222,7 +227,7 @@ pub fn renew_if_ended(
         return Ok(());
     }
     let issuer = keyring.issuer();
-    let authorities = Authority::all(&paths.data)?;
+    let authorities = ClusterCa::all(&paths.data)?;
     let authority = authorities
         .iter()
         .find(|it| Some(it.fingerprint()) == issuer);
@@ -231,11 +236,11 @@ pub fn renew_if_ended(
             "this node's certificate has expired, {} The node can't issue a new one, and other \
              nodes will reject its connections: remove it (`crm cluster remove`) and let it join \
              again",
-            tls::by_clock(now_s)
+            tls::clock_hint(now_s)
         )));
     };
-    let key = NewKey::create(None)?;
-    let issue = Issue {
+    let key = KeyAndCsr::create(None)?;
+    let issue = CertificateSpec {
         cluster: config.cluster,
         node: config.node,
         generation: facts.generation + 1,
@@ -246,18 +251,24 @@ pub fn renew_if_ended(
     Ok(())
 }
 
-impl Current {
-    fn of(credentials: Credentials, floors: &Arc<Floors>, round: u64) -> Result<Self, Error> {
-        let inner =
-            WebPkiServerVerifier::builder_with_provider(credentials.roots()?, tls::provider())
-                .build()
-                .map_err(crypto)?;
+impl TlsConfigs {
+    fn build(
+        credentials: Credentials,
+        floors: &Arc<MinGenerations>,
+        round: u64,
+    ) -> Result<Self, Error> {
+        let inner = WebPkiServerVerifier::builder_with_provider(
+            credentials.root_store()?,
+            tls::crypto_provider(),
+        )
+        .build()
+        .map_err(crypto_error)?;
         let floors = Arc::clone(floors);
-        let verifier = Arc::new(Newest { inner, floors });
+        let verifier = Arc::new(GenerationVerifier { inner, floors });
         Ok(Self {
-            server: credentials.server(false)?,
-            strict: credentials.server(true)?,
-            client: credentials.client(verifier)?,
+            server: credentials.server_config(false)?,
+            strict: credentials.server_config(true)?,
+            client: credentials.client_config(verifier)?,
             credentials,
             round,
         })
@@ -266,12 +277,12 @@ impl Current {
 
 /// Verifier that accepts certificates from trusted CAs, except superseded node certificates.
 #[derive(Debug)]
-struct Newest {
+struct GenerationVerifier {
     inner: Arc<WebPkiServerVerifier>,
-    floors: Arc<Floors>,
+    floors: Arc<MinGenerations>,
 }
 
-impl ServerCertVerifier for Newest {
+impl ServerCertVerifier for GenerationVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -283,8 +294,8 @@ impl ServerCertVerifier for Newest {
         let verified =
             self.inner
                 .verify_server_cert(end_entity, intermediates, server_name, ocsp, now)?;
-        let facts = tls::facts(end_entity).unwrap_or_default();
-        match self.floors.refuses(&facts) {
+        let facts = tls::parse_certificate_fields(end_entity).unwrap_or_default();
+        match self.floors.rejects(&facts) {
             true => Err(rustls::Error::InvalidCertificate(
                 rustls::CertificateError::Revoked,
             )),

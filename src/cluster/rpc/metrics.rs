@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::counts::Family;
+use crate::counts::MetricFamily;
 use crate::terms::NodeName;
 
 /// The call name.
@@ -12,7 +12,7 @@ pub const METRICS: &str = "metrics";
 /// The response to the metrics call.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Measured {
+pub struct MetricsResponse {
     /// The CIB version, with a suffix if it is the local CIB of an isolated node.
     pub cib: String,
     /// The admin group on this node.
@@ -23,5 +23,5 @@ pub struct Measured {
     /// all.
     pub heard_ms_ago: Vec<(NodeName, u64)>,
     /// Counters and gauges that are not part of the status.
-    pub families: Vec<Family>,
+    pub families: Vec<MetricFamily>,
 }

@@ -40,49 +40,61 @@ mod tests;
 
 pub use admin::{Client, call_all_blocking, call_blocking, serve as serve_tools};
 pub use authkey::{Secret, authkey, keep_authkey};
-pub use authorise::{Denied, Grant, authorise};
-pub use ca::{Authority, Issue, NewKey};
-pub use calls::{AdminCall, CertificateQuestion, NoteAsk, PeerCall, Question, Unread};
-pub use common::{Common, make_token};
-pub use container_enrollment::{Introduction, await_name, introduce};
-pub use health_report::{CHECKUP, CheckupRequest, DISK_FULL_MIB, DISK_HANGS_MS, NodeReport};
-pub use impersonation::{Behalf, Pass};
-pub use join::{Doorkeeper, Founding, Joining, LIFETIME, good_until, init, join, refuse_member};
+pub use authorise::{AccessGrant, AuthorizationError, authorise};
+pub use ca::{CertificateSpec, ClusterCa, KeyAndCsr};
+pub use calls::{
+    AdminCall, CallDecodeError, PeerCall, PeerCertificateRequest, Question, RedeemLoginCode,
+};
+pub use common::{CommonAdminHandler, make_token};
+pub use container_enrollment::{EnrollmentParams, await_name, introduce};
+pub use health_report::{
+    CHECKUP, DISK_FULL_MIB, DISK_HANGS_MS, HealthReportRequest, NodeHealthReport,
+};
+pub use impersonation::{ImpersonatedRequest, UserCredential};
+pub use join::{
+    BootstrapParams, JoinHandler, JoinParams, LIFETIME, good_until, init, join, refuse_member,
+};
 pub use keyring::{Keyring, renew_if_ended};
-pub use metrics::{METRICS, Measured};
+pub use metrics::{METRICS, MetricsResponse};
 pub use node::{
-    ADMIN_GROUP, MetricsSettings, NodeConfig, PORT, Paths, Profile, Tellers, lease_address,
-    parse_address,
+    ADMIN_GROUP, ClusterMetricsExporters, MetricsSettings, NodeConfig, PORT, Paths, Profile,
+    lease_address, parse_address,
 };
 pub use peers::Peers;
 pub use remote::{
-    FromRemote, Incoming, Line, REMOTE_PORT, RemoteKeys, Shown, Stamp, ToRemote, call_remote,
-    serve_remote,
+    CommandStamp, FromRemote, Incoming, REMOTE_PORT, RemoteCertificateInfo, RemoteChannel,
+    RemoteKeys, ToRemote, call_remote, serve_remote,
 };
 pub use remote_enrollment::{RemoteConfig, enrol};
-pub use report_part::{PART, PartAnswer, PartAsk, PartRequest, PartWanted};
-pub use scheduler_inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, KeptInput, NodeInputs};
-pub use secrets::{KnownSecret, SECRETS, SecretAsk, SecretTold};
-pub use server::{Listening, serve as serve_peers};
-pub use short_token::{ShortToken, Whole};
-pub use tls::{Facts, any_node, certificate_of, this_node, to_pem};
-pub use token::Token;
+pub use report_part::{
+    NodeReportPartRequest, PART, ReportPartRequest, ReportPartResponse, ReportPartSpec,
+};
+pub use scheduler_inputs::{
+    INPUTS, InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse, SavedSchedulerInput,
+};
+pub use secrets::{SECRETS, SecretRequest, SecretResponse, SecretVersionInfo};
+pub use server::{ListenerHandle, serve as serve_peers};
+pub use short_token::{ResolvedToken, ShortToken};
+pub use tls::{CertificateFields, any_node, certificate_of, this_node, to_pem};
+pub use token::JoinToken;
 pub use types::{
-    AdminAnswer, AdminRequest, AdminService, Caller, CertificateNote, ChangeNotice, ClusterStatus,
-    PathState, PathStatus, PeerAnswer, PeerRequest, PeerService, TrialNote,
+    AdminRequest, AdminResponse, AdminService, Caller, CertificateSummary, ChangeNotice,
+    ClusterStatus, PathState, PathStatus, PeerRequest, PeerResponse, PeerService,
+    UnconfirmedChangeInfo,
 };
 pub use web_auth::{
-    Book, ClusterAt, Entry, GUESTS, Guest, GuestAsk, GuestTold, Hidden, Notes, OWNER, Register,
-    Scope, Sealer, Site, SiteAuthority, Taken, Ticket, WEB_PORT, WebSettings, is_named, names_in,
+    AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, GUESTS, LinkedCluster,
+    LoginCodeStore, OWNER, RedeemResult, Scope, TokenLedger, TokenRegistry, TokenSigner, WEB_PORT,
+    WebAuthRequest, WebAuthResponse, WebCa, WebCertificate, WebSettings, is_named, names_in,
     own_site,
 };
 
 use crate::terms::{CrmExit, NodeId};
 
 /// Maximum message size. A snapshot is sent as one message.
-const MESSAGE_BYTES: usize = 256 << 20;
+const MAX_MESSAGE_BYTES: usize = 256 << 20;
 /// Maximum size of a tool's request.
-const REQUEST_BYTES: usize = 32 << 20;
+const MAX_ADMIN_REQUEST_BYTES: usize = 32 << 20;
 
 use tls::Credentials;
 
@@ -176,3 +188,113 @@ impl Error {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AccessGrant as Grant;
+#[doc(hidden)]
+pub use self::AccessTokenClaims as Ticket;
+#[doc(hidden)]
+pub use self::AdminResponse as AdminAnswer;
+#[doc(hidden)]
+pub use self::ApiTokenInfo as Entry;
+#[doc(hidden)]
+pub use self::AuthenticatedClient as Guest;
+#[doc(hidden)]
+pub use self::AuthorizationError as Denied;
+#[doc(hidden)]
+pub use self::BearerSecret as Hidden;
+#[doc(hidden)]
+pub use self::BootstrapParams as Founding;
+#[doc(hidden)]
+pub use self::CallDecodeError as Unread;
+#[doc(hidden)]
+pub use self::CertificateFields as Facts;
+#[doc(hidden)]
+pub use self::CertificateSpec as Issue;
+#[doc(hidden)]
+pub use self::CertificateSummary as CertificateNote;
+#[doc(hidden)]
+pub use self::ClusterCa as Authority;
+#[doc(hidden)]
+pub use self::ClusterMetricsExporters as Tellers;
+#[doc(hidden)]
+pub use self::CommandStamp as Stamp;
+#[doc(hidden)]
+pub use self::CommonAdminHandler as Common;
+#[doc(hidden)]
+pub use self::EnrollmentParams as Introduction;
+#[doc(hidden)]
+pub use self::HealthReportRequest as CheckupRequest;
+#[doc(hidden)]
+pub use self::ImpersonatedRequest as Behalf;
+#[doc(hidden)]
+pub use self::JoinHandler as Doorkeeper;
+#[doc(hidden)]
+pub use self::JoinParams as Joining;
+#[doc(hidden)]
+pub use self::JoinToken as Token;
+#[doc(hidden)]
+pub use self::KeyAndCsr as NewKey;
+#[doc(hidden)]
+pub use self::LinkedCluster as ClusterAt;
+#[doc(hidden)]
+pub use self::ListenerHandle as Listening;
+#[doc(hidden)]
+pub use self::LoginCodeStore as Notes;
+#[doc(hidden)]
+pub use self::MetricsResponse as Measured;
+#[doc(hidden)]
+pub use self::NodeHealthReport as NodeReport;
+#[doc(hidden)]
+pub use self::NodeInputsRequest as InputsAsk;
+#[doc(hidden)]
+pub use self::NodeInputsResponse as InputsTold;
+#[doc(hidden)]
+pub use self::NodeReportPartRequest as PartAsk;
+#[doc(hidden)]
+pub use self::PeerCertificateRequest as CertificateQuestion;
+#[doc(hidden)]
+pub use self::PeerResponse as PeerAnswer;
+#[doc(hidden)]
+pub use self::RedeemLoginCode as NoteAsk;
+#[doc(hidden)]
+pub use self::RedeemResult as Taken;
+#[doc(hidden)]
+pub use self::RemoteCertificateInfo as Shown;
+#[doc(hidden)]
+pub use self::RemoteChannel as Line;
+#[doc(hidden)]
+pub use self::ReportPartRequest as PartRequest;
+#[doc(hidden)]
+pub use self::ReportPartResponse as PartAnswer;
+#[doc(hidden)]
+pub use self::ReportPartSpec as PartWanted;
+#[doc(hidden)]
+pub use self::ResolvedToken as Whole;
+#[doc(hidden)]
+pub use self::SavedSchedulerInput as KeptInput;
+#[doc(hidden)]
+pub use self::SecretRequest as SecretAsk;
+#[doc(hidden)]
+pub use self::SecretResponse as SecretTold;
+#[doc(hidden)]
+pub use self::SecretVersionInfo as KnownSecret;
+#[doc(hidden)]
+pub use self::TokenLedger as Register;
+#[doc(hidden)]
+pub use self::TokenRegistry as Book;
+#[doc(hidden)]
+pub use self::TokenSigner as Sealer;
+#[doc(hidden)]
+pub use self::UnconfirmedChangeInfo as TrialNote;
+#[doc(hidden)]
+pub use self::UserCredential as Pass;
+#[doc(hidden)]
+pub use self::WebAuthRequest as GuestAsk;
+#[doc(hidden)]
+pub use self::WebAuthResponse as GuestTold;
+#[doc(hidden)]
+pub use self::WebCa as SiteAuthority;
+#[doc(hidden)]
+pub use self::WebCertificate as Site;

@@ -67,30 +67,30 @@ impl Paths {
     pub fn agent_state(&self) -> PathBuf {
         let own = self.data.join("run/rsctmp");
         let in_use = std::fs::read_dir(&own).is_ok_and(|mut files| files.next().is_some());
-        match in_use || !self.is_usual() {
+        match in_use || !self.is_default() {
             true => own,
-            false => AGENT_STATE.into(),
+            false => AGENT_STATE_DIR.into(),
         }
     }
 
     /// Returns the path of the administrator's settings file, which applies only with the default
     /// locations.
     pub fn settings(&self) -> Option<PathBuf> {
-        self.is_usual().then(|| SETTINGS.into())
+        self.is_default().then(|| SETTINGS_FILE.into())
     }
 
     /// Whether the default locations are used, even if named explicitly, as the daemon does for its
     /// guard.
-    fn is_usual(&self) -> bool {
+    fn is_default(&self) -> bool {
         self.data == Self::new(None).data
     }
 }
 
 /// The default state directory of Debian's and Red Hat's agents.
-const AGENT_STATE: &str = "/run/resource-agents";
+const AGENT_STATE_DIR: &str = "/run/resource-agents";
 
 /// The administrator's settings file.
-pub(super) const SETTINGS: &str = "/etc/systole/systole.toml";
+pub(super) const SETTINGS_FILE: &str = "/etc/systole/systole.toml";
 
 /// The administrator's settings. Each overrides the same setting in `node.toml`, where the first
 /// release kept them.
@@ -103,7 +103,7 @@ pub(super) struct Settings {
     /// The watchdog that resets this node if it cannot stop its resources.
     pub watchdog: Option<Watchdog>,
     /// The shared disks that this node watches for a poison pill.
-    pub sbd: Option<Sbd>,
+    pub sbd: Option<SbdConfig>,
     /// Access to this node's metrics.
     pub metrics: Option<MetricsSettings>,
     /// Remote access to this node's web UI.
@@ -117,7 +117,7 @@ impl Settings {
     /// Names the file and line of an invalid setting.
     pub(super) fn load(paths: &Paths) -> Result<Self, Error> {
         match paths.settings().filter(|path| path.exists()) {
-            Some(path) => load(&path),
+            Some(path) => load_toml(&path),
             None => Ok(Self::default()),
         }
     }
@@ -152,14 +152,14 @@ pub struct NodeConfig {
     #[serde(default)]
     pub profile: Profile,
     /// Members of this group have full access.
-    #[serde(default = "admin_group")]
+    #[serde(default = "default_admin_group")]
     pub admin_group: String,
     /// The watchdog, if any, that resets this node if it cannot stop its resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watchdog: Option<Watchdog>,
     /// The shared disks, if any, that this node watches for a poison pill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sbd: Option<Sbd>,
+    pub sbd: Option<SbdConfig>,
     /// Access to this node's metrics, and their format. Local access only by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<MetricsSettings>,
@@ -179,13 +179,13 @@ pub struct MetricsSettings {
     /// Also export the DRBD state from `drbdsetup`.
     pub drbd: bool,
     /// Which nodes export cluster-wide metrics in addition to their own.
-    pub cluster: Tellers,
+    pub cluster: ClusterMetricsExporters,
 }
 
 /// The nodes that export cluster-wide metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Tellers {
+pub enum ClusterMetricsExporters {
     /// Every node exports its own view.
     #[default]
     All,
@@ -199,7 +199,7 @@ impl Default for MetricsSettings {
             from: vec!["127.0.0.0/8".into(), "::1".into()],
             old_roles: false,
             drbd: false,
-            cluster: Tellers::All,
+            cluster: ClusterMetricsExporters::All,
         }
     }
 }
@@ -213,7 +213,7 @@ impl MetricsSettings {
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let found = match paths.settings() {
             Some(_) => Settings::load(paths)?.metrics,
-            None => NodeConfig::stored(paths)?.metrics,
+            None => NodeConfig::load_stored(paths)?.metrics,
         };
         Ok(found.unwrap_or_default())
     }
@@ -226,7 +226,7 @@ impl MetricsSettings {
 
 /// Shared disks initialized by Debian's `sbd`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sbd {
+pub struct SbdConfig {
     /// One to three disks, by stable path: `/dev/disk/by-id/...`.
     pub devices: Vec<PathBuf>,
 }
@@ -237,7 +237,7 @@ pub struct Watchdog {
     /// A watchdog's character device, such as `/dev/watchdog`.
     pub device: PathBuf,
     /// Time without a keepalive after which the watchdog resets the node.
-    #[serde(default = "watchdog_timeout")]
+    #[serde(default = "default_watchdog_timeout")]
     pub timeout: String,
 }
 
@@ -246,12 +246,12 @@ impl Watchdog {
     ///
     /// # Errors
     /// Fails if the timeout is not a valid time span.
-    pub fn timeout_ms(&self) -> Result<u64, crate::terms::span::InvalidSpan> {
+    pub fn timeout_ms(&self) -> Result<u64, crate::terms::span::InvalidTimeSpan> {
         Ok(crate::terms::span::parse_ms(&self.timeout)?.max(1_000))
     }
 }
 
-fn watchdog_timeout() -> String {
+fn default_watchdog_timeout() -> String {
     "5s".into()
 }
 
@@ -268,7 +268,7 @@ pub enum Profile {
     Wan,
 }
 
-fn admin_group() -> String {
+fn default_admin_group() -> String {
     ADMIN_GROUP.into()
 }
 
@@ -278,18 +278,18 @@ impl NodeConfig {
     /// # Errors
     /// Fails if the node has not joined, or a file is invalid.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
-        let config = Self::stored(paths)?;
-        Ok(config.with(Settings::load(paths)?))
+        let config = Self::load_stored(paths)?;
+        Ok(config.with_settings(Settings::load(paths)?))
     }
 
     /// Loads the configuration as stored in the data directory.
-    pub(super) fn stored(paths: &Paths) -> Result<Self, Error> {
+    pub(super) fn load_stored(paths: &Paths) -> Result<Self, Error> {
         let path = paths.config();
         if !path.exists() {
             return Err(crate::raft::Error::NotJoined.into());
         }
-        let config: Self = load(&path)?;
-        match config.trouble() {
+        let config: Self = load_toml(&path)?;
+        match config.sbd_problem() {
             None => Ok(config),
             Some(detail) => Err(Error::Config {
                 path: path.display().to_string(),
@@ -299,7 +299,7 @@ impl NodeConfig {
     }
 
     /// Returns the problem with an invalid SBD configuration.
-    fn trouble(&self) -> Option<&'static str> {
+    fn sbd_problem(&self) -> Option<&'static str> {
         let devices = &self.sbd.as_ref()?.devices;
         let mut different = devices.clone();
         different.sort();
@@ -316,7 +316,7 @@ impl NodeConfig {
         )
     }
 
-    fn with(self, set: Settings) -> Self {
+    fn with_settings(self, set: Settings) -> Self {
         Self {
             profile: set.profile.unwrap_or(self.profile),
             admin_group: set.admin_group.unwrap_or(self.admin_group),
@@ -336,7 +336,7 @@ impl NodeConfig {
         let moved = Self {
             addresses: addresses.to_vec(),
             lease_addresses: Vec::new(),
-            ..Self::stored(paths)?
+            ..Self::load_stored(paths)?
         };
         moved.save(paths)
     }
@@ -347,7 +347,7 @@ impl NodeConfig {
             path: paths.config().display().to_string(),
             detail: e.to_string(),
         })?;
-        write(&paths.config(), &text)
+        write_private_file(&paths.config(), &text)
     }
 
     /// Returns the identity that the data directory must match.
@@ -424,12 +424,12 @@ pub fn lease_address(mut peer: SocketAddr) -> SocketAddr {
 
 /// Loads a TOML settings file. Unknown settings, such as those of a newer release, only cause a
 /// warning.
-pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let bad = |e: toml::de::Error| Error::Config {
         path: path.display().to_string(),
         detail: e.to_string().trim().into(),
     };
-    let text = read(path)?;
+    let text = read_text_file(path)?;
     let mut unknown = Vec::new();
     let settings = toml::Deserializer::parse(&text).map_err(bad)?;
     let known = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
@@ -443,23 +443,23 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
 }
 
 /// Reads a text file.
-pub(super) fn read(path: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(|e| disk("read", path, &e))
+pub(super) fn read_text_file(path: &Path) -> Result<String, Error> {
+    std::fs::read_to_string(path).map_err(|e| file_error("read", path, &e))
 }
 
 /// Atomically replaces a file. The new file is private and is synced before the rename.
-pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
-    files::replace(path, text.as_bytes()).map_err(|e| disk("write", path, &e))
+pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), Error> {
+    files::replace(path, text.as_bytes()).map_err(|e| file_error("write", path, &e))
 }
 
 /// Creates the data directory. Other users cannot list it, but agents running as another user can
 /// traverse it to reach their tools.
-pub(super) fn make_dir(dir: &Path) -> Result<(), Error> {
+pub(super) fn create_data_dir(dir: &Path) -> Result<(), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o711).create(dir);
-    made.map_err(|e| disk("create", dir, &e))
+    made.map_err(|e| file_error("create", dir, &e))
 }
 
-pub(super) fn disk(action: &'static str, path: &Path, e: &std::io::Error) -> Error {
+pub(super) fn file_error(action: &'static str, path: &Path, e: &std::io::Error) -> Error {
     crate::raft::Error::Disk {
         action,
         path: path.display().to_string(),
@@ -476,12 +476,12 @@ mod tests {
     fn every_setting() -> Settings {
         Settings {
             profile: Some(Profile::default()),
-            admin_group: Some(admin_group()),
+            admin_group: Some(default_admin_group()),
             watchdog: Some(Watchdog {
                 device: "unset".into(),
-                timeout: watchdog_timeout(),
+                timeout: default_watchdog_timeout(),
             }),
-            sbd: Some(Sbd {
+            sbd: Some(SbdConfig {
                 devices: vec!["unset".into()],
             }),
             metrics: Some(MetricsSettings::default()),
@@ -491,7 +491,7 @@ mod tests {
                 names: vec!["unset".into()],
                 certificate: Some("unset".into()),
                 key: Some("unset".into()),
-                clusters: vec![crate::rpc::ClusterAt {
+                clusters: vec![crate::rpc::LinkedCluster {
                     name: "unset".into(),
                     addresses: vec!["unset".into()],
                     token_file: "unset".into(),
@@ -554,18 +554,18 @@ mod tests {
             metrics: None,
             web: None,
         };
-        assert_eq!(stored.clone().with(none), stored);
-        let config = stored.with(set);
+        assert_eq!(stored.clone().with_settings(none), stored);
+        let config = stored.with_settings(set);
         assert_eq!(
             (config.profile, config.admin_group.as_str()),
             (Profile::Wan, "wheel")
         );
         assert_eq!(config.watchdog.expect("one is set").timeout, "5s");
-        assert_eq!(Paths::new(None).settings(), Some(SETTINGS.into()));
+        assert_eq!(Paths::new(None).settings(), Some(SETTINGS_FILE.into()));
         assert_eq!(Paths::new(Some("/tmp/n1".into())).settings(), None);
         // The guard is started with the explicit path, and must see the watchdog setting.
         let named = Paths::new(Some("/var/lib/systole".into()));
-        assert_eq!(named.settings(), Some(SETTINGS.into()));
+        assert_eq!(named.settings(), Some(SETTINGS_FILE.into()));
         // Nodes on the same machine must not share agent state.
         let own = Paths::new(Some("/tmp/n1".into())).agent_state();
         assert_eq!(own, Path::new("/tmp/n1/run/rsctmp"));

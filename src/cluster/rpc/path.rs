@@ -16,47 +16,47 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::path_health::{Health, Standing, Turn};
+use super::path_health::{PathCondition, PathHealth, PathTransition};
 use super::types::{PathState, PathStatus};
 use super::wire::Frame;
 use super::wire::peer_client::PeerClient;
-use super::{MESSAGE_BYTES, tls};
+use super::{MAX_MESSAGE_BYTES, tls};
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
 /// Timeout for connecting, including the handshake. A path that is unresponsive for this long is
 /// down.
-const CONNECT: Duration = Duration::from_millis(1000);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Delay between parallel connection attempts.
-const REDIAL: Duration = Duration::from_millis(200);
+const REDIAL_DELAY: Duration = Duration::from_millis(200);
 /// Time after which a connection with unacknowledged data is dropped and re-established. After a
 /// cable failure the kernel would otherwise wait for minutes.
-const SILENCE: Duration = Duration::from_millis(1500);
+const UNACKED_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Probe interval of a healthy path.
-const PAUSE: Duration = Duration::from_secs(1);
+const HEALTHY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Probe interval of a path that is down or suspect.
-const SHORT_PAUSE: Duration = Duration::from_millis(250);
+const UNHEALTHY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// Time without a response after which a caller probes the path.
-const LATE: Duration = Duration::from_millis(50);
+const FIRST_PROBE_DELAY: Duration = Duration::from_millis(50);
 /// Interval of further probes while the response is outstanding.
-const STILL_LATE: Duration = Duration::from_millis(200);
+const REPEAT_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The HTTP/2 flow control window. A ping queues behind this much data and must be answered within
-/// [`SILENCE`], even on a 2 Mbit/s link.
-pub(super) const WINDOW: u32 = 128 << 10;
+/// [`UNACKED_TIMEOUT`], even on a 2 Mbit/s link.
+pub(super) const HTTP2_WINDOW_BYTES: u32 = 128 << 10;
 /// Size above which a message is expected to be slow and to delay those behind it, so a delay does
 /// not justify resending it.
-const LARGE: usize = 256 << 10;
+const LARGE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// The TLS parameters for mutual authentication with a peer.
 #[derive(Clone)]
-pub(super) struct Trust {
+pub(super) struct PeerTlsParams {
     pub(super) name: ServerName<'static>,
     pub(super) config: Arc<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
 }
 
 /// The kind of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     Raft,
     Call,
     Ping,
@@ -64,7 +64,7 @@ pub(super) enum Kind {
 
 /// The reason for a failed request.
 #[derive(Debug)]
-pub(super) struct Failed {
+pub(super) struct RequestFailure {
     pub(super) why: String,
     /// Whether the peer returned the error, so that another path would not help.
     pub(super) answered: bool,
@@ -76,59 +76,63 @@ pub(super) struct Failed {
 pub(super) struct Path {
     pub(super) address: SocketAddr,
     client: PeerClient<Channel>,
-    seen: Arc<Seen>,
+    seen: Arc<PathMonitor>,
 }
 
 /// State observed by the connector and by calls.
-struct Seen {
+struct PathMonitor {
     node: NodeId,
     address: SocketAddr,
-    health: Mutex<Health>,
+    health: Mutex<PathHealth>,
     local: Mutex<Option<SocketAddr>>,
 }
 
 impl Path {
     /// Opens a path. It is probed for as long as a reference to it exists.
-    pub(super) fn open(node: NodeId, address: SocketAddr, trust: Trust) -> Arc<Self> {
-        let seen = Arc::new(Seen {
+    pub(super) fn open(node: NodeId, address: SocketAddr, trust: PeerTlsParams) -> Arc<Self> {
+        let seen = Arc::new(PathMonitor {
             node,
             address,
-            health: Mutex::new(Health::new(Mono::now())),
+            health: Mutex::new(PathHealth::new(Mono::now())),
             local: Mutex::default(),
         });
-        let channel = channel(address, trust, Some(Arc::clone(&seen)), SILENCE);
+        let channel = lazy_channel(address, trust, Some(Arc::clone(&seen)), UNACKED_TIMEOUT);
         let path = Arc::new(Self {
             address,
             client: PeerClient::new(channel)
-                .max_decoding_message_size(MESSAGE_BYTES)
-                .max_encoding_message_size(MESSAGE_BYTES),
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES),
             seen,
         });
-        tokio::spawn(watch(Arc::downgrade(&path)));
+        tokio::spawn(probe_periodically(Arc::downgrade(&path)));
         path
     }
 
     /// Sends a request over this path.
-    pub(super) async fn ask(self: Arc<Self>, kind: Kind, frame: Frame) -> Result<Frame, Failed> {
+    pub(super) async fn request(
+        self: Arc<Self>,
+        kind: RequestKind,
+        frame: Frame,
+    ) -> Result<Frame, RequestFailure> {
         let mut client = self.client.clone();
         let began = Instant::now();
         let answer = match kind {
-            Kind::Raft => client.raft(frame).await,
-            Kind::Call => client.call(frame).await,
-            Kind::Ping => client.ping(frame).await,
+            RequestKind::Raft => client.raft(frame).await,
+            RequestKind::Call => client.call(frame).await,
+            RequestKind::Ping => client.ping(frame).await,
         };
-        let took = (kind == Kind::Ping).then(|| began.elapsed());
+        let took = (kind == RequestKind::Ping).then(|| began.elapsed());
         match answer {
             Ok(answer) => {
-                self.seen.answered(took);
+                self.seen.record_response(took);
                 Ok(answer.into_inner())
             }
             Err(status) => {
-                let failed = Failed::of(&status);
+                let failed = RequestFailure::from_status(&status);
                 if failed.answered {
-                    self.seen.answered(None);
+                    self.seen.record_response(None);
                 } else {
-                    self.seen.failed(&failed.why);
+                    self.seen.record_failure(&failed.why);
                 }
                 Err(failed)
             }
@@ -137,8 +141,8 @@ impl Path {
 
     /// Whether the peer responds to a ping within the limit. The error that older versions return
     /// for a ping counts as a response.
-    async fn answers_within(self: &Arc<Self>, limit: Duration) -> bool {
-        let ping = Arc::clone(self).ask(Kind::Ping, Frame::default());
+    async fn responds_within(self: &Arc<Self>, limit: Duration) -> bool {
+        let ping = Arc::clone(self).request(RequestKind::Ping, Frame::default());
         match timeout(limit, ping).await {
             Ok(Ok(_)) => true,
             Ok(Err(failed)) => failed.answered,
@@ -147,26 +151,26 @@ impl Path {
     }
 
     /// Completes when the path is suspect, so that the caller should also try another one.
-    pub(super) async fn in_doubt(self: Arc<Self>, bytes: usize) {
-        let mut pause = LATE;
+    pub(super) async fn wait_until_suspect(self: Arc<Self>, bytes: usize) {
+        let mut pause = FIRST_PROBE_DELAY;
         loop {
             sleep(pause).await;
-            pause = STILL_LATE;
+            pause = REPEAT_PROBE_INTERVAL;
             let usual = self.seen.health().round_trip().unwrap_or_default();
-            let limit = match bytes > LARGE {
-                true => CONNECT,
-                false => (usual * 3).clamp(LATE, CONNECT),
+            let limit = match bytes > LARGE_MESSAGE_BYTES {
+                true => CONNECT_TIMEOUT,
+                false => (usual * 3).clamp(FIRST_PROBE_DELAY, CONNECT_TIMEOUT),
             };
-            if !self.answers_within(limit).await {
-                self.seen.health().doubt();
+            if !self.responds_within(limit).await {
+                self.seen.health().mark_suspect();
                 return;
             }
         }
     }
 
     /// Returns the state. Better states compare as smaller.
-    pub(super) fn standing(&self) -> Standing {
-        self.seen.health().standing()
+    pub(super) fn condition(&self) -> PathCondition {
+        self.seen.health().condition()
     }
 
     /// Returns the path's status for display.
@@ -176,13 +180,13 @@ impl Path {
             node: self.seen.node,
             local: *self.seen.local.lock().expect("no panic while held"),
             remote: self.address,
-            state: match health.standing() {
-                Standing::Up | Standing::Doubted => PathState::Up,
-                Standing::Unknown => PathState::Unknown,
-                Standing::Down => PathState::Down,
+            state: match health.condition() {
+                PathCondition::Up | PathCondition::Doubted => PathState::Up,
+                PathCondition::Unknown => PathState::Unknown,
+                PathCondition::Down => PathState::Down,
             },
             used: false,
-            for_ms: health.for_ms(Mono::now()),
+            for_ms: health.time_in_state_ms(Mono::now()),
             round_trip_us: health
                 .round_trip()
                 .and_then(|it| it.as_micros().try_into().ok()),
@@ -192,42 +196,46 @@ impl Path {
 }
 
 /// Probes a path periodically.
-async fn watch(path: Weak<Path>) {
+async fn probe_periodically(path: Weak<Path>) {
     loop {
         let pause = {
             let Some(path) = path.upgrade() else { return };
-            if !path.answers_within(CONNECT).await
-                && path.seen.health().standing() != Standing::Down
+            if !path.responds_within(CONNECT_TIMEOUT).await
+                && path.seen.health().condition() != PathCondition::Down
             {
-                path.seen
-                    .failed(&format!("no answer within {} ms", CONNECT.as_millis()));
+                path.seen.record_failure(&format!(
+                    "no answer within {} ms",
+                    CONNECT_TIMEOUT.as_millis()
+                ));
             }
-            match path.standing() {
-                Standing::Up => PAUSE,
-                _ => SHORT_PAUSE,
+            match path.condition() {
+                PathCondition::Up => HEALTHY_PROBE_INTERVAL,
+                _ => UNHEALTHY_PROBE_INTERVAL,
             }
         };
         sleep(pause).await;
     }
 }
 
-impl Seen {
-    fn health(&self) -> std::sync::MutexGuard<'_, Health> {
+impl PathMonitor {
+    fn health(&self) -> std::sync::MutexGuard<'_, PathHealth> {
         self.health.lock().expect("no panic while held")
     }
 
-    fn answered(&self, took: Option<Duration>) {
-        let turn = self.health().answered(Mono::now(), took);
+    fn record_response(&self, took: Option<Duration>) {
+        let turn = self.health().record_response(Mono::now(), took);
         match turn {
-            Some(Turn::Up(None)) => tracing::info!("{} is up", self.name()),
-            Some(Turn::Up(Some(ms))) => tracing::info!("{} is up again after {ms} ms", self.name()),
-            Some(Turn::Down) | None => {}
+            Some(PathTransition::Up(None)) => tracing::info!("{} is up", self.name()),
+            Some(PathTransition::Up(Some(ms))) => {
+                tracing::info!("{} is up again after {ms} ms", self.name())
+            }
+            Some(PathTransition::Down) | None => {}
         }
     }
 
-    fn failed(&self, why: &str) {
-        let turn = self.health().failed(Mono::now(), why);
-        if turn == Some(Turn::Down) {
+    fn record_failure(&self, why: &str) {
+        let turn = self.health().record_failure(Mono::now(), why);
+        if turn == Some(PathTransition::Down) {
             tracing::warn!("{} is down: {why}", self.name());
         }
     }
@@ -239,8 +247,8 @@ impl Seen {
     }
 }
 
-impl Failed {
-    fn of(status: &tonic::Status) -> Self {
+impl RequestFailure {
+    fn from_status(status: &tonic::Status) -> Self {
         use std::error::Error as _;
         let mut why = status.message().to_owned();
         let mut source = status.source();
@@ -250,11 +258,11 @@ impl Failed {
         let mut unsent = false;
         while let Some(inner) = source {
             why = inner.to_string();
-            unsent |= inner.is::<Unconnected>();
+            unsent |= inner.is::<ConnectError>();
             let io = inner.downcast_ref::<std::io::Error>();
             unsent |= io
                 .and_then(std::io::Error::get_ref)
-                .is_some_and(|e| e.is::<Unconnected>());
+                .is_some_and(|e| e.is::<ConnectError>());
             source = inner.source();
         }
         Self {
@@ -268,20 +276,25 @@ impl Failed {
 /// Error for a failed connection attempt. Nothing was sent.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
-struct Unconnected(String);
+struct ConnectError(String);
 
 /// Creates a channel that connects lazily and reconnects after each failure.
-fn channel(
+fn lazy_channel(
     address: SocketAddr,
-    trust: Trust,
-    seen: Option<Arc<Seen>>,
+    trust: PeerTlsParams,
+    seen: Option<Arc<PathMonitor>>,
     silence: Duration,
 ) -> Channel {
     let connector = tower::service_fn(move |_: Uri| {
         let (trust, seen) = (trust.clone(), seen.clone());
         async move {
             let config = (trust.config)();
-            let why = match timeout(CONNECT, open(address, trust.name, config, silence)).await {
+            let why = match timeout(
+                CONNECT_TIMEOUT,
+                connect_tls(address, trust.name, config, silence),
+            )
+            .await
+            {
                 Ok(Ok(stream)) => {
                     if let Some(seen) = seen {
                         let local = stream.get_ref().0.local_addr().ok();
@@ -289,52 +302,52 @@ fn channel(
                     }
                     return Ok(TokioIo::new(stream));
                 }
-                Ok(Err(e)) => tls::explain(&e),
-                Err(_) => format!("no answer within {} ms", CONNECT.as_millis()),
+                Ok(Err(e)) => tls::explain_handshake_error(&e),
+                Err(_) => format!("no answer within {} ms", CONNECT_TIMEOUT.as_millis()),
             };
-            Err(std::io::Error::other(Unconnected(format!(
+            Err(std::io::Error::other(ConnectError(format!(
                 "{address}: {why}"
             ))))
         }
     });
     // The connector has the address, so the URI is a placeholder.
     Endpoint::from_static("http://node")
-        .http2_keep_alive_interval(SILENCE)
+        .http2_keep_alive_interval(UNACKED_TIMEOUT)
         .keep_alive_timeout(silence)
         .keep_alive_while_idle(true)
-        .initial_connection_window_size(WINDOW)
-        .initial_stream_window_size(WINDOW)
+        .initial_connection_window_size(HTTP2_WINDOW_BYTES)
+        .initial_stream_window_size(HTTP2_WINDOW_BYTES)
         .connect_with_connector_lazy(connector)
 }
 
 /// Creates an unmonitored channel for a single request, such as a join.
-pub(super) fn stranger(
+pub(super) fn one_shot_channel(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 ) -> Channel {
-    patient(address, name, config, SILENCE)
+    channel_with_timeout(address, name, config, UNACKED_TIMEOUT)
 }
 
 /// Creates an unmonitored channel that tolerates being unresponsive for `silence`.
-pub(super) fn patient(
+pub(super) fn channel_with_timeout(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
     silence: Duration,
 ) -> Channel {
     let config = Arc::new(move || Arc::clone(&config));
-    channel(address, Trust { name, config }, None, silence)
+    lazy_channel(address, PeerTlsParams { name, config }, None, silence)
 }
 
-async fn open(
+async fn connect_tls(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
     silence: Duration,
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let stream = dial(address).await?;
-    tune_for(&stream, silence)?;
+    configure_socket_with_timeout(&stream, silence)?;
     TlsConnector::from(config).connect(name, stream).await
 }
 
@@ -344,19 +357,22 @@ async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
     let mut attempts = FuturesUnordered::new();
     loop {
         attempts.push(TcpStream::connect(address));
-        if let Ok(Some(result)) = timeout(REDIAL, attempts.next()).await {
+        if let Ok(Some(result)) = timeout(REDIAL_DELAY, attempts.next()).await {
             return result;
         }
     }
 }
 
 /// Disables Nagle's algorithm and sets the default TCP user timeout.
-pub(super) fn tune(stream: &TcpStream) -> std::io::Result<()> {
-    tune_for(stream, SILENCE)
+pub(super) fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
+    configure_socket_with_timeout(stream, UNACKED_TIMEOUT)
 }
 
 /// Disables Nagle's algorithm and sets the TCP user timeout to `silence`.
-pub(super) fn tune_for(stream: &TcpStream, silence: Duration) -> std::io::Result<()> {
+pub(super) fn configure_socket_with_timeout(
+    stream: &TcpStream,
+    silence: Duration,
+) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     socket2::SockRef::from(stream).set_tcp_user_timeout(Some(silence))
 }

@@ -18,11 +18,11 @@ use std::time::Duration;
 use crate::clock::Mono;
 
 /// Number of consecutive responses before a path that was down is used again.
-const STEADY: u32 = 2;
+const RESPONSES_TO_RECOVER: u32 = 2;
 
 /// The state of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Standing {
+pub(super) enum PathCondition {
     /// The path responds.
     Up,
     /// The path has not been used yet.
@@ -35,7 +35,7 @@ pub(super) enum Standing {
 
 /// A state change that should be logged.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum PathTransition {
     /// The path came up, for the first time or after this many milliseconds of downtime.
     Up(Option<u64>),
     /// The path went down.
@@ -44,19 +44,19 @@ pub(super) enum Turn {
 
 /// The health of one path.
 #[derive(Debug)]
-pub(super) struct Health {
-    standing: Standing,
+pub(super) struct PathHealth {
+    standing: PathCondition,
     since: Mono,
     answers: u32,
     round_trip: Option<Duration>,
     error: Option<String>,
 }
 
-impl Health {
+impl PathHealth {
     /// Creates the state of an unused path.
     pub(super) fn new(now: Mono) -> Self {
         Self {
-            standing: Standing::Unknown,
+            standing: PathCondition::Unknown,
             since: now,
             answers: 0,
             round_trip: None,
@@ -66,62 +66,66 @@ impl Health {
 
     /// Records a response. `after` is the round-trip time, if the request needed no work from the
     /// peer.
-    pub(super) fn answered(&mut self, now: Mono, after: Option<Duration>) -> Option<Turn> {
+    pub(super) fn record_response(
+        &mut self,
+        now: Mono,
+        after: Option<Duration>,
+    ) -> Option<PathTransition> {
         if let Some(after) = after {
             let before = self.round_trip.unwrap_or(after);
             self.round_trip = Some((before * 7 + after) / 8);
         }
         self.answers = self.answers.saturating_add(1);
         match self.standing {
-            Standing::Up => None,
-            Standing::Doubted => {
-                self.standing = Standing::Up;
+            PathCondition::Up => None,
+            PathCondition::Doubted => {
+                self.standing = PathCondition::Up;
                 None
             }
-            Standing::Unknown => {
-                self.turn(Standing::Up, now);
-                Some(Turn::Up(None))
+            PathCondition::Unknown => {
+                self.set_condition(PathCondition::Up, now);
+                Some(PathTransition::Up(None))
             }
-            Standing::Down if self.answers >= STEADY => {
+            PathCondition::Down if self.answers >= RESPONSES_TO_RECOVER => {
                 let was_down_ms = now.since(self.since);
-                self.turn(Standing::Up, now);
+                self.set_condition(PathCondition::Up, now);
                 self.error = None;
-                Some(Turn::Up(Some(was_down_ms)))
+                Some(PathTransition::Up(Some(was_down_ms)))
             }
-            Standing::Down => None,
+            PathCondition::Down => None,
         }
     }
 
     /// Records that a response is overdue.
-    pub(super) fn doubt(&mut self) {
-        if self.standing == Standing::Up {
-            self.standing = Standing::Doubted;
+    pub(super) fn mark_suspect(&mut self) {
+        if self.standing == PathCondition::Up {
+            self.standing = PathCondition::Doubted;
         }
     }
 
     /// Records a timeout or an error.
-    pub(super) fn failed(&mut self, now: Mono, why: &str) -> Option<Turn> {
+    pub(super) fn record_failure(&mut self, now: Mono, why: &str) -> Option<PathTransition> {
         self.answers = 0;
         self.error = Some(why.to_owned());
-        if self.standing == Standing::Down {
+        if self.standing == PathCondition::Down {
             return None;
         }
-        self.turn(Standing::Down, now);
-        Some(Turn::Down)
+        self.set_condition(PathCondition::Down, now);
+        Some(PathTransition::Down)
     }
 
-    fn turn(&mut self, standing: Standing, now: Mono) {
+    fn set_condition(&mut self, standing: PathCondition, now: Mono) {
         self.standing = standing;
         self.since = now;
     }
 
     /// Returns the state. Better states compare as smaller.
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn condition(&self) -> PathCondition {
         self.standing
     }
 
     /// Returns how long the path has been up or down, in milliseconds.
-    pub(super) fn for_ms(&self, now: Mono) -> u64 {
+    pub(super) fn time_in_state_ms(&self, now: Mono) -> u64 {
         now.since(self.since)
     }
 
@@ -144,44 +148,69 @@ mod tests {
 
     #[test]
     fn down_path_needs_two_responses_to_recover() {
-        let mut health = Health::new(Mono(0));
-        assert_eq!(health.standing(), Standing::Unknown);
-        assert_eq!(health.answered(Mono(5), Some(MS)), Some(Turn::Up(None)));
-        assert_eq!(health.answered(Mono(6), None), None, "told once");
-        assert_eq!(health.failed(Mono(100), "no answer"), Some(Turn::Down));
-        assert_eq!(health.failed(Mono(200), "no route"), None, "told once");
+        let mut health = PathHealth::new(Mono(0));
+        assert_eq!(health.condition(), PathCondition::Unknown);
+        assert_eq!(
+            health.record_response(Mono(5), Some(MS)),
+            Some(PathTransition::Up(None))
+        );
+        assert_eq!(health.record_response(Mono(6), None), None, "told once");
+        assert_eq!(
+            health.record_failure(Mono(100), "no answer"),
+            Some(PathTransition::Down)
+        );
+        assert_eq!(
+            health.record_failure(Mono(200), "no route"),
+            None,
+            "told once"
+        );
         assert_eq!(health.error(), Some("no route"), "the newest reason");
-        assert_eq!(health.for_ms(Mono(300)), 200);
-        assert_eq!(health.answered(Mono(300), None), None, "once is chance");
-        assert_eq!(health.failed(Mono(310), "no answer"), None);
-        assert_eq!(health.answered(Mono(400), None), None, "counted anew");
-        let up = health.answered(Mono(500), None);
-        assert_eq!(up, Some(Turn::Up(Some(400))));
+        assert_eq!(health.time_in_state_ms(Mono(300)), 200);
+        assert_eq!(
+            health.record_response(Mono(300), None),
+            None,
+            "once is chance"
+        );
+        assert_eq!(health.record_failure(Mono(310), "no answer"), None);
+        assert_eq!(
+            health.record_response(Mono(400), None),
+            None,
+            "counted anew"
+        );
+        let up = health.record_response(Mono(500), None);
+        assert_eq!(up, Some(PathTransition::Up(Some(400))));
         assert_eq!(health.error(), None);
     }
 
     #[test]
     fn late_response_lowers_preference_without_logging() {
-        let mut health = Health::new(Mono(0));
-        health.doubt();
-        assert_eq!(health.standing(), Standing::Unknown, "nothing to doubt yet");
-        health.answered(Mono(1), None);
-        health.doubt();
-        assert!(Standing::Up < health.standing() && health.standing() < Standing::Down);
-        assert_eq!(health.for_ms(Mono(11)), 10, "up all the time");
-        assert_eq!(health.answered(Mono(20), None), None);
-        assert_eq!(health.standing(), Standing::Up);
-        health.doubt();
-        assert_eq!(health.failed(Mono(30), "no answer"), Some(Turn::Down));
-        health.doubt();
-        assert_eq!(health.standing(), Standing::Down);
+        let mut health = PathHealth::new(Mono(0));
+        health.mark_suspect();
+        assert_eq!(
+            health.condition(),
+            PathCondition::Unknown,
+            "nothing to doubt yet"
+        );
+        health.record_response(Mono(1), None);
+        health.mark_suspect();
+        assert!(PathCondition::Up < health.condition() && health.condition() < PathCondition::Down);
+        assert_eq!(health.time_in_state_ms(Mono(11)), 10, "up all the time");
+        assert_eq!(health.record_response(Mono(20), None), None);
+        assert_eq!(health.condition(), PathCondition::Up);
+        health.mark_suspect();
+        assert_eq!(
+            health.record_failure(Mono(30), "no answer"),
+            Some(PathTransition::Down)
+        );
+        health.mark_suspect();
+        assert_eq!(health.condition(), PathCondition::Down);
     }
 
     #[test]
     fn round_trip_time_is_smoothed() {
-        let mut health = Health::new(Mono(0));
-        health.answered(Mono(1), Some(MS * 8));
-        health.answered(Mono(2), Some(MS * 16));
+        let mut health = PathHealth::new(Mono(0));
+        health.record_response(Mono(1), Some(MS * 8));
+        health.record_response(Mono(2), Some(MS * 16));
         assert_eq!(health.round_trip(), Some(MS * 9));
     }
 }

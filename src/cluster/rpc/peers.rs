@@ -16,11 +16,11 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use uuid::Uuid;
 
-use super::path::{Kind, Path, Trust};
-use super::path_health::Standing;
+use super::path::{Path, PeerTlsParams, RequestKind};
+use super::path_health::PathCondition;
 use super::types::PathStatus;
 use super::wire::Frame;
-use super::{Keyring, PeerAnswer, PeerRequest, Question, convert, tls};
+use super::{Keyring, PeerRequest, PeerResponse, Question, convert, tls};
 use crate::raft::{Member, Transport, TransportError};
 use crate::terms::NodeId;
 
@@ -32,12 +32,12 @@ pub struct Peers {
 
 struct Inner {
     keys: Keyring,
-    lines: Mutex<BTreeMap<NodeId, Line>>,
+    lines: Mutex<BTreeMap<NodeId, PeerPaths>>,
 }
 
 /// The paths to one peer.
 #[derive(Clone)]
-struct Line {
+struct PeerPaths {
     paths: Vec<Arc<Path>>,
     /// Number of paths at the end of `paths` that lead to previous addresses. The peer may not know
     /// yet that its addresses changed.
@@ -58,7 +58,7 @@ impl Peers {
     pub fn renew(&self) {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         for (id, line) in lines.iter_mut() {
-            let trust = self.trust(*id);
+            let trust = self.tls_params(*id);
             let now = line.paths.len() - line.former;
             let old = line.paths[..now].to_vec();
             let new = old.iter();
@@ -74,18 +74,18 @@ impl Peers {
     pub fn are_renewed(&self) -> bool {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         lines.values_mut().all(|line| {
-            line.forget_former();
+            line.drop_old_paths();
             let former = line.paths.iter().rev().take(line.former);
             former
                 .into_iter()
-                .all(|path| path.standing() == Standing::Down)
+                .all(|path| path.condition() == PathCondition::Down)
         })
     }
 
-    fn trust(&self, to: NodeId) -> Trust {
+    fn tls_params(&self, to: NodeId) -> PeerTlsParams {
         let keys = self.inner.keys.clone();
         let (cluster, _) = keys.identity();
-        Trust {
+        PeerTlsParams {
             name: tls::this_node(cluster, to),
             config: Arc::new(move || keys.client()),
         }
@@ -99,11 +99,14 @@ impl Peers {
         &self,
         to: NodeId,
         request: &PeerRequest,
-    ) -> Result<PeerAnswer, TransportError> {
-        let mut frame = convert::frame(request);
+    ) -> Result<PeerResponse, TransportError> {
+        let mut frame = convert::encode_frame(request);
         frame.data = Bytes::copy_from_slice(Uuid::new_v4().as_bytes());
-        let answer = self.line(to)?.ask(to, Kind::Call, frame).await?;
-        convert::message(&answer).map_err(|e| TransportError::Lost {
+        let answer = self
+            .paths_to(to)?
+            .request(to, RequestKind::Call, frame)
+            .await?;
+        convert::decode_frame(&answer).map_err(|e| TransportError::Lost {
             to,
             why: e.message().to_owned(),
         })
@@ -129,7 +132,7 @@ impl Peers {
     /// Returns the address in use for each peer, if any.
     pub fn paths(&self) -> Vec<(NodeId, Option<SocketAddr>)> {
         let lines = self.inner.lines.lock().expect("no panic while held");
-        let in_use = |line: &Line| line.in_use().map(|path| path.address);
+        let in_use = |line: &PeerPaths| line.active_path().map(|path| path.address);
         lines.iter().map(|(id, line)| (*id, in_use(line))).collect()
     }
 
@@ -138,7 +141,7 @@ impl Peers {
         let lines = self.inner.lines.lock().expect("no panic while held");
         let mut all = Vec::new();
         for line in lines.values() {
-            let in_use = line.in_use().map(|path| path.address);
+            let in_use = line.active_path().map(|path| path.address);
             let now = line.paths.len() - line.former;
             all.extend(line.paths[..now].iter().map(|path| PathStatus {
                 used: in_use == Some(path.address),
@@ -156,14 +159,14 @@ impl Peers {
                 continue;
             }
             let line = match lines.remove(&id) {
-                Some(line) if line.is_at(&addresses) => line,
+                Some(line) if line.has_addresses(&addresses) => line,
                 before => self.connect(id, &addresses, before),
             };
             lines.insert(id, line);
         }
     }
 
-    fn line(&self, to: NodeId) -> Result<Line, TransportError> {
+    fn paths_to(&self, to: NodeId) -> Result<PeerPaths, TransportError> {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         let line = lines
             .get_mut(&to)
@@ -171,14 +174,19 @@ impl Peers {
                 to,
                 why: "its addresses are unknown to this node".into(),
             })?;
-        line.forget_former();
+        line.drop_old_paths();
         Ok(line.clone())
     }
 
     /// Builds a peer's paths, keeping the connections of unchanged addresses.
-    fn connect(&self, to: NodeId, addresses: &[SocketAddr], before: Option<Line>) -> Line {
+    fn connect(
+        &self,
+        to: NodeId,
+        addresses: &[SocketAddr],
+        before: Option<PeerPaths>,
+    ) -> PeerPaths {
         let mut old = before.map(|line| line.paths).unwrap_or_default();
-        let trust = self.trust(to);
+        let trust = self.tls_params(to);
         let mut paths = Vec::new();
         for address in addresses {
             let kept = old.iter().position(|path| path.address == *address);
@@ -188,42 +196,47 @@ impl Peers {
             });
         }
         // Drop old paths that are down.
-        old.retain(|path| path.standing() < Standing::Down);
+        old.retain(|path| path.condition() < PathCondition::Down);
         let former = old.len();
         paths.extend(old);
-        Line { paths, former }
+        PeerPaths { paths, former }
     }
 }
 
-impl Line {
-    fn is_at(&self, addresses: &[SocketAddr]) -> bool {
+impl PeerPaths {
+    fn has_addresses(&self, addresses: &[SocketAddr]) -> bool {
         let now = &self.paths[..self.paths.len() - self.former];
         now.iter().map(|path| &path.address).eq(addresses)
     }
 
-    fn in_use(&self) -> Option<&Arc<Path>> {
-        let best = self.paths.iter().min_by_key(|path| path.standing())?;
-        matches!(best.standing(), Standing::Up | Standing::Doubted).then_some(best)
+    fn active_path(&self) -> Option<&Arc<Path>> {
+        let best = self.paths.iter().min_by_key(|path| path.condition())?;
+        matches!(best.condition(), PathCondition::Up | PathCondition::Doubted).then_some(best)
     }
 
     /// Drops the old paths once a new one is up, because the peer then listens on all its new
     /// addresses.
-    fn forget_former(&mut self) {
+    fn drop_old_paths(&mut self) {
         let now = self.paths.len() - self.former;
         if self.former > 0
             && self.paths[..now]
                 .iter()
-                .any(|p| p.standing() == Standing::Up)
+                .any(|p| p.condition() == PathCondition::Up)
         {
             self.paths.truncate(now);
             self.former = 0;
         }
     }
 
-    async fn ask(&self, to: NodeId, kind: Kind, frame: Frame) -> Result<Frame, TransportError> {
+    async fn request(
+        &self,
+        to: NodeId,
+        kind: RequestKind,
+        frame: Frame,
+    ) -> Result<Frame, TransportError> {
         let mut order = self.paths.clone();
         // A stable sort keeps the peer's order of preference among paths in the same state.
-        order.sort_by_key(|path| path.standing());
+        order.sort_by_key(|path| path.condition());
         let mut order = order.into_iter();
         let bytes = frame.body.len() + frame.data.len();
         let mut asked = FuturesUnordered::new();
@@ -233,9 +246,9 @@ impl Line {
                 return false;
             };
             if order.len() > 0 {
-                doubts.push(Arc::clone(&path).in_doubt(bytes));
+                doubts.push(Arc::clone(&path).wait_until_suspect(bytes));
             }
-            asked.push(path.ask(kind, frame.clone()));
+            asked.push(path.request(kind, frame.clone()));
             true
         };
         next(&mut asked, &mut doubts);
@@ -274,8 +287,11 @@ impl Line {
 #[async_trait::async_trait]
 impl Transport for Peers {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
-        let frame = convert::raw(message);
-        let answer = self.line(to)?.ask(to, Kind::Raft, frame).await?;
+        let frame = convert::raw_frame(message);
+        let answer = self
+            .paths_to(to)?
+            .request(to, RequestKind::Raft, frame)
+            .await?;
         Ok(answer.data.to_vec())
     }
 

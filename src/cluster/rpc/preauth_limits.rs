@@ -13,29 +13,29 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
 /// Maximum number of concurrent unauthenticated connections. Further ones wait.
-const PLACES: usize = 16;
+const MAX_PREAUTH_CONNECTIONS: usize = 16;
 /// Maximum number of bytes read per connection. A join request has about 1,500.
-const BYTES: usize = 64 << 10;
+const MAX_PREAUTH_BYTES: usize = 64 << 10;
 /// Time allowed for sending the request.
-const TO_ASK: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for the response, which waits for a write and a quorum read of up to 20 s each.
-const TO_HEAR: Duration = Duration::from_secs(45);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The connection slots for unauthenticated peers.
 #[derive(Clone)]
-pub(super) struct Places(Arc<Semaphore>);
+pub(super) struct PreauthSlots(Arc<Semaphore>);
 
-impl Places {
+impl PreauthSlots {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(PLACES)))
+        Self(Arc::new(Semaphore::new(MAX_PREAUTH_CONNECTIONS)))
     }
 
     /// Waits for a free slot.
-    pub(super) async fn take(&self) -> io::Result<Stranger> {
+    pub(super) async fn acquire(&self) -> io::Result<PreauthBudget> {
         let place = Arc::clone(&self.0).acquire_owned().await;
-        Ok(Stranger {
-            left: BYTES,
-            end: Box::pin(sleep(TO_ASK)),
+        Ok(PreauthBudget {
+            left: MAX_PREAUTH_BYTES,
+            end: Box::pin(sleep(REQUEST_TIMEOUT)),
             is_answered: false,
             asked: Arc::default(),
             _place: place.map_err(io::Error::other)?,
@@ -44,7 +44,7 @@ impl Places {
 }
 
 /// The budget of one unauthenticated connection.
-pub(super) struct Stranger {
+pub(super) struct PreauthBudget {
     left: usize,
     end: Pin<Box<Sleep>>,
     /// Whether the deadline was extended for the response.
@@ -53,28 +53,28 @@ pub(super) struct Stranger {
     _place: OwnedSemaphorePermit,
 }
 
-impl Stranger {
+impl PreauthBudget {
     /// Returns the handle through which requests are limited to one.
-    pub(super) fn question(&self) -> Question {
-        Question(Arc::clone(&self.asked))
+    pub(super) fn request_permit(&self) -> SingleRequestPermit {
+        SingleRequestPermit(Arc::clone(&self.asked))
     }
 
     /// Checks the deadline. Called before each read and write, so that it also fires on an idle
     /// connection.
-    pub(super) fn in_time(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+    pub(super) fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.end.as_mut().poll(cx) == Poll::Ready(()) {
             if self.is_answered || !self.asked.load(Ordering::Acquire) {
                 let why = "unauthenticated peer exceeded the time limit for join requests";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
             self.is_answered = true;
-            self.end.as_mut().reset(Instant::now() + TO_HEAR);
+            self.end.as_mut().reset(Instant::now() + RESPONSE_TIMEOUT);
         }
         Ok(())
     }
 
     /// Charges bytes read against the budget.
-    pub(super) fn spend(&mut self, bytes: usize) -> io::Result<()> {
+    pub(super) fn charge_bytes(&mut self, bytes: usize) -> io::Result<()> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| {
             io::Error::other("unauthenticated peer exceeded the 64 KiB limit for join requests")
         })?;
@@ -84,11 +84,11 @@ impl Stranger {
 
 /// Tracks whether the connection has sent its request.
 #[derive(Clone)]
-pub(super) struct Question(Arc<AtomicBool>);
+pub(super) struct SingleRequestPermit(Arc<AtomicBool>);
 
-impl Question {
+impl SingleRequestPermit {
     /// Returns true only on the first call.
-    pub(super) fn ask(&self) -> bool {
+    pub(super) fn try_consume(&self) -> bool {
         !self.0.swap(true, Ordering::AcqRel)
     }
 }

@@ -17,13 +17,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::server::{Connection, From, HANDSHAKES, accept};
+use super::server::{Connection, MAX_CONCURRENT_HANDSHAKES, PeerIdentity, accept};
 use super::wire::Frame;
 use super::wire::remote_client::RemoteClient;
 use super::wire::remote_server::{Remote, RemoteServer};
 use super::{
-    AdminAnswer, AdminRequest, Caller, Error, Keyring, Listening, MESSAGE_BYTES, NewKey, Paths,
-    RemoteConfig, convert, node, path, tls,
+    AdminRequest, AdminResponse, Caller, Error, KeyAndCsr, Keyring, ListenerHandle,
+    MAX_MESSAGE_BYTES, Paths, RemoteConfig, convert, node, path, tls,
 };
 use crate::executor::{Command, Report};
 use crate::process::nss;
@@ -32,12 +32,12 @@ use crate::terms::{CrmExit, NodeId, NodeName, Term};
 /// The default port of a remote node.
 pub const REMOTE_PORT: u16 = 3121;
 /// Capacity of the message queues. A sender blocks when its queue is full.
-const WORDS: usize = 256;
+const MESSAGE_QUEUE_CAPACITY: usize = 256;
 /// The keepalive interval of an idle connection.
-const KEEPALIVE: Duration = Duration::from_millis(1500);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1500);
 /// A lost connection gets the remote node fenced, so it must outlast an interruption of 4 s, which
 /// TCP's retransmission backoff stretches to about 6.5 s.
-const SILENCE: Duration = Duration::from_secs(8);
+const CONNECTION_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the
 /// greater stamp, which is the newer one: each term has one DC, and its transition numbers
@@ -45,7 +45,7 @@ const SILENCE: Duration = Duration::from_secs(8);
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
-pub struct Stamp {
+pub struct CommandStamp {
     /// The DC's term.
     pub term: Term,
     /// The transition number.
@@ -54,7 +54,7 @@ pub struct Stamp {
     pub action: i64,
 }
 
-impl std::fmt::Display for Stamp {
+impl std::fmt::Display for CommandStamp {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}.{}.{}", self.term, self.transition, self.action)
     }
@@ -68,7 +68,7 @@ pub enum ToRemote {
         /// Name of the member.
         host: NodeName,
         /// The command that opened this connection.
-        stamp: Stamp,
+        stamp: CommandStamp,
         /// The newest term that the member knows.
         term: Term,
         /// The currently trusted CAs, as PEM.
@@ -89,7 +89,7 @@ pub enum ToRemote {
     /// A ping.
     Poke(u64),
     /// The response to a tool's request.
-    Answer(u64, Box<AdminAnswer>),
+    Answer(u64, Box<AdminResponse>),
     /// Replaces the trusted CAs, given as PEM.
     Trust(Vec<String>),
     /// Requests a new key and a signing request.
@@ -115,7 +115,7 @@ pub enum FromRemote {
     /// A connection with a greater stamp has taken over.
     Replaced {
         /// The stamp of that connection.
-        by: Stamp,
+        by: CommandStamp,
     },
     /// Results of one step of the executor, in order.
     Reports(u64, Vec<Report>),
@@ -126,14 +126,14 @@ pub enum FromRemote {
     /// The remote node requests a graceful shutdown.
     Leaving,
     /// Describes the remote node's certificate.
-    Shows(Shown),
+    Shows(RemoteCertificateInfo),
     /// A signing request (DER) for its new key.
     Sign(Vec<u8>),
 }
 
 /// The relevant fields of a remote node's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct RemoteCertificateInfo {
     /// SHA-256 of the issuing CA's certificate; `None` if that CA is no longer trusted.
     pub issuer: Option<String>,
     /// Expiry in Unix seconds.
@@ -142,7 +142,7 @@ pub struct Shown {
 
 /// One end of a connection. It closes when both halves are dropped or the peer disconnects.
 #[derive(Debug)]
-pub struct Line<In, Out> {
+pub struct RemoteChannel<In, Out> {
     /// Incoming messages. An error gives the reason why the stream ended.
     pub words: mpsc::Receiver<Result<In, String>>,
     /// Outgoing messages.
@@ -150,7 +150,7 @@ pub struct Line<In, Out> {
 }
 
 /// An accepted connection and the member that opened it.
-pub type Incoming = (NodeId, Line<ToRemote, FromRemote>);
+pub type Incoming = (NodeId, RemoteChannel<ToRemote, FromRemote>);
 
 /// Connects to a remote node.
 ///
@@ -161,7 +161,7 @@ pub async fn call_remote(
     name: &NodeName,
     server: &str,
     port: u16,
-) -> Result<Line<FromRemote, ToRemote>, Error> {
+) -> Result<RemoteChannel<FromRemote, ToRemote>, Error> {
     let unreachable = |detail: String| Error::Unreachable {
         to: format!("remote node {name}"),
         detail,
@@ -174,19 +174,20 @@ pub async fn call_remote(
     let mut failed = Vec::new();
     for address in addresses {
         let address = SocketAddr::new(address, port);
-        let trusted = tls::this_remote(cluster, name);
-        let channel = path::patient(address, trusted, keys.client(), SILENCE);
+        let trusted = tls::remote_server_name(cluster, name);
+        let channel =
+            path::channel_with_timeout(address, trusted, keys.client(), CONNECTION_LOSS_TIMEOUT);
         let mut client = RemoteClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES);
-        let (out, words) = mpsc::channel::<ToRemote>(WORDS);
-        let words = ReceiverStream::new(words).map(|word| convert::frame(&word));
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        let (out, words) = mpsc::channel::<ToRemote>(MESSAGE_QUEUE_CAPACITY);
+        let words = ReceiverStream::new(words).map(|word| convert::encode_frame(&word));
         match client.link(words).await {
             Ok(answer) => {
-                let words = listen_to(answer.into_inner(), &out, not_known);
-                return Ok(Line { words, out });
+                let words = incoming_messages(answer.into_inner(), &out, unknown_request_response);
+                return Ok(RemoteChannel { words, out });
             }
-            Err(e) => failed.push(super::join::reason(address, &e)),
+            Err(e) => failed.push(super::join::describe_rpc_failure(address, &e)),
         }
     }
     Err(unreachable(failed.join("; ")))
@@ -194,9 +195,9 @@ pub async fn call_remote(
 
 /// Returns an error response for an unknown request from a remote node of another release, so that
 /// the tool does not wait forever.
-fn not_known(word: &serde_json::Value) -> Option<ToRemote> {
+fn unknown_request_response(word: &serde_json::Value) -> Option<ToRemote> {
     let number = word.get("Ask")?.get(0)?.as_u64()?;
-    let answer = AdminAnswer::Failed {
+    let answer = AdminResponse::Failed {
         exit: CrmExit::UNIMPLEMENTED,
         message:
             "the member that this remote node is connected to runs a different release and does \
@@ -208,8 +209,10 @@ fn not_known(word: &serde_json::Value) -> Option<ToRemote> {
 
 /// Decodes a frame. The outer error holds a message that this release does not know; the inner one
 /// reports a malformed frame.
-fn understand<T: DeserializeOwned>(frame: &Frame) -> Result<Result<T, String>, serde_json::Value> {
-    match convert::message(frame) {
+fn decode_known_message<T: DeserializeOwned>(
+    frame: &Frame,
+) -> Result<Result<T, String>, serde_json::Value> {
+    match convert::decode_frame(frame) {
         Ok(word) => Ok(Ok(word)),
         Err(e) => match serde_json::from_slice(&frame.body) {
             Ok(strange) => Err(strange),
@@ -220,7 +223,7 @@ fn understand<T: DeserializeOwned>(frame: &Frame) -> Result<Result<T, String>, s
 
 /// Returns the incoming messages, with backpressure on the peer. Messages from a newer release are
 /// skipped, and `unknown` may provide a response to them.
-fn listen_to<T, Out>(
+fn incoming_messages<T, Out>(
     mut stream: Streaming<Frame>,
     out: &mpsc::Sender<Out>,
     unknown: fn(&serde_json::Value) -> Option<Out>,
@@ -229,13 +232,13 @@ where
     T: DeserializeOwned + Send + 'static,
     Out: Send + 'static,
 {
-    let (sender, words) = mpsc::channel(WORDS);
+    let (sender, words) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
     // Hold a weak sender, so that this task does not keep the connection open.
     let out = out.downgrade();
     tokio::spawn(async move {
         loop {
             let word = match stream.message().await {
-                Ok(Some(frame)) => match understand(&frame) {
+                Ok(Some(frame)) => match decode_known_message(&frame) {
                     Ok(word) => word,
                     Err(strange) => {
                         tracing::warn!("ignoring an unknown message from a different release");
@@ -247,7 +250,7 @@ where
                     }
                 },
                 Ok(None) => Err("the peer closed the connection".to_owned()),
-                Err(e) => Err(why(&e)),
+                Err(e) => Err(root_cause(&e)),
             };
             let last = word.is_err();
             // Stop after an error, or if the receiver was dropped.
@@ -260,7 +263,7 @@ where
 }
 
 /// Returns the root cause, because tonic's own message is uninformative.
-fn why(status: &Status) -> String {
+fn root_cause(status: &Status) -> String {
     use std::error::Error as _;
     let mut why = status.message().to_owned();
     let mut source = status.source();
@@ -288,12 +291,12 @@ pub struct RemoteKeys {
 struct RemoteKeysInner {
     paths: Paths,
     cluster: uuid::Uuid,
-    current: Mutex<Current>,
+    current: Mutex<RemoteTlsState>,
     /// A new key that has no certificate yet.
-    new: Mutex<Option<NewKey>>,
+    new: Mutex<Option<KeyAndCsr>>,
 }
 
-struct Current {
+struct RemoteTlsState {
     /// Key and certificate, as PEM.
     pair: String,
     /// The trusted CAs, as PEM.
@@ -307,13 +310,13 @@ impl RemoteKeys {
     /// # Errors
     /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, config: &RemoteConfig) -> Result<Self, Error> {
-        let pair = node::read(&paths.data.join("remote.pem"))?;
-        let trusted = node::read(&paths.data.join("ca.pem"))?;
-        let server = server(config.cluster, &pair, &trusted)?;
+        let pair = node::read_text_file(&paths.data.join("remote.pem"))?;
+        let trusted = node::read_text_file(&paths.data.join("ca.pem"))?;
+        let server = build_server_config(config.cluster, &pair, &trusted)?;
         let inner = RemoteKeysInner {
             paths: paths.clone(),
             cluster: config.cluster,
-            current: Mutex::new(Current {
+            current: Mutex::new(RemoteTlsState {
                 pair,
                 trusted,
                 server,
@@ -335,8 +338,8 @@ impl RemoteKeys {
         if pems.is_empty() || current.trusted == trusted {
             return Ok(());
         }
-        current.server = server(self.inner.cluster, &current.pair, &trusted)?;
-        node::write(&self.inner.paths.data.join("ca.pem"), &trusted)?;
+        current.server = build_server_config(self.inner.cluster, &current.pair, &trusted)?;
+        node::write_private_file(&self.inner.paths.data.join("ca.pem"), &trusted)?;
         current.trusted = trusted;
         Ok(())
     }
@@ -346,7 +349,7 @@ impl RemoteKeys {
     /// # Errors
     /// Fails if the system random number generator is unavailable.
     pub fn draw(&self) -> Result<Vec<u8>, Error> {
-        let key = NewKey::create(None)?;
+        let key = KeyAndCsr::create(None)?;
         let request = key.request.clone();
         *self.inner.new.lock().expect("no panic while held") = Some(key);
         Ok(request)
@@ -367,8 +370,8 @@ impl RemoteKeys {
         if credentials.issuer().is_none() {
             return Err(Error::Tls("the certificate is from an unknown CA".into()));
         }
-        current.server = credentials.server(true)?;
-        node::write(&self.inner.paths.data.join("remote.pem"), &pair)?;
+        current.server = credentials.server_config(true)?;
+        node::write_private_file(&self.inner.paths.data.join("remote.pem"), &pair)?;
         current.pair = pair;
         *new = None;
         Ok(())
@@ -378,31 +381,35 @@ impl RemoteKeys {
     ///
     /// # Errors
     /// Fails if the credentials cannot be parsed.
-    pub fn shows(&self) -> Result<Shown, Error> {
+    pub fn shows(&self) -> Result<RemoteCertificateInfo, Error> {
         let current = self.current();
         let credentials = self.credentials(&current.pair, &current.trusted)?;
-        let facts = tls::facts(credentials.certificate()).unwrap_or_default();
-        Ok(Shown {
+        let facts = tls::parse_certificate_fields(credentials.certificate()).unwrap_or_default();
+        Ok(RemoteCertificateInfo {
             issuer: credentials.issuer().map(|it| tls::fingerprint(it)),
             until_s: facts.until_s,
         })
     }
 
     fn credentials(&self, pair: &str, trusted: &str) -> Result<tls::Credentials, Error> {
-        tls::Credentials::of_remote(self.inner.cluster, pair, trusted)
+        tls::Credentials::parse_remote(self.inner.cluster, pair, trusted)
     }
 
-    fn current(&self) -> std::sync::MutexGuard<'_, Current> {
+    fn current(&self) -> std::sync::MutexGuard<'_, RemoteTlsState> {
         self.inner.current.lock().expect("no panic while held")
     }
 
-    fn server(&self) -> Arc<ServerConfig> {
+    fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current().server)
     }
 }
 
-fn server(cluster: uuid::Uuid, pair: &str, trusted: &str) -> Result<Arc<ServerConfig>, Error> {
-    tls::Credentials::of_remote(cluster, pair, trusted)?.server(true)
+fn build_server_config(
+    cluster: uuid::Uuid,
+    pair: &str,
+    trusted: &str,
+) -> Result<Arc<ServerConfig>, Error> {
+    tls::Credentials::parse_remote(cluster, pair, trusted)?.server_config(true)
 }
 
 /// Listens for members. Other clients are disconnected before any message is read.
@@ -413,9 +420,9 @@ pub async fn serve_remote(
     addresses: &[SocketAddr],
     keys: RemoteKeys,
     lines: mpsc::Sender<Incoming>,
-) -> Result<Listening, Error> {
+) -> Result<ListenerHandle, Error> {
     let (stop, stopped) = watch::channel(false);
-    let (streams, incoming) = mpsc::channel(HANDSHAKES);
+    let (streams, incoming) = mpsc::channel(MAX_CONCURRENT_HANDSHAKES);
     let mut bound = Vec::new();
     for address in addresses {
         let listener = TcpListener::bind(address).await;
@@ -427,14 +434,14 @@ pub async fn serve_remote(
         let keys = keys.clone();
         tokio::spawn(accept(
             listener,
-            move |stream| greet(stream, keys.server()),
+            move |stream| accept_member_handshake(stream, keys.server_config()),
             streams.clone(),
             stopped.clone(),
         ));
     }
-    let door = RemoteServer::new(Door { lines })
-        .max_decoding_message_size(MESSAGE_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES);
+    let door = RemoteServer::new(RemoteGrpcService { lines })
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
@@ -442,8 +449,8 @@ pub async fn serve_remote(
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .http2_keepalive_interval(Some(KEEPALIVE))
-            .http2_keepalive_timeout(Some(SILENCE))
+            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+            .http2_keepalive_timeout(Some(CONNECTION_LOSS_TIMEOUT))
             .add_service(door)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
@@ -451,48 +458,54 @@ pub async fn serve_remote(
             tracing::error!("listener for cluster members failed: {e}");
         }
     });
-    Ok(Listening::at(bound, stop))
+    Ok(ListenerHandle::with_addresses(bound, stop))
 }
 
 /// Performs the handshake and requires a member certificate. Other remote nodes have certificates
 /// from the same CA.
-async fn greet(stream: TcpStream, config: Arc<ServerConfig>) -> std::io::Result<Connection> {
-    path::tune_for(&stream, SILENCE)?;
+async fn accept_member_handshake(
+    stream: TcpStream,
+    config: Arc<ServerConfig>,
+) -> std::io::Result<Connection> {
+    path::configure_socket_with_timeout(&stream, CONNECTION_LOSS_TIMEOUT)?;
     let stream = TlsAcceptor::from(config).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
     let facts = certificate
-        .and_then(|it| tls::facts(it))
+        .and_then(|it| tls::parse_certificate_fields(it))
         .unwrap_or_default();
     let node = facts.node;
     let node = node.ok_or_else(|| {
         std::io::Error::other("the peer's certificate is not a member certificate")
     })?;
-    Ok(Connection::of(stream, (node, facts.generation)))
+    Ok(Connection::from_member(stream, (node, facts.generation)))
 }
 
-struct Door {
+struct RemoteGrpcService {
     lines: mpsc::Sender<Incoming>,
 }
 
 #[tonic::async_trait]
-impl Remote for Door {
+impl Remote for RemoteGrpcService {
     type LinkStream = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
 
     async fn link(
         &self,
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<Self::LinkStream>, Status> {
-        let from = request.extensions().get::<From>().and_then(From::member);
+        let from = request
+            .extensions()
+            .get::<PeerIdentity>()
+            .and_then(PeerIdentity::member_id);
         let from =
             from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
-        let (out, said) = mpsc::channel::<FromRemote>(WORDS);
-        let words = listen_to(request.into_inner(), &out, |_| None);
-        let line = Line { words, out };
+        let (out, said) = mpsc::channel::<FromRemote>(MESSAGE_QUEUE_CAPACITY);
+        let words = incoming_messages(request.into_inner(), &out, |_| None);
+        let line = RemoteChannel { words, out };
         if self.lines.send((from, line)).await.is_err() {
             return Err(Status::unavailable("this remote node is shutting down"));
         }
-        let said = ReceiverStream::new(said).map(|word| Ok(convert::frame(&word)));
+        let said = ReceiverStream::new(said).map(|word| Ok(convert::encode_frame(&word)));
         Ok(Response::new(Box::pin(said)))
     }
 }
@@ -507,18 +520,22 @@ mod tests {
             body: body.as_bytes().to_vec(),
             ..Frame::default()
         };
-        let known = understand::<FromRemote>(&frame("\"Leaving\""));
+        let known = decode_known_message::<FromRemote>(&frame("\"Leaving\""));
         assert_eq!(known, Ok(Ok(FromRemote::Leaving)));
-        let strange = understand::<FromRemote>(&frame(r#"{"Sings": "loud"}"#));
-        assert_eq!(not_known(&strange.expect_err("nobody knows it")), None);
-        let noise = understand::<FromRemote>(&frame("{"));
+        let strange = decode_known_message::<FromRemote>(&frame(r#"{"Sings": "loud"}"#));
+        assert_eq!(
+            unknown_request_response(&strange.expect_err("nobody knows it")),
+            None
+        );
+        let noise = decode_known_message::<FromRemote>(&frame("{"));
         assert!(noise.is_ok_and(|word| word.is_err()), "that is no word");
 
         let asked = r#"{"Ask": [7, {"uid": 0}, {"Sing": "loud"}]}"#;
-        let strange = understand::<FromRemote>(&frame(asked)).expect_err("nobody knows it");
-        let Some(ToRemote::Answer(7, answer)) = not_known(&strange) else {
+        let strange =
+            decode_known_message::<FromRemote>(&frame(asked)).expect_err("nobody knows it");
+        let Some(ToRemote::Answer(7, answer)) = unknown_request_response(&strange) else {
             panic!("the tool waits for an answer");
         };
-        assert!(matches!(*answer, AdminAnswer::Failed { .. }));
+        assert!(matches!(*answer, AdminResponse::Failed { .. }));
     }
 }

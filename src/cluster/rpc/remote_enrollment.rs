@@ -7,10 +7,12 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::ca::{self, NewKey};
-use super::join::{self, Doorkeeper, JoinAnswer, JoinRequest, decode, good_until, knock};
-use super::node::{Settings, load, make_dir, read, write};
-use super::{ADMIN_GROUP, Error, Paths, Token, tls};
+use super::ca::{self, KeyAndCsr};
+use super::join::{
+    self, JoinHandler, JoinRequest, JoinResponse, decode_csr, good_until, send_join_request,
+};
+use super::node::{Settings, create_data_dir, load_toml, read_text_file, write_private_file};
+use super::{ADMIN_GROUP, Error, JoinToken, Paths, tls};
 use crate::clock;
 use crate::raft::{ClusterChange, Level, Raft, State};
 use crate::terms::{CrmExit, NodeName};
@@ -55,7 +57,7 @@ impl RemoteConfig {
                 ),
             });
         }
-        let config: Self = load(&path)?;
+        let config: Self = load_toml(&path)?;
         let set = Settings::load(paths)?;
         Ok(Self {
             admin_group: set.admin_group.unwrap_or(config.admin_group),
@@ -66,7 +68,7 @@ impl RemoteConfig {
 
 /// The response to a successful enrollment.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Enrolled {
+pub(super) struct EnrollmentResponse {
     pub(super) name: NodeName,
     pub(super) cluster_name: String,
     /// PEM.
@@ -75,14 +77,14 @@ pub(super) struct Enrolled {
     pub(super) certificate: String,
 }
 
-impl Enrolled {
+impl EnrollmentResponse {
     /// Stores the remote node's identity. The configuration is written last, because it marks the
     /// machine as enrolled.
-    pub(super) fn settle(
+    pub(super) fn save(
         self,
         paths: &Paths,
         cluster: Uuid,
-        key: &NewKey,
+        key: &KeyAndCsr,
     ) -> Result<RemoteConfig, Error> {
         let config = RemoteConfig {
             cluster_name: self.cluster_name,
@@ -90,30 +92,30 @@ impl Enrolled {
             name: self.name,
             admin_group: ADMIN_GROUP.into(),
         };
-        write(&paths.data.join("ca.pem"), &self.ca)?;
+        write_private_file(&paths.data.join("ca.pem"), &self.ca)?;
         let pair = key.key_pem.clone() + &self.certificate;
-        write(&paths.data.join("remote.pem"), &pair)?;
+        write_private_file(&paths.data.join("remote.pem"), &pair)?;
         let text = toml::to_string_pretty(&config).map_err(|e| Error::Config {
             path: RemoteConfig::path(paths).display().to_string(),
             detail: e.to_string(),
         })?;
-        write(&RemoteConfig::path(paths), &text)?;
+        write_private_file(&RemoteConfig::path(paths), &text)?;
         Ok(config)
     }
 }
 
-impl Doorkeeper {
+impl JoinHandler {
     pub(super) async fn enrol(
         &self,
         raft: &Raft,
         secret: &str,
         request: &str,
-    ) -> Result<Enrolled, Error> {
-        let request = decode(request)?;
-        let key = ca::key_of(&request)?;
+    ) -> Result<EnrollmentResponse, Error> {
+        let request = decode_csr(request)?;
+        let key = ca::csr_key_fingerprint(&request)?;
         // Check that this member can sign before consuming the token.
-        self.authority(&raft.local())?;
-        let hash = Token::hash(secret);
+        self.signing_ca(&raft.local())?;
+        let hash = JoinToken::hash(secret);
         let change = ClusterChange::Enrol {
             hash: hash.clone(),
             now_s: clock::wall_s(),
@@ -132,11 +134,11 @@ impl Doorkeeper {
                 "the token no longer exists: create a new one with `systole token --remote NAME`"
                     .into(),
         })?;
-        let (authority, ca) = self.authority(&state)?;
+        let (authority, ca) = self.signing_ca(&state)?;
         let until_s = good_until(&state.cib, clock::wall_s());
         let certificate = authority.sign_remote(&request, self.cluster, &name, until_s)?;
         tracing::info!("a machine has enrolled as remote node {name}");
-        Ok(Enrolled {
+        Ok(EnrollmentResponse {
             name,
             cluster_name: state.name.clone(),
             ca,
@@ -146,7 +148,7 @@ impl Doorkeeper {
 }
 
 /// Rejects a remote node name that a member already uses.
-pub(super) fn check_free(state: &State, name: &NodeName) -> Result<(), Error> {
+pub(super) fn check_name_unused(state: &State, name: &NodeName) -> Result<(), Error> {
     match state.member_named(name.as_str()) {
         None => Ok(()),
         Some(member) => Err(Error::Refused {
@@ -159,7 +161,7 @@ pub(super) fn check_free(state: &State, name: &NodeName) -> Result<(), Error> {
     }
 }
 
-pub(super) fn refuse_remote(paths: &Paths) -> Result<(), Error> {
+pub(super) fn reject_if_remote_node(paths: &Paths) -> Result<(), Error> {
     let path = RemoteConfig::path(paths);
     if !path.exists() {
         return Ok(());
@@ -178,15 +180,18 @@ pub(super) fn refuse_remote(paths: &Paths) -> Result<(), Error> {
 ///
 /// # Errors
 /// Fails if the token is invalid or the cluster rejects the request.
-pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> {
+pub async fn enrol(paths: &Paths, token: &JoinToken) -> Result<RemoteConfig, Error> {
     use base64::Engine as _;
     join::refuse_member(paths)?;
-    refuse_remote(paths)?;
-    make_dir(&paths.data)?;
+    reject_if_remote_node(paths)?;
+    create_data_dir(&paths.data)?;
     let key_path = paths.data.join("remote.key");
-    let old = key_path.exists().then(|| read(&key_path)).transpose()?;
-    let key = NewKey::create(old.as_deref())?;
-    write(&key_path, &key.key_pem)?;
+    let old = key_path
+        .exists()
+        .then(|| read_text_file(&key_path))
+        .transpose()?;
+    let key = KeyAndCsr::create(old.as_deref())?;
+    write_private_file(&key_path, &key.key_pem)?;
     let request = JoinRequest {
         secret: token.secret.clone(),
         // A placeholder; the token determines the name.
@@ -196,19 +201,19 @@ pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> 
         remote: true,
         speaks: Level::OURS,
     };
-    let JoinAnswer::Enrolled(enrolled) = knock(token, &request).await? else {
+    let JoinResponse::Enrolled(enrolled) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));
     };
-    let ca = tls::certificate(enrolled.ca.as_bytes(), "the cluster's certificate")?;
+    let ca = tls::parse_pem_certificate(enrolled.ca.as_bytes(), "the cluster's certificate")?;
     if tls::fingerprint(&ca) != token.ca_fingerprint {
         return Err(Error::Tls(
             "the cluster's response does not match the token".into(),
         ));
     }
-    let config = enrolled.settle(paths, token.cluster, &key)?;
+    let config = enrolled.save(paths, token.cluster, &key)?;
     // The key is now in `remote.pem`. Remove the redundant copy of the secret.
     if let Err(e) = std::fs::remove_file(&key_path) {
-        return Err(super::node::disk("remove", &key_path, &e));
+        return Err(super::node::file_error("remove", &key_path, &e));
     }
     Ok(config)
 }

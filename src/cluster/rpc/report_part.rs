@@ -9,18 +9,18 @@ pub const PART: &str = "report-part";
 
 /// A tool's request to its daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartRequest {
+pub struct ReportPartRequest {
     /// The member to query.
     pub node: String,
     /// The request to forward.
-    pub ask: PartAsk,
+    pub ask: NodeReportPartRequest,
 }
 
 /// A request to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PartAsk {
+pub enum NodeReportPartRequest {
     /// Starts collecting.
-    Collect(PartWanted),
+    Collect(ReportPartSpec),
     /// Reads a chunk of a part.
     Read {
         /// The id returned when collection started.
@@ -32,7 +32,7 @@ pub enum PartAsk {
 
 /// What to collect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartWanted {
+pub struct ReportPartSpec {
     /// Start of the time range, in Unix seconds.
     pub from_s: i64,
     /// End of the time range.
@@ -47,7 +47,7 @@ pub struct PartWanted {
     pub patterns: Vec<String>,
 }
 
-impl PartWanted {
+impl ReportPartSpec {
     /// Returns the `crm_report` arguments that collect this part locally.
     pub fn words(&self) -> Vec<String> {
         let mut words = vec![
@@ -67,7 +67,7 @@ impl PartWanted {
 
 /// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PartAnswer {
+pub enum ReportPartResponse {
     /// Collection has started. Fetch the part with this id.
     Begun(Uuid),
     /// Collection is still in progress.

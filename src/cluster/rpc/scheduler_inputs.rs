@@ -12,12 +12,12 @@ pub struct InputsRequest {
     /// The member to query; all members if `None`.
     pub node: Option<String>,
     /// The request to forward.
-    pub ask: InputsAsk,
+    pub ask: NodeInputsRequest,
 }
 
 /// A request to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum InputsAsk {
+pub enum NodeInputsRequest {
     /// Lists the saved inputs.
     List {
         /// Maximum number of most recent inputs.
@@ -34,9 +34,9 @@ pub enum InputsAsk {
 
 /// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum InputsTold {
+pub enum NodeInputsResponse {
     /// The saved inputs, oldest first.
-    Listed(Vec<KeptInput>),
+    Listed(Vec<SavedSchedulerInput>),
     /// A chunk of the `.bz2` file.
     Piece {
         /// The data in base64; empty at the end of the file.
@@ -50,7 +50,7 @@ pub enum InputsTold {
 
 /// A saved scheduler input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptInput {
+pub struct SavedSchedulerInput {
     /// The name, such as `pe-input-7`.
     pub name: String,
     /// When it was written, in Unix milliseconds.
@@ -65,5 +65,5 @@ pub struct NodeInputs {
     /// Whether this is the node that received the tool's request.
     pub own: bool,
     /// The node's response.
-    pub told: InputsTold,
+    pub told: NodeInputsResponse,
 }

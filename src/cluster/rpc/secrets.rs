@@ -10,7 +10,7 @@ pub const SECRETS: &str = "secrets";
 
 /// A request to one node, or from a tool to all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SecretAsk {
+pub enum SecretRequest {
     /// Stores a secret.
     Keep(Secret),
     /// Deletes a secret.
@@ -22,12 +22,12 @@ pub enum SecretAsk {
     },
     /// Requests the listed secrets for which the receiver has a newer value. The response is a list
     /// of `Secret`. Sent only by nodes.
-    Newer(Vec<KnownSecret>),
+    Newer(Vec<SecretVersionInfo>),
 }
 
 /// A node's version of a secret that the configuration references.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownSecret {
+pub struct SecretVersionInfo {
     /// The resource.
     pub rsc: String,
     /// The parameter.
@@ -38,7 +38,7 @@ pub struct KnownSecret {
 
 /// The result on one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecretTold {
+pub struct SecretResponse {
     /// The member.
     pub node: String,
     /// Whether the member was unreachable.

@@ -21,45 +21,45 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 
-use super::join::Doorkeeper;
-use super::preauth_limits::{Places, Question, Stranger};
+use super::join::JoinHandler;
+use super::preauth_limits::{PreauthBudget, PreauthSlots, SingleRequestPermit};
 use super::wire::Frame;
 use super::wire::peer_server::{Peer, PeerServer};
 use super::{
-    Error, Keyring, MESSAGE_BYTES, PeerAnswer, PeerRequest, PeerService, convert, path, tls,
+    Error, Keyring, MAX_MESSAGE_BYTES, PeerRequest, PeerResponse, PeerService, convert, path, tls,
 };
 use crate::process::cannot_listen;
 use crate::raft::Raft;
 use crate::terms::NodeId;
 
 /// The handshake timeout.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent handshakes. A new one evicts the oldest: a member's handshake is
 /// quick, and idle connections must not block it.
-pub(super) const HANDSHAKES: usize = 256;
+pub(super) const MAX_CONCURRENT_HANDSHAKES: usize = 256;
 /// Keepalive interval and timeout for detecting dead connections. A machine that loses power does
 /// not close them.
-const DEAD: Duration = Duration::from_secs(20);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry interval for binding an unavailable address.
-const AGAIN: Duration = Duration::from_secs(2);
+const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of recent calls kept for deduplication. A duplicate arrives within the kernel's
 /// retransmission time, which is seconds.
-const CALLS: usize = 1024;
+const MAX_RECENT_CALLS: usize = 1024;
 
 /// A listener handle. Dropping it stops the listener.
-pub struct Listening {
+pub struct ListenerHandle {
     /// The bound addresses, with their actual ports.
     pub addresses: Vec<SocketAddr>,
     stop: watch::Sender<bool>,
 }
 
-impl Listening {
-    pub(super) fn at(addresses: Vec<SocketAddr>, stop: watch::Sender<bool>) -> Self {
+impl ListenerHandle {
+    pub(super) fn with_addresses(addresses: Vec<SocketAddr>, stop: watch::Sender<bool>) -> Self {
         Self { addresses, stop }
     }
 }
 
-impl Drop for Listening {
+impl Drop for ListenerHandle {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }
@@ -74,20 +74,20 @@ pub async fn serve(
     wanted: watch::Receiver<Vec<SocketAddr>>,
     keys: &Keyring,
     raft: Raft,
-    joins: Option<Doorkeeper>,
+    joins: Option<JoinHandler>,
     service: Arc<dyn PeerService>,
-) -> Result<Listening, Error> {
+) -> Result<ListenerHandle, Error> {
     let (stop, stopped) = watch::channel(false);
-    let (streams, incoming) = mpsc::channel(HANDSHAKES);
-    let mut entrances = Entrances {
+    let (streams, incoming) = mpsc::channel(MAX_CONCURRENT_HANDSHAKES);
+    let mut entrances = PeerListeners {
         keys: keys.clone(),
-        places: Places::new(),
+        places: PreauthSlots::new(),
         streams,
         stopped: stopped.clone(),
         open: BTreeMap::new(),
         told: BTreeMap::new(),
     };
-    entrances.adjust(&wanted.borrow());
+    entrances.reconcile(&wanted.borrow());
     if entrances.open.is_empty() {
         let failed: Vec<String> = entrances.told.into_values().collect();
         return Err(Error::Listen {
@@ -96,8 +96,8 @@ pub async fn serve(
         });
     }
     let bound = entrances.open.keys().copied().collect();
-    tokio::spawn(entrances.keep(wanted));
-    let door = Door {
+    tokio::spawn(entrances.maintain(wanted));
+    let door = PeerGrpcService {
         keys: keys.clone(),
         raft,
         joins: joins.map(Arc::new),
@@ -105,8 +105,8 @@ pub async fn serve(
         calls: Mutex::default(),
     };
     let door = PeerServer::new(door)
-        .max_decoding_message_size(MESSAGE_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES);
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
@@ -114,10 +114,10 @@ pub async fn serve(
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .http2_keepalive_interval(Some(DEAD))
-            .http2_keepalive_timeout(Some(DEAD))
-            .initial_connection_window_size(path::WINDOW)
-            .initial_stream_window_size(path::WINDOW)
+            .http2_keepalive_interval(Some(KEEPALIVE_TIMEOUT))
+            .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+            .initial_connection_window_size(path::HTTP2_WINDOW_BYTES)
+            .initial_stream_window_size(path::HTTP2_WINDOW_BYTES)
             .add_service(door)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
@@ -125,16 +125,16 @@ pub async fn serve(
             tracing::error!("peer listener failed: {e}");
         }
     });
-    Ok(Listening {
+    Ok(ListenerHandle {
         addresses: bound,
         stop,
     })
 }
 
 /// This node's listening sockets.
-struct Entrances {
+struct PeerListeners {
     keys: Keyring,
-    places: Places,
+    places: PreauthSlots,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     stopped: watch::Receiver<bool>,
     open: BTreeMap<SocketAddr, AbortHandle>,
@@ -142,9 +142,9 @@ struct Entrances {
     told: BTreeMap<SocketAddr, String>,
 }
 
-impl Entrances {
+impl PeerListeners {
     /// Opens and closes listeners to match `wanted`. Accepted connections outlive their listener.
-    fn adjust(&mut self, wanted: &[SocketAddr]) {
+    fn reconcile(&mut self, wanted: &[SocketAddr]) {
         self.open.retain(|address, entrance| {
             let stays = wanted.contains(address);
             if !stays {
@@ -166,7 +166,7 @@ impl Entrances {
                     let (keys, places) = (self.keys.clone(), self.places.clone());
                     let entrance = tokio::spawn(accept(
                         listener,
-                        move |stream| greet(stream, keys.clone(), places.clone()),
+                        move |stream| accept_handshake(stream, keys.clone(), places.clone()),
                         self.streams.clone(),
                         self.stopped.clone(),
                     ));
@@ -183,7 +183,7 @@ impl Entrances {
         }
     }
 
-    async fn keep(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
+    async fn maintain(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
         let mut stopped = self.stopped.clone();
         // Once the sender is dropped, the addresses are fixed and the listeners stay open.
         let mut fixed = false;
@@ -191,11 +191,11 @@ impl Entrances {
             let missing = !self.told.is_empty();
             tokio::select! {
                 _ = stopped.wait_for(|stop| *stop) => return,
-                () = tokio::time::sleep(AGAIN), if missing => {}
+                () = tokio::time::sleep(BIND_RETRY_INTERVAL), if missing => {}
                 changed = wanted.changed(), if !fixed => fixed = changed.is_err(),
             }
             let addresses = wanted.borrow_and_update().clone();
-            self.adjust(&addresses);
+            self.reconcile(&addresses);
         }
     }
 }
@@ -231,20 +231,23 @@ pub(super) async fn accept<Greeting>(
             }
         };
         greeted.retain(|greeting| !greeting.is_finished());
-        if greeted.len() >= HANDSHAKES
+        if greeted.len() >= MAX_CONCURRENT_HANDSHAKES
             && let Some(oldest) = greeted.pop_front()
         {
             oldest.abort();
         }
         let (greeting, streams) = (greet(stream), streams.clone());
         let greeting = tokio::spawn(async move {
-            match tokio::time::timeout(HANDSHAKE, greeting).await {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, greeting).await {
                 Ok(Ok(connection)) => {
                     // Sending fails only when the daemon is stopping.
                     let _ = streams.send(Ok(connection)).await;
                 }
                 Ok(Err(e)) => {
-                    tracing::warn!("refused a connection from {from}: {}", tls::explain(&e));
+                    tracing::warn!(
+                        "refused a connection from {from}: {}",
+                        tls::explain_handshake_error(&e)
+                    );
                 }
                 Err(_) => tracing::warn!("refused a connection from {from}: no handshake"),
             }
@@ -253,17 +256,23 @@ pub(super) async fn accept<Greeting>(
     }
 }
 
-async fn greet(stream: TcpStream, keys: Keyring, places: Places) -> std::io::Result<Connection> {
-    path::tune(&stream)?;
+async fn accept_handshake(
+    stream: TcpStream,
+    keys: Keyring,
+    places: PreauthSlots,
+) -> std::io::Result<Connection> {
+    path::configure_socket(&stream)?;
     let stream = TlsAcceptor::from(keys.server(false)).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
-    // A superseded certificate is rejected by [`Door::member`], which can return a reason. Here we
+    // A superseded certificate is rejected by [`PeerGrpcService::authenticate_member`], which can return a reason. Here we
     // could only disconnect.
-    let member = certificate.map(|it| keys.shown(it)).transpose()?;
+    let member = certificate
+        .map(|it| keys.identify_certificate(it))
+        .transpose()?;
     let stranger = match member {
         Some(_) => None,
-        None => Some(places.take().await?),
+        None => Some(places.acquire().await?),
     };
     Ok(Connection {
         stream,
@@ -277,27 +286,27 @@ pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
     member: Option<(NodeId, u64)>,
     /// The remaining budget of an unauthenticated peer.
-    stranger: Option<Stranger>,
+    stranger: Option<PreauthBudget>,
 }
 
 /// The identity of the peer.
 #[derive(Clone)]
-pub(super) struct From {
+pub(super) struct PeerIdentity {
     /// Node id and certificate generation; `None` for a joining node.
     member: Option<(NodeId, u64)>,
-    stranger: Option<Question>,
+    stranger: Option<SingleRequestPermit>,
 }
 
-impl From {
+impl PeerIdentity {
     /// Returns the peer's node id, if it is a member.
-    pub(super) fn member(&self) -> Option<NodeId> {
+    pub(super) fn member_id(&self) -> Option<NodeId> {
         self.member.map(|(node, _)| node)
     }
 }
 
 impl Connection {
     /// Creates a connection from a member with this node id and certificate generation.
-    pub(super) fn of(stream: TlsStream<TcpStream>, member: (NodeId, u64)) -> Self {
+    pub(super) fn from_member(stream: TlsStream<TcpStream>, member: (NodeId, u64)) -> Self {
         Self {
             stream,
             member: Some(member),
@@ -305,19 +314,19 @@ impl Connection {
         }
     }
 
-    fn in_time(&mut self, cx: &mut Context<'_>) -> std::io::Result<()> {
+    fn check_deadline(&mut self, cx: &mut Context<'_>) -> std::io::Result<()> {
         let stranger = self.stranger.as_mut();
-        stranger.map_or(Ok(()), |stranger| stranger.in_time(cx))
+        stranger.map_or(Ok(()), |stranger| stranger.check_deadline(cx))
     }
 }
 
 impl Connected for Connection {
-    type ConnectInfo = From;
+    type ConnectInfo = PeerIdentity;
 
-    fn connect_info(&self) -> From {
-        From {
+    fn connect_info(&self) -> PeerIdentity {
+        PeerIdentity {
             member: self.member,
-            stranger: self.stranger.as_ref().map(Stranger::question),
+            stranger: self.stranger.as_ref().map(PreauthBudget::request_permit),
         }
     }
 }
@@ -328,12 +337,12 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
-        self.in_time(cx)?;
+        self.check_deadline(cx)?;
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
         let read = buf.filled().len() - before;
         let stranger = self.stranger.as_mut();
-        Poll::Ready(stranger.map_or(Ok(()), |stranger| stranger.spend(read)))
+        Poll::Ready(stranger.map_or(Ok(()), |stranger| stranger.charge_bytes(read)))
     }
 }
 
@@ -343,12 +352,12 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<std::io::Result<usize>> {
-        self.in_time(cx)?;
+        self.check_deadline(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        self.in_time(cx)?;
+        self.check_deadline(cx)?;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 
@@ -357,27 +366,32 @@ impl AsyncWrite for Connection {
     }
 }
 
-struct Door {
+struct PeerGrpcService {
     keys: Keyring,
     raft: Raft,
-    joins: Option<Arc<Doorkeeper>>,
+    joins: Option<Arc<JoinHandler>>,
     service: Arc<dyn PeerService>,
-    calls: Mutex<Calls>,
+    calls: Mutex<RecentCalls>,
 }
 
 /// The shared result of a call.
-type Done = Shared<BoxFuture<'static, Result<PeerAnswer, String>>>;
+type SharedCallResult = Shared<BoxFuture<'static, Result<PeerResponse, String>>>;
 
 /// Recent calls by caller and call id. A duplicate that arrives over another path gets the same
 /// response and is not executed again.
 #[derive(Default)]
-struct Calls {
-    done: BTreeMap<(NodeId, Bytes), Done>,
+struct RecentCalls {
+    done: BTreeMap<(NodeId, Bytes), SharedCallResult>,
     order: VecDeque<(NodeId, Bytes)>,
 }
 
-impl Calls {
-    fn once(&mut self, from: NodeId, number: Bytes, act: impl FnOnce() -> Done) -> Done {
+impl RecentCalls {
+    fn run_once(
+        &mut self,
+        from: NodeId,
+        number: Bytes,
+        act: impl FnOnce() -> SharedCallResult,
+    ) -> SharedCallResult {
         if number.is_empty() {
             return act();
         }
@@ -388,7 +402,7 @@ impl Calls {
         let done = act();
         self.done.insert(key.clone(), done.clone());
         self.order.push_back(key);
-        if self.order.len() > CALLS
+        if self.order.len() > MAX_RECENT_CALLS
             && let Some(oldest) = self.order.pop_front()
         {
             self.done.remove(&oldest);
@@ -397,14 +411,14 @@ impl Calls {
     }
 }
 
-impl Door {
+impl PeerGrpcService {
     /// Authenticates the peer as a member. Removed nodes are rejected here, on every path.
-    fn member(&self, request: &Request<Frame>) -> Result<NodeId, Status> {
-        let from = request.extensions().get::<From>();
+    fn authenticate_member(&self, request: &Request<Frame>) -> Result<NodeId, Status> {
+        let from = request.extensions().get::<PeerIdentity>();
         let from = from.and_then(|from| from.member);
         let (from, generation) =
             from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
-        if self.keys.is_replaced(from, generation) {
+        if self.keys.is_superseded(from, generation) {
             let why = format!("node {from} has a newer certificate: connect with that");
             return Err(Status::unauthenticated(why));
         }
@@ -418,18 +432,18 @@ impl Door {
 }
 
 #[tonic::async_trait]
-impl Peer for Door {
+impl Peer for PeerGrpcService {
     async fn raft(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let from = self.member(&request)?;
+        let from = self.authenticate_member(&request)?;
         let data = request.into_inner().data;
-        Ok(Response::new(convert::raw(
+        Ok(Response::new(convert::raw_frame(
             self.raft.receive(from, &data).await,
         )))
     }
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let from = self.member(&request)?;
-        let wanted: PeerRequest = convert::message(request.get_ref())?;
+        let from = self.authenticate_member(&request)?;
+        let wanted: PeerRequest = convert::decode_frame(request.get_ref())?;
         let service = Arc::clone(&self.service);
         let act = move || {
             // Spawn the handler so that a disconnect cannot cancel a command halfway.
@@ -440,14 +454,14 @@ impl Peer for Door {
         let number = request.into_inner().data;
         let done = {
             let mut calls = self.calls.lock().expect("no panic while held");
-            calls.once(from, number, act)
+            calls.run_once(from, number, act)
         };
         let answer = done.await.map_err(Status::internal)?;
-        Ok(Response::new(convert::frame(&answer)))
+        Ok(Response::new(convert::encode_frame(&answer)))
     }
 
     async fn ping(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        self.member(&request)?;
+        self.authenticate_member(&request)?;
         Ok(Response::new(Frame::default()))
     }
 
@@ -457,18 +471,18 @@ impl Peer for Door {
                 "this member cannot sign certificates: try another member",
             ));
         };
-        let from = request.extensions().get::<From>();
+        let from = request.extensions().get::<PeerIdentity>();
         if let Some(stranger) = from.and_then(|from| from.stranger.as_ref())
-            && !stranger.ask()
+            && !stranger.try_consume()
         {
             return Err(Status::resource_exhausted(
                 "only one join request is allowed per connection: connect again",
             ));
         }
         let raft = self.raft.clone();
-        let wanted = convert::message(request.get_ref())?;
-        let answer = tokio::spawn(async move { joins.admit(&raft, wanted).await });
+        let wanted = convert::decode_frame(request.get_ref())?;
+        let answer = tokio::spawn(async move { joins.handle_request(&raft, wanted).await });
         let answer = answer.await.map_err(|e| Status::internal(e.to_string()))?;
-        Ok(Response::new(convert::frame(&answer)))
+        Ok(Response::new(convert::encode_frame(&answer)))
     }
 }

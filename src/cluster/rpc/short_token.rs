@@ -15,45 +15,46 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::join::{JoinAnswer, reason};
+use super::join::{JoinResponse, describe_rpc_failure};
 use super::wire::peer_client::PeerClient;
-use super::{Error, PORT, Token, convert, parse_address, path, tls};
+use super::{Error, JoinToken, PORT, convert, parse_address, path, tls};
 use crate::clock::{self, Mono};
 use crate::raft::State;
 use crate::terms::CrmExit;
 
 /// Digits and letters, except the easily confused I, L, O and U.
-const LETTERS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+const CODE_ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 /// Code length in characters of five bits each.
-const LENGTH: usize = 16;
+const CODE_LENGTH: usize = 16;
 /// PBKDF2 iterations per code.
-const ROUNDS: std::num::NonZeroU32 = std::num::NonZeroU32::new(100_000).expect("not zero");
+const PBKDF2_ITERATIONS: std::num::NonZeroU32 =
+    std::num::NonZeroU32::new(100_000).expect("not zero");
 
-/// Maximum number of wrong codes within [`WHILE_MS`]. Long tokens are not affected by the limit.
-const TRIES: usize = 10;
-const WHILE_MS: u64 = 60_000;
+/// Maximum number of wrong codes within [`ATTEMPT_WINDOW_MS`]. Long tokens are not affected by the limit.
+const MAX_FAILED_ATTEMPTS: usize = 10;
+const ATTEMPT_WINDOW_MS: u64 = 60_000;
 
 /// The code that the operator types.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Code(String);
+pub(super) struct ShortCode(String);
 
-impl Code {
-    pub(super) fn draw() -> Self {
+impl ShortCode {
+    pub(super) fn generate() -> Self {
         let bits: u128 = rand::random();
-        let letters = (0..LENGTH).map(|at| {
+        let letters = (0..CODE_LENGTH).map(|at| {
             let five = usize::try_from((bits >> (5 * at)) & 31).unwrap_or_default();
-            char::from(LETTERS[five])
+            char::from(CODE_ALPHABET[five])
         });
         Self(letters.collect())
     }
 
     /// Derives the token secret. Takes about 30 ms.
-    pub(super) fn secret(&self) -> String {
+    pub(super) fn derive_secret(&self) -> String {
         let mut key = [0; 32];
         let algorithm = ring::pbkdf2::PBKDF2_HMAC_SHA256;
         ring::pbkdf2::derive(
             algorithm,
-            ROUNDS,
+            PBKDF2_ITERATIONS,
             b"systole join",
             self.0.as_bytes(),
             &mut key,
@@ -62,7 +63,7 @@ impl Code {
     }
 }
 
-impl FromStr for Code {
+impl FromStr for ShortCode {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
@@ -73,8 +74,8 @@ impl FromStr for Code {
             other => other,
         });
         let code: String = meant.collect();
-        let known = |c: char| u8::try_from(c).is_ok_and(|c| LETTERS.contains(&c));
-        match code.len() == LENGTH && code.chars().all(known) {
+        let known = |c: char| u8::try_from(c).is_ok_and(|c| CODE_ALPHABET.contains(&c));
+        match code.len() == CODE_LENGTH && code.chars().all(known) {
             true => Ok(Self(code)),
             false => Err(Error::BadToken(
                 "a code has four groups of four letters or digits",
@@ -83,9 +84,9 @@ impl FromStr for Code {
     }
 }
 
-impl std::fmt::Display for Code {
+impl std::fmt::Display for ShortCode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for at in (0..LENGTH).step_by(4) {
+        for at in (0..CODE_LENGTH).step_by(4) {
             let dash = if at > 0 { "-" } else { "" };
             write!(f, "{dash}{}", &self.0[at..at + 4])?;
         }
@@ -96,7 +97,7 @@ impl std::fmt::Display for Code {
 /// A member's address and a code: `192.0.2.11/K7QP-2M9X-4DTW-8HRC`.
 pub struct ShortToken {
     pub(super) address: SocketAddr,
-    pub(super) code: Code,
+    pub(super) code: ShortCode,
 }
 
 impl std::fmt::Display for ShortToken {
@@ -125,7 +126,7 @@ impl FromStr for ShortToken {
 
 /// The request for the rest of a token.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Ask {
+pub(super) struct ResolveRequest {
     /// Random, and unique to this request.
     nonce: Uuid,
     proof: String,
@@ -133,36 +134,36 @@ pub(super) struct Ask {
 
 /// The response with the rest of a token.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Told {
-    /// A serialized [`Rest`], exactly as covered by the proof.
+pub(super) struct ResolveResponse {
+    /// A serialized [`TokenDetails`], exactly as covered by the proof.
     rest: String,
     proof: String,
 }
 
 /// A token without its secret.
 #[derive(Serialize, Deserialize)]
-struct Rest {
-    token: Token,
+struct TokenDetails {
+    token: JoinToken,
     now_s: i64,
 }
 
 /// A full token resolved from a short one.
-pub struct Whole {
+pub struct ResolvedToken {
     /// The token.
-    pub token: Token,
+    pub token: JoinToken,
     /// The cluster's clock, in Unix seconds.
     pub now_s: i64,
 }
 
-const ASKS: &str = "systole: who asks";
-const TELLS: &str = "systole: who tells";
+const REQUEST_PROOF_LABEL: &str = "systole: who asks";
+const RESPONSE_PROOF_LABEL: &str = "systole: who tells";
 
-fn prove(hash: &str, who: &str, nonce: Uuid, text: &str) -> hmac::Tag {
+fn compute_proof(hash: &str, who: &str, nonce: Uuid, text: &str) -> hmac::Tag {
     let key = hmac::Key::new(hmac::HMAC_SHA256, hash.as_bytes());
     hmac::sign(&key, format!("{who}\n{nonce}\n{text}").as_bytes())
 }
 
-fn is_proven(proof: &str, wanted: &hmac::Tag) -> bool {
+fn verify_proof(proof: &str, wanted: &hmac::Tag) -> bool {
     let said = tls::fingerprint(proof.as_bytes());
     // Compare digests to avoid a timing side channel.
     said == tls::fingerprint(hex(wanted).as_bytes())
@@ -177,41 +178,55 @@ fn hex(tag: &hmac::Tag) -> String {
 
 /// Times of recent wrong codes on this member, for rate limiting.
 #[derive(Default)]
-pub(super) struct Tries(Mutex<Vec<Mono>>);
+pub(super) struct FailedAttempts(Mutex<Vec<Mono>>);
 
-impl Tries {
+impl FailedAttempts {
     /// Verifies the request and returns the rest of the token.
-    pub(super) fn tell(&self, state: &State, ca: &str, ask: &Ask) -> Result<Told, Error> {
+    pub(super) fn resolve(
+        &self,
+        state: &State,
+        ca: &str,
+        ask: &ResolveRequest,
+    ) -> Result<ResolveResponse, Error> {
         let now = Mono::now();
         let mut wrong = self
             .0
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        wrong.retain(|at| now.since(*at) < WHILE_MS);
+        wrong.retain(|at| now.since(*at) < ATTEMPT_WINDOW_MS);
         let refused = |exit, message: &str| Error::Refused {
             exit,
             message: message.into(),
         };
-        if wrong.len() >= TRIES {
+        if wrong.len() >= MAX_FAILED_ATTEMPTS {
             let why = "too many wrong codes within a minute: wait a minute, or use the long form that \
                  `systole token` prints";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         }
         let now_s = clock::wall_s();
         let open = state.tokens.values().filter(|it| now_s < it.expires_s);
-        let mut known =
-            open.filter(|it| is_proven(&ask.proof, &prove(&it.hash, ASKS, ask.nonce, "")));
+        let mut known = open.filter(|it| {
+            verify_proof(
+                &ask.proof,
+                &compute_proof(&it.hash, REQUEST_PROOF_LABEL, ask.nonce, ""),
+            )
+        });
         let Some(record) = known.next() else {
             wrong.push(now);
             let why = "no token has this code: it is mistyped or has expired; create another with \
                  `systole token --short`";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         };
-        let token = Token::open(state, ca, record.expires_s)?;
-        let rest = serde_json::to_string(&Rest { token, now_s })
+        let token = JoinToken::without_secret(state, ca, record.expires_s)?;
+        let rest = serde_json::to_string(&TokenDetails { token, now_s })
             .map_err(|e| Error::Tls(format!("failed to serialize the token: {e}")))?;
-        let proof = hex(&prove(&record.hash, TELLS, ask.nonce, &rest));
-        Ok(Told { rest, proof })
+        let proof = hex(&compute_proof(
+            &record.hash,
+            RESPONSE_PROOF_LABEL,
+            ask.nonce,
+            &rest,
+        ));
+        Ok(ResolveResponse { rest, proof })
     }
 }
 
@@ -221,40 +236,49 @@ impl ShortToken {
     /// # Errors
     /// Fails if the member is unreachable, the code is wrong, or the responder cannot prove that it
     /// knows the code.
-    pub async fn whole(&self) -> Result<Whole, Error> {
-        let secret = self.code.secret();
-        let hash = Token::hash(&secret);
+    pub async fn whole(&self) -> Result<ResolvedToken, Error> {
+        let secret = self.code.derive_secret();
+        let hash = JoinToken::hash(&secret);
         let nonce = Uuid::new_v4();
-        let ask = Ask {
+        let ask = ResolveRequest {
             nonce,
-            proof: hex(&prove(&hash, ASKS, nonce, "")),
+            proof: hex(&compute_proof(&hash, REQUEST_PROOF_LABEL, nonce, "")),
         };
         // Accept any certificate: the code authenticates the exchange, which contains no secrets.
-        let channel = path::stranger(self.address, tls::any_node(Uuid::nil()), tls::anyone()?);
-        let answer = PeerClient::new(channel).join(convert::frame(&ask)).await;
+        let channel = path::one_shot_channel(
+            self.address,
+            tls::any_node(Uuid::nil()),
+            tls::unverified_client_config()?,
+        );
+        let answer = PeerClient::new(channel)
+            .join(convert::encode_frame(&ask))
+            .await;
         let answer = answer.map_err(|e| Error::Unreachable {
             to: "the cluster".into(),
-            detail: reason(self.address, &e),
+            detail: describe_rpc_failure(self.address, &e),
         })?;
-        let told = match convert::message(answer.get_ref()) {
-            Ok(JoinAnswer::Told(told)) => *told,
-            Ok(JoinAnswer::Refused { exit, message }) => {
+        let told = match convert::decode_frame(answer.get_ref()) {
+            Ok(JoinResponse::Told(told)) => *told,
+            Ok(JoinResponse::Refused { exit, message }) => {
                 return Err(Error::Refused { exit, message });
             }
             _ => return Err(Error::Tls("unexpected response from the member".into())),
         };
-        if !is_proven(&told.proof, &prove(&hash, TELLS, nonce, &told.rest)) {
+        if !verify_proof(
+            &told.proof,
+            &compute_proof(&hash, RESPONSE_PROOF_LABEL, nonce, &told.rest),
+        ) {
             let why = format!(
                 "{} does not know this code, so it is not a member of that cluster",
                 self.address
             );
             return Err(Error::Tls(why));
         }
-        let rest: Rest = serde_json::from_str(&told.rest)
+        let rest: TokenDetails = serde_json::from_str(&told.rest)
             .map_err(|e| Error::Tls(format!("failed to decode the member's response: {e}")))?;
         let mut token = rest.token;
         token.secret = secret;
-        Ok(Whole {
+        Ok(ResolvedToken {
             token,
             now_s: rest.now_s,
         })
@@ -267,13 +291,13 @@ mod tests {
 
     #[test]
     fn code_parsing_tolerates_case_spaces_and_lookalikes() {
-        let code = Code::draw();
+        let code = ShortCode::generate();
         assert_eq!(code.to_string().len(), 19);
         let typed = code.to_string().to_lowercase().replace('-', " ");
-        assert!(typed.parse::<Code>().expect("the same") == code);
+        assert!(typed.parse::<ShortCode>().expect("the same") == code);
         assert!(
             "oil0-0000-0000-0000"
-                .parse::<Code>()
+                .parse::<ShortCode>()
                 .expect("like digits")
                 .0
                 .starts_with("011")
@@ -285,7 +309,7 @@ mod tests {
             "K7QP-2M9X-4DTW-8HRU",
             "K7QP-2M9X-4DTW-8HR€",
         ] {
-            assert!(wrong.parse::<Code>().is_err(), "{wrong}");
+            assert!(wrong.parse::<ShortCode>().is_err(), "{wrong}");
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::join::Doorkeeper;
+use super::join::JoinHandler;
 use super::*;
 use crate::cib::{Cib, Command};
 use crate::clock;
@@ -22,27 +22,31 @@ use crate::xml::Element;
 struct Node {
     raft: Raft,
     peers: Peers,
-    common: Arc<Common>,
+    common: Arc<CommonAdminHandler>,
     paths: Paths,
-    _doors: (Listening, Listening),
+    _doors: (ListenerHandle, ListenerHandle),
     _dir: Arc<TempDir>,
 }
 
-struct Service(Arc<Common>, std::sync::atomic::AtomicU64, Book);
+struct Service(
+    Arc<CommonAdminHandler>,
+    std::sync::atomic::AtomicU64,
+    TokenRegistry,
+);
 
 #[async_trait::async_trait]
 impl PeerService for Service {
-    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerAnswer {
+    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::StepDown(to) => match self.0.raft.step_down(to).await {
-                Ok(()) => PeerAnswer::Done,
-                Err(e) => PeerAnswer::Refused(e.to_string()),
+                Ok(()) => PeerResponse::Done,
+                Err(e) => PeerResponse::Refused(e.to_string()),
             },
             PeerRequest::Call(name, _) if name == "count" => {
                 let before = self.1.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
-                PeerAnswer::Json((before + 1).into())
+                PeerResponse::Json((before + 1).into())
             }
-            _ => PeerAnswer::Json(serde_json::json!({ "from": from })),
+            _ => PeerResponse::Json(serde_json::json!({ "from": from })),
         }
     }
 }
@@ -57,12 +61,17 @@ impl AdminService for Service {
         self.2.admit(shown, group, request)
     }
 
-    async fn admin(&self, caller: Caller, grant: Grant, request: AdminRequest) -> AdminAnswer {
+    async fn admin(
+        &self,
+        caller: Caller,
+        grant: AccessGrant,
+        request: AdminRequest,
+    ) -> AdminResponse {
         let answer = self.0.answer(&caller, grant, &request).await;
-        answer.unwrap_or(AdminAnswer::Text(caller.user))
+        answer.unwrap_or(AdminResponse::Text(caller.user))
     }
 
-    async fn subscribe(&self, _: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
+    async fn subscribe(&self, _: Caller, _: AccessGrant) -> mpsc::Receiver<ChangeNotice> {
         let mut changes = self.0.raft.subscribe();
         let (tx, rx) = mpsc::channel(8);
         tokio::spawn(async move {
@@ -99,15 +108,15 @@ async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
     let raft = Raft::start(config.raft(&paths), Arc::new(peers.clone()))
         .await
         .expect("starts");
-    let common = Common::new(
+    let common = CommonAdminHandler::new(
         raft.clone(),
         peers.clone(),
         Arc::clone(&config),
         keys.clone(),
     );
     let common = Arc::new(common);
-    let joins = Doorkeeper::load(&paths, config.cluster).expect("readable");
-    let book = Book::new(&paths.data.join("secrets"));
+    let joins = JoinHandler::load(&paths, config.cluster).expect("readable");
+    let book = TokenRegistry::new(&paths.data.join("secrets"));
     let service = Arc::new(Service(Arc::clone(&common), 0.into(), book));
     let door = serve_peers(
         tokio::sync::watch::channel(config.addresses.clone()).1,
@@ -130,7 +139,7 @@ async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
 
 async fn founded() -> Node {
     let (dir, paths) = directory();
-    let founding = Founding {
+    let founding = BootstrapParams {
         cluster_name: "demo".into(),
         name: "n1".into(),
         addresses: vec![free_address()],
@@ -147,14 +156,14 @@ async fn founded() -> Node {
     node
 }
 
-async fn token(node: &Node, role: MemberRole) -> Token {
+async fn token(node: &Node, role: MemberRole) -> JoinToken {
     make_token(&node.raft, &node.common.ca_fingerprint(), (role, None), 60)
         .await
         .expect("handed out")
 }
 
-fn joining(token: Token, name: &str) -> Joining {
-    Joining {
+fn joining(token: JoinToken, name: &str) -> JoinParams {
+    JoinParams {
         token,
         name: NodeName::from(name),
         addresses: vec![free_address()],
@@ -165,7 +174,7 @@ fn joining(token: Token, name: &str) -> Joining {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_member_inherits_the_timing_profile() {
     let (dir, paths) = directory();
-    let founding = Founding {
+    let founding = BootstrapParams {
         cluster_name: "demo".into(),
         name: "n1".into(),
         addresses: vec![free_address()],
@@ -255,16 +264,16 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         let began = Instant::now();
         let answer = tool.call(&write).await.expect("answered");
         times.push(began.elapsed());
-        let AdminAnswer::Written(answer) = answer else {
+        let AdminResponse::Written(answer) = answer else {
             panic!("{answer:?}");
         };
         let again = tool.call(&write).await.expect("answered");
-        assert_eq!(again, AdminAnswer::Written(answer), "applied once");
+        assert_eq!(again, AdminResponse::Written(answer), "applied once");
         for reader in nodes {
             let mut tool = Client::connect(&reader.paths.socket)
                 .await
                 .expect("listens");
-            let AdminAnswer::Xml(xml) = tool.call(&query()).await.expect("answered") else {
+            let AdminResponse::Xml(xml) = tool.call(&query()).await.expect("answered") else {
                 panic!("no XML");
             };
             assert!(xml.contains(&format!("value=\"w{number}\"")), "{xml}");
@@ -295,7 +304,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
 
     let who = PeerRequest::Call("who".into(), serde_json::Value::Null);
     let answer = first.peers.call(NodeId(2), &who).await.expect("reached");
-    assert_eq!(answer, PeerAnswer::Json(serde_json::json!({ "from": 1 })));
+    assert_eq!(answer, PeerResponse::Json(serde_json::json!({ "from": 1 })));
 
     // Transfer leadership through any node, then remove a node: its certificate is no longer
     // accepted.
@@ -312,19 +321,19 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
     if !second.raft.leadership().borrow().mine {
         let answer = third
             .common
-            .answer(&caller, Grant::All, &request)
+            .answer(&caller, AccessGrant::All, &request)
             .await
             .expect("common");
-        assert_eq!(answer, AdminAnswer::Done);
+        assert_eq!(answer, AdminResponse::Done);
     }
     until("n2 leads", || second.raft.leadership().borrow().mine).await;
     let request = AdminRequest::Remove { node: "n3".into() };
     let answer = second
         .common
-        .answer(&caller, Grant::All, &request)
+        .answer(&caller, AccessGrant::All, &request)
         .await
         .expect("common");
-    assert_eq!(answer, AdminAnswer::Done);
+    assert_eq!(answer, AdminResponse::Done);
     let shut_out = async || {
         let call = PeerRequest::Call("who".into(), serde_json::Value::Null);
         third.peers.call(NodeId(1), &call).await
@@ -346,7 +355,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     let other = founded().await;
     let (_dir, paths) = directory();
     let good = token(&first, MemberRole::Voter).await;
-    let refused = async |token: Token| {
+    let refused = async |token: JoinToken| {
         let error = join(&paths, joining(token, "n2"))
             .await
             .expect_err("refused");
@@ -354,7 +363,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
         (error.exit(), error.to_string())
     };
 
-    let (exit, text) = refused(Token {
+    let (exit, text) = refused(JoinToken {
         secret: "guess".into(),
         ..good.clone()
     })
@@ -372,13 +381,13 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
         "{text}"
     );
     assert_eq!(exit, CrmExit::EXPIRED);
-    let foreign = Token {
+    let foreign = JoinToken {
         addresses: other.common.config.addresses.clone(),
         ..good.clone()
     };
     let (_, text) = refused(foreign).await;
     assert!(text.contains("belongs to another cluster"), "{text}");
-    let nowhere = Token {
+    let nowhere = JoinToken {
         addresses: vec![free_address()],
         expires_s: clock::wall_s() - 7,
         ..good.clone()
@@ -391,10 +400,10 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     );
     let whole = good.to_string();
     for garbled in [&whole[..whole.len() - 9], "systole1.x", "hello", ""] {
-        assert!(garbled.parse::<Token>().is_err(), "{garbled}");
+        assert!(garbled.parse::<JoinToken>().is_err(), "{garbled}");
     }
 
-    let by_a_wrong_clock = Token {
+    let by_a_wrong_clock = JoinToken {
         expires_s: clock::wall_s() - 7,
         ..good.clone()
     };
@@ -452,7 +461,7 @@ async fn client_receives_changes_and_reports_missing_daemon() {
         tokio::task::spawn_blocking(move || call_blocking(&socket, &AdminRequest::Status, limit));
     assert!(matches!(
         asked.await.expect("no panic"),
-        Ok(AdminAnswer::Status(_))
+        Ok(AdminResponse::Status(_))
     ));
     let nobody = node.paths.data.join("nobody.sock");
     let Err(error) = Client::connect(&nobody).await else {
@@ -486,7 +495,7 @@ fn only_administrators_and_acl_users_are_authorized() {
     let (off, on) = (cib(acls), cib(&format!("{on}{acls}")));
     assert_eq!(
         ask(&caller("root", true), &AdminRequest::Shutdown, &off),
-        Ok(Grant::All)
+        Ok(AccessGrant::All)
     );
     let denied = ask(&caller("alice", false), &query(), &off)
         .expect_err("ACLs are off")
@@ -495,10 +504,13 @@ fn only_administrators_and_acl_users_are_authorized() {
         denied.contains("`alice` (uid 1000)") && denied.contains("`haclient`"),
         "{denied}"
     );
-    assert_eq!(ask(&caller("alice", false), &query(), &on), Ok(Grant::Acl));
+    assert_eq!(
+        ask(&caller("alice", false), &query(), &on),
+        Ok(AccessGrant::Acl)
+    );
     assert_eq!(
         ask(&caller("bob", false), &query(), &on),
-        Ok(Grant::Acl),
+        Ok(AccessGrant::Acl),
         "by group"
     );
     assert!(ask(&caller("alice", false), &AdminRequest::Shutdown, &on).is_err());

@@ -68,7 +68,7 @@ pub(super) fn remote_name(cluster: Uuid, name: &NodeName) -> String {
 }
 
 /// Returns the server name that matches only this remote node.
-pub(super) fn this_remote(cluster: Uuid, name: &NodeName) -> ServerName<'static> {
+pub(super) fn remote_server_name(cluster: Uuid, name: &NodeName) -> ServerName<'static> {
     ServerName::try_from(remote_name(cluster, name)).expect("a UUID and a digest are DNS labels")
 }
 
@@ -84,7 +84,7 @@ pub fn this_node(cluster: Uuid, node: NodeId) -> ServerName<'static> {
 
 /// The fields of a certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Facts {
+pub struct CertificateFields {
     /// The node id; `None` for a CA certificate.
     pub node: Option<NodeId>,
     /// The certificate generation; 0 for a certificate that predates generations.
@@ -96,13 +96,13 @@ pub struct Facts {
 }
 
 /// Parses a certificate. Use only on TLS-verified certificates or our own.
-pub(super) fn facts(der: &[u8]) -> Option<Facts> {
+pub(super) fn parse_certificate_fields(der: &[u8]) -> Option<CertificateFields> {
     use x509_parser::extensions::GeneralName;
     let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
-    let mut facts = Facts {
+    let mut facts = CertificateFields {
         key: fingerprint(&parsed.public_key().subject_public_key.data),
         until_s: parsed.validity().not_after.timestamp(),
-        ..Facts::default()
+        ..CertificateFields::default()
     };
     let names = parsed.subject_alternative_name().ok()?;
     for name in names.iter().flat_map(|names| &names.value.general_names) {
@@ -122,12 +122,12 @@ pub(super) fn facts(der: &[u8]) -> Option<Facts> {
 }
 
 /// The node to which a certificate belongs. Only for certificates that TLS has verified.
-pub(super) fn node_of(der: &[u8]) -> Option<NodeId> {
-    facts(der)?.node
+pub(super) fn certificate_node_id(der: &[u8]) -> Option<NodeId> {
+    parse_certificate_fields(der)?.node
 }
 
 /// Whether the certificate's issuer name equals the CA's subject name.
-fn is_signed_by(der: &[u8], ca: &[u8]) -> bool {
+fn issuer_name_matches(der: &[u8], ca: &[u8]) -> bool {
     let own = x509_parser::parse_x509_certificate(der);
     let ca = x509_parser::parse_x509_certificate(ca);
     matches!((own, ca), (Ok((_, own)), Ok((_, ca))) if own.issuer().as_raw() == ca.subject().as_raw())
@@ -139,15 +139,15 @@ impl Credentials {
     /// # Errors
     /// Fails if a file cannot be read.
     pub(super) fn load(dir: &Path, cluster: Uuid, node: NodeId) -> Result<Self, Error> {
-        let read = |name: &str| super::node::read(&dir.join(name));
-        let trusted = certificates(&read("ca.pem")?)?;
+        let read = |name: &str| super::node::read_text_file(&dir.join(name));
+        let trusted = parse_pem_certificates(&read("ca.pem")?)?;
         let mut pair = read("node.pem")?;
         // A key in `node.pem` takes precedence over `node.key`.
         if !pair.contains("PRIVATE KEY") {
             pair.push_str(&read("node.key")?);
         }
         let loaded = Self::parse(cluster, node, &pair, trusted)?;
-        if node_of(&loaded.certificate) != Some(node) {
+        if certificate_node_id(&loaded.certificate) != Some(node) {
             return Err(Error::Tls(format!(
                 "{} is not the certificate of node {node}: restore it, or remove this node and join again",
                 dir.join("node.pem").display()
@@ -162,12 +162,12 @@ impl Credentials {
         pair: &str,
         trusted: Vec<CertificateDer<'static>>,
     ) -> Result<Self, Error> {
-        let key = private_key(pair)?;
+        let key = parse_private_key(pair)?;
         Ok(Self {
             cluster,
             node,
             trusted,
-            certificate: certificate(pair.as_bytes(), "node.pem")?,
+            certificate: parse_pem_certificate(pair.as_bytes(), "node.pem")?,
             key,
         })
     }
@@ -176,12 +176,12 @@ impl Credentials {
     ///
     /// # Errors
     /// Fails if the PEM data is invalid.
-    pub(super) fn of_remote(cluster: Uuid, pair: &str, trusted: &str) -> Result<Self, Error> {
-        Self::parse(cluster, NodeId(0), pair, certificates(trusted)?)
+    pub(super) fn parse_remote(cluster: Uuid, pair: &str, trusted: &str) -> Result<Self, Error> {
+        Self::parse(cluster, NodeId(0), pair, parse_pem_certificates(trusted)?)
     }
 
     /// Returns the same node's credentials with a different key and certificate.
-    pub(super) fn of(
+    pub(super) fn with_key_and_certificate(
         before: &Self,
         pair: &str,
         trusted: Vec<CertificateDer<'static>>,
@@ -206,14 +206,14 @@ impl Credentials {
     }
 
     /// Returns the trusted CAs.
-    pub(super) fn trusted(&self) -> &[CertificateDer<'static>] {
+    pub(super) fn trusted_cas(&self) -> &[CertificateDer<'static>] {
         &self.trusted
     }
 
     /// Returns the trusted CA that issued the node's certificate.
     pub(super) fn issuer(&self) -> Option<&CertificateDer<'static>> {
         let mut all = self.trusted.iter();
-        all.find(|ca| is_signed_by(&self.certificate, ca))
+        all.find(|ca| issuer_name_matches(&self.certificate, ca))
     }
 
     /// Returns the TLS configuration for incoming connections. Unless `strict`, clients without a
@@ -221,20 +221,21 @@ impl Credentials {
     ///
     /// # Errors
     /// Fails if the key and certificates are inconsistent.
-    pub(super) fn server(&self, strict: bool) -> Result<Arc<ServerConfig>, Error> {
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots()?, provider());
+    pub(super) fn server_config(&self, strict: bool) -> Result<Arc<ServerConfig>, Error> {
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(self.root_store()?, crypto_provider());
         let verifier = if strict {
             verifier
         } else {
             verifier.allow_unauthenticated()
         };
-        let verifier = verifier.build().map_err(crypto)?;
-        let mut config = ServerConfig::builder_with_provider(provider())
+        let verifier = verifier.build().map_err(crypto_error)?;
+        let mut config = ServerConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(crypto)?
+            .map_err(crypto_error)?
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.chain(), self.key.clone_key())
-            .map_err(crypto)?;
+            .map_err(crypto_error)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
@@ -244,17 +245,17 @@ impl Credentials {
     ///
     /// # Errors
     /// Fails if the key and certificates are inconsistent.
-    pub(super) fn client(
+    pub(super) fn client_config(
         &self,
         verifier: Arc<dyn ServerCertVerifier>,
     ) -> Result<Arc<ClientConfig>, Error> {
-        let mut config = ClientConfig::builder_with_provider(provider())
+        let mut config = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(crypto)?
+            .map_err(crypto_error)?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(self.chain(), self.key.clone_key())
-            .map_err(crypto)?;
+            .map_err(crypto_error)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
@@ -266,8 +267,8 @@ impl Credentials {
         chain
     }
 
-    pub(super) fn roots(&self) -> Result<Arc<RootCertStore>, Error> {
-        roots(self.trusted.iter().cloned())
+    pub(super) fn root_store(&self) -> Result<Arc<RootCertStore>, Error> {
+        build_root_store(self.trusted.iter().cloned())
     }
 }
 
@@ -275,12 +276,12 @@ impl Credentials {
 ///
 /// # Errors
 /// Fails if a certificate is not a valid trust anchor.
-pub(super) fn roots(
+pub(super) fn build_root_store(
     trusted: impl IntoIterator<Item = CertificateDer<'static>>,
 ) -> Result<Arc<RootCertStore>, Error> {
     let mut roots = RootCertStore::empty();
     for ca in trusted {
-        roots.add(ca).map_err(crypto)?;
+        roots.add(ca).map_err(crypto_error)?;
     }
     Ok(Arc::new(roots))
 }
@@ -290,8 +291,8 @@ pub(super) fn roots(
 ///
 /// # Errors
 /// Fails if TLS cannot be initialized.
-pub(super) fn pinned(ca_fingerprint: String) -> Result<Arc<ClientConfig>, Error> {
-    asking(Some(ca_fingerprint))
+pub(super) fn pinned_client_config(ca_fingerprint: String) -> Result<Arc<ClientConfig>, Error> {
+    join_client_config(Some(ca_fingerprint))
 }
 
 /// Returns a TLS configuration that accepts any server, for a node that authenticates the exchange
@@ -299,15 +300,15 @@ pub(super) fn pinned(ca_fingerprint: String) -> Result<Arc<ClientConfig>, Error>
 ///
 /// # Errors
 /// Fails if TLS cannot be initialized.
-pub(super) fn anyone() -> Result<Arc<ClientConfig>, Error> {
-    asking(None)
+pub(super) fn unverified_client_config() -> Result<Arc<ClientConfig>, Error> {
+    join_client_config(None)
 }
 
-fn asking(ca_fingerprint: Option<String>) -> Result<Arc<ClientConfig>, Error> {
-    let verifier = Arc::new(Pinned { ca_fingerprint });
-    let mut config = ClientConfig::builder_with_provider(provider())
+fn join_client_config(ca_fingerprint: Option<String>) -> Result<Arc<ClientConfig>, Error> {
+    let verifier = Arc::new(PinnedCaVerifier { ca_fingerprint });
+    let mut config = ClientConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(crypto)?
+        .map_err(crypto_error)?
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
@@ -316,18 +317,18 @@ fn asking(ca_fingerprint: Option<String>) -> Result<Arc<ClientConfig>, Error> {
 }
 
 /// Returns a verifier that accepts any certificate, for peers that authenticate by other means.
-pub(super) fn anybody() -> Arc<dyn ServerCertVerifier> {
-    Arc::new(Pinned {
+pub(super) fn accept_any_verifier() -> Arc<dyn ServerCertVerifier> {
+    Arc::new(PinnedCaVerifier {
         ca_fingerprint: None,
     })
 }
 
 #[derive(Debug)]
-struct Pinned {
+struct PinnedCaVerifier {
     ca_fingerprint: Option<String>,
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -343,9 +344,9 @@ impl ServerCertVerifier for Pinned {
         let ca = ca.ok_or(rustls::Error::InvalidCertificate(
             rustls::CertificateError::UnknownIssuer,
         ))?;
-        let roots =
-            roots([ca.clone().into_owned()]).map_err(|e| rustls::Error::General(e.to_string()))?;
-        rustls::client::WebPkiServerVerifier::builder_with_provider(roots, provider())
+        let roots = build_root_store([ca.clone().into_owned()])
+            .map_err(|e| rustls::Error::General(e.to_string()))?;
+        rustls::client::WebPkiServerVerifier::builder_with_provider(roots, crypto_provider())
             .build()
             .map_err(|e| rustls::Error::General(e.to_string()))?
             .verify_server_cert(end_entity, intermediates, server_name, ocsp, now)
@@ -366,19 +367,19 @@ impl ServerCertVerifier for Pinned {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = provider().signature_verification_algorithms;
+        let algorithms = crypto_provider().signature_verification_algorithms;
         rustls::crypto::verify_tls13_signature(message, cert, dss, &algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
+        crypto_provider()
             .signature_verification_algorithms
             .supported_schemes()
     }
 }
 
 /// Explains a failed handshake to the operator.
-pub(super) fn explain(e: &std::io::Error) -> String {
+pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
     use rustls::CertificateError as Wrong;
     let tls = e
         .get_ref()
@@ -394,13 +395,16 @@ pub(super) fn explain(e: &std::io::Error) -> String {
             "it presented an outdated certificate: a newer certificate has been issued".into()
         }
         Some(rustls::Error::InvalidCertificate(Wrong::Expired | Wrong::ExpiredContext { .. })) => {
-            format!("its certificate has expired, {}", by_clock(clock::wall_s()))
+            format!(
+                "its certificate has expired, {}",
+                clock_hint(clock::wall_s())
+            )
         }
         Some(rustls::Error::InvalidCertificate(
             Wrong::NotValidYet | Wrong::NotValidYetContext { .. },
         )) => format!(
             "its certificate is not valid yet, {}",
-            by_clock(clock::wall_s())
+            clock_hint(clock::wall_s())
         ),
         Some(rustls::Error::AlertReceived(rustls::AlertDescription::CertificateExpired)) => {
             format!(
@@ -420,29 +424,32 @@ pub(super) fn explain(e: &std::io::Error) -> String {
 }
 
 /// Returns a hint with the local time, on which certificate validity depends.
-pub(super) fn by_clock(now_s: i64) -> String {
+pub(super) fn clock_hint(now_s: i64) -> String {
     let now = DateTime::from_epoch(now_s);
     format!("by this machine's clock, which says {now}: is that right?")
 }
 
-pub(super) fn provider() -> Arc<CryptoProvider> {
+pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// Parses the private key in a PEM text.
-pub(super) fn private_key(pem: &str) -> Result<PrivateKeyDer<'static>, Error> {
+pub(super) fn parse_private_key(pem: &str) -> Result<PrivateKeyDer<'static>, Error> {
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes());
     key.map_err(|e| Error::Tls(format!("failed to read the node's key: {e}")))
 }
 
 /// A certificate from PEM.
-pub(super) fn certificate(pem: &[u8], what: &str) -> Result<CertificateDer<'static>, Error> {
+pub(super) fn parse_pem_certificate(
+    pem: &[u8],
+    what: &str,
+) -> Result<CertificateDer<'static>, Error> {
     CertificateDer::from_pem_slice(pem)
         .map_err(|e| Error::Tls(format!("failed to read {what}: {e}")))
 }
 
 /// Parses all certificates in a PEM text.
-pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
+pub(super) fn parse_pem_certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
@@ -456,7 +463,7 @@ pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Er
 /// # Errors
 /// Fails if the text contains no certificate.
 pub fn certificate_of(pem: &str) -> Result<CertificateDer<'static>, Error> {
-    certificate(pem.as_bytes(), "a certificate")
+    parse_pem_certificate(pem.as_bytes(), "a certificate")
 }
 
 /// A certificate as PEM.
@@ -472,6 +479,6 @@ pub fn to_pem(der: &[u8]) -> String {
     pem
 }
 
-pub(super) fn crypto(e: impl std::fmt::Display) -> Error {
+pub(super) fn crypto_error(e: impl std::fmt::Display) -> Error {
     Error::Tls(e.to_string())
 }

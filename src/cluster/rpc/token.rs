@@ -12,11 +12,11 @@ use super::Error;
 use crate::raft::{Member, State};
 
 /// The prefix of every token.
-const PREFIX: &str = "systole1.";
+const TOKEN_PREFIX: &str = "systole1.";
 
 /// The contents of a join token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Token {
+pub struct JoinToken {
     /// The cluster.
     #[serde(rename = "c")]
     pub cluster: Uuid,
@@ -35,15 +35,19 @@ pub struct Token {
 }
 
 /// Omits the secret, to keep it out of logs.
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Token({}, {:?})", self.cluster, self.addresses)
     }
 }
 
-impl Token {
+impl JoinToken {
     /// Creates a token for the current members, with an empty secret.
-    pub(super) fn open(state: &State, ca_fingerprint: &str, expires_s: i64) -> Result<Self, Error> {
+    pub(super) fn without_secret(
+        state: &State,
+        ca_fingerprint: &str,
+        expires_s: i64,
+    ) -> Result<Self, Error> {
         // Witnesses do not have the CA key.
         let signs = |member: &&Member| member.role.runs_resources();
         let addresses = state.members.values().filter(signs);
@@ -64,25 +68,25 @@ impl Token {
     }
 
     /// Generates a random secret.
-    pub(super) fn draw_secret() -> String {
+    pub(super) fn generate_secret() -> String {
         format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
     }
 }
 
-impl std::fmt::Display for Token {
+impl std::fmt::Display for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let json = serde_json::to_vec(self).map_err(|_| std::fmt::Error)?;
-        write!(f, "{PREFIX}{}", URL_SAFE_NO_PAD.encode(json))
+        write!(f, "{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json))
     }
 }
 
-impl FromStr for Token {
+impl FromStr for JoinToken {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let text = text.trim();
         let coded = text
-            .strip_prefix(PREFIX)
+            .strip_prefix(TOKEN_PREFIX)
             .ok_or(Error::BadToken("it has the wrong prefix"))?;
         if coded.len() > 8192 {
             return Err(Error::BadToken("it is too long"));

@@ -7,9 +7,9 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::Question;
-use super::authorise::{Denied, Grant, authorise};
+use super::authorise::{AccessGrant, AuthorizationError, authorise};
 use crate::cib::{Cib, Command};
-use crate::raft::{Answer, HistoryEntry, Member, MemberRole, Trial};
+use crate::raft::{HistoryEntry, Member, MemberRole, UnconfirmedChange, WriteResponse};
 use crate::terms::{CrmExit, NodeId, NodeName, Term, TransitionKey};
 use crate::{executor, fencer};
 
@@ -52,7 +52,7 @@ pub enum PeerRequest {
 
 /// A daemon's response to a peer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum PeerAnswer {
+pub enum PeerResponse {
     /// The request was accepted.
     Done,
     /// The result of a named call.
@@ -208,7 +208,7 @@ pub enum AdminRequest {
 
 /// The daemon's response to a tool.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum AdminAnswer {
+pub enum AdminResponse {
     /// Success without output.
     Done,
     /// Human-readable text.
@@ -216,7 +216,7 @@ pub enum AdminAnswer {
     /// An XML element.
     Xml(String),
     /// The result of a write.
-    Written(Answer),
+    Written(WriteResponse),
     /// The cluster status.
     Status(Box<ClusterStatus>),
     /// Changes of the configuration.
@@ -232,7 +232,7 @@ pub enum AdminAnswer {
     },
 }
 
-impl PeerAnswer {
+impl PeerResponse {
     /// Encodes the response to a named call.
     pub fn to<Q: Question<PeerRequest>>(answer: &Q::Answer) -> Self {
         match serde_json::to_value(answer) {
@@ -254,7 +254,7 @@ impl PeerAnswer {
     }
 }
 
-impl AdminAnswer {
+impl AdminResponse {
     /// A failure.
     pub fn failed(exit: CrmExit, message: impl Into<String>) -> Self {
         let message = message.into();
@@ -291,20 +291,20 @@ pub struct ClusterStatus {
     pub links: Vec<PathStatus>,
     /// Each member's current certificate.
     #[serde(default)]
-    pub certificates: Vec<CertificateNote>,
+    pub certificates: Vec<CertificateSummary>,
     /// The number of trusted CAs; more than one during a CA rotation.
     #[serde(default)]
     pub authorities: usize,
     /// The unconfirmed change, if any.
     #[serde(default)]
-    pub trial: Option<TrialNote>,
+    pub trial: Option<UnconfirmedChangeInfo>,
     /// Additional daemon-specific status.
     pub more: serde_json::Value,
 }
 
 /// A member's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CertificateNote {
+pub struct CertificateSummary {
     /// The member.
     pub node: NodeId,
     /// The certificate generation. Earlier ones are rejected.
@@ -350,7 +350,7 @@ pub enum PathState {
 
 /// A change that is awaiting confirmation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TrialNote {
+pub struct UnconfirmedChangeInfo {
     /// The change number in the history.
     pub number: u64,
     /// When the change was made, in Unix seconds.
@@ -365,9 +365,9 @@ pub struct TrialNote {
     pub comment: String,
 }
 
-impl TrialNote {
+impl UnconfirmedChangeInfo {
     /// Summarizes an unconfirmed change for display.
-    pub fn of(trial: &Trial) -> Self {
+    pub fn of(trial: &UnconfirmedChange) -> Self {
         Self {
             number: trial.number,
             since_s: trial.since_s,
@@ -411,11 +411,11 @@ pub struct Caller {
 #[async_trait::async_trait]
 pub trait PeerService: Send + Sync + 'static {
     /// Handles a request from the node that the connection's certificate identifies.
-    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerAnswer;
+    async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse;
 }
 
 /// The daemon's interface for tools. `grant` is the result of [`super::authorise`]: with
-/// [`Grant::Acl`], the user's ACLs apply to all reads and writes.
+/// [`AccessGrant::Acl`], the user's ACLs apply to all reads and writes.
 #[async_trait::async_trait]
 pub trait AdminService: Send + Sync + 'static {
     /// Returns the latest local CIB, for its ACLs.
@@ -430,7 +430,7 @@ pub trait AdminService: Send + Sync + 'static {
         caller: &Caller,
         admin_group: &str,
         request: &AdminRequest,
-    ) -> Result<Grant, Denied> {
+    ) -> Result<AccessGrant, AuthorizationError> {
         authorise(caller, admin_group, request, &self.cib())
     }
 
@@ -448,8 +448,13 @@ pub trait AdminService: Send + Sync + 'static {
     }
 
     /// Handles one request.
-    async fn admin(&self, caller: Caller, grant: Grant, request: AdminRequest) -> AdminAnswer;
+    async fn admin(
+        &self,
+        caller: Caller,
+        grant: AccessGrant,
+        request: AdminRequest,
+    ) -> AdminResponse;
 
     /// Subscribes to future changes. The stream ends if the tool falls behind.
-    async fn subscribe(&self, caller: Caller, grant: Grant) -> mpsc::Receiver<ChangeNotice>;
+    async fn subscribe(&self, caller: Caller, grant: AccessGrant) -> mpsc::Receiver<ChangeNotice>;
 }

@@ -37,18 +37,18 @@ const METADATA: &str = r#"<?xml version="1.0"?>
 "#;
 
 /// Exit status that reports a node as off.
-const OFF: u8 = 2;
+const EXIT_POWERED_OFF: u8 = 2;
 
 /// Parameters of one invocation.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Call {
+struct AgentParams {
     action: Option<String>,
     disks: Vec<PathBuf>,
     plug: Option<String>,
     delay_ms: u64,
 }
 
-impl Call {
+impl AgentParams {
     fn set(&mut self, name: &str, value: &str) {
         match name {
             "action" | "option" => self.action = Some(value.to_owned()),
@@ -67,7 +67,7 @@ impl Call {
     }
 
     /// Parses `name=value` lines, as passed by a fencer.
-    fn of_lines(text: &str) -> Self {
+    fn parse_lines(text: &str) -> Self {
         let mut call = Self::default();
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
             call.set(name.trim(), value.trim());
@@ -76,7 +76,7 @@ impl Call {
     }
 
     /// Parses command-line arguments.
-    fn of_words(words: &[String]) -> Self {
+    fn parse_arguments(words: &[String]) -> Self {
         let mut call = Self::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -100,26 +100,26 @@ impl Call {
 
 /// Runs the agent with the arguments `words` and returns its exit status.
 pub(super) fn run(words: &[String]) -> u8 {
-    if words == [worker::ARGUMENT] {
-        return u8::from(worker::serve(|call| respond(&call)).is_err());
+    if words == [worker::WORKER_ARGUMENT] {
+        return u8::from(worker::serve(|call| run_captured(&call)).is_err());
     }
     let call = if words.is_empty() {
         let mut text = String::new();
         // Unreadable input leaves the disks unset, and the action is then rejected.
         let _ = io::stdin().read_to_string(&mut text);
-        Call::of_lines(&text)
+        AgentParams::parse_lines(&text)
     } else {
-        Call::of_words(words)
+        AgentParams::parse_arguments(words)
     };
     let (status, out) = match call.disks.len() {
         // Only with three disks can a majority succeed while one hangs.
-        ..3 => respond(&call),
+        ..3 => run_captured(&call),
         _ => worker::call(&call).unwrap_or_else(|e| {
             let _ = writeln!(
                 io::stderr(),
                 "fence_sbd: failed to run the worker process: {e}"
             );
-            respond(&call)
+            run_captured(&call)
         }),
     };
     // A caller that closed standard output does not want it.
@@ -134,12 +134,12 @@ pub(super) fn run(words: &[String]) -> u8 {
 }
 
 /// The exit status or error, and the standard output.
-fn respond(call: &Call) -> (Result<u8, String>, Vec<u8>) {
+fn run_captured(call: &AgentParams) -> (Result<u8, String>, Vec<u8>) {
     let mut out = Vec::new();
-    (act(call, &mut out), out)
+    (run_action(call, &mut out), out)
 }
 
-fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
+fn run_action(call: &AgentParams, out: &mut impl Write) -> Result<u8, String> {
     let action = call.action.as_deref().unwrap_or("reboot");
     if matches!(action, "metadata" | "meta-data") {
         // The caller may have closed standard output.
@@ -151,9 +151,9 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
     }
     let order = match action {
         "validate-all" => return Ok(0),
-        "monitor" => return inspect(call, |_| Ok(0)),
+        "monitor" => return read_disks(call, |_| Ok(0)),
         "list" | "list-status" => {
-            for (node, message) in slots(call)? {
+            for (node, message) in read_slots(call)? {
                 let _ = match action {
                     "list" => writeln!(out, "{node},"),
                     _ => writeln!(
@@ -177,15 +177,19 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
         if message != Message::Clear {
             std::thread::sleep(Duration::from_millis(call.delay_ms));
         }
-        tool::give(&call.disks, node, message).map_err(|error| error.to_string())?;
+        tool::send_message(&call.disks, node, message).map_err(|error| error.to_string())?;
         return Ok(0);
     }
-    let slots = slots(call)?;
+    let slots = read_slots(call)?;
     let slot = slots
         .iter()
         .find(|(owner, _)| owner.eq_ignore_ascii_case(node));
     let (_, message) = slot.ok_or_else(|| format!("{node} has no slot on these disks"))?;
-    Ok(if is_off(*message) { OFF } else { 0 })
+    Ok(if is_off(*message) {
+        EXIT_POWERED_OFF
+    } else {
+        0
+    })
 }
 
 fn is_off(message: Option<Message>) -> bool {
@@ -193,15 +197,15 @@ fn is_off(message: Option<Message>) -> bool {
 }
 
 /// Reads all disks and returns the first result. More than half of them must be readable.
-fn inspect<T: Send + 'static>(
-    call: &Call,
+fn read_disks<T: Send + 'static>(
+    call: &AgentParams,
     read: fn(&mut Disk) -> Result<T, Error>,
 ) -> Result<T, String> {
-    let results = parallel::on_each(&call.disks, tool::PATIENCE, move |device| {
-        let disk = Disk::open_exclusive(device, tool::PATIENCE)?;
-        read(&mut disk.ok_or_else(|| parallel::timed_out(device))?)
+    let results = parallel::run_on_each_disk(&call.disks, tool::WRITE_TIMEOUT, move |device| {
+        let disk = Disk::open_exclusive(device, tool::WRITE_TIMEOUT)?;
+        read(&mut disk.ok_or_else(|| parallel::timeout_error(device))?)
     });
-    if !parallel::is_majority(&results) {
+    if !parallel::majority_succeeded(&results) {
         let errors = results.iter().filter_map(|result| result.as_ref().err());
         return Err(errors.map(Error::to_string).collect::<Vec<_>>().join("; "));
     }
@@ -210,8 +214,8 @@ fn inspect<T: Send + 'static>(
 }
 
 /// Returns each slot's owner and message, as read from one of the disks.
-fn slots(call: &Call) -> Result<Vec<(String, Option<Message>)>, String> {
-    inspect(call, |disk| {
+fn read_slots(call: &AgentParams) -> Result<Vec<(String, Option<Message>)>, String> {
+    read_disks(call, |disk| {
         let mut slots = Vec::new();
         for slot in 0..disk.header.slots {
             let (owner, mailbox) = disk.look(slot)?;
@@ -240,14 +244,14 @@ mod tests {
         let ask = |action: &str, plug: &str| {
             let lines = format!("action={action}\ndevices={}\nplug={plug}\n", disk.display());
             let mut out = Vec::new();
-            let status = act(&Call::of_lines(&lines), &mut out);
+            let status = run_action(&AgentParams::parse_lines(&lines), &mut out);
             (status, String::from_utf8(out).expect("text"))
         };
         assert_eq!(ask("monitor", ""), (Ok(0), String::new()));
         assert_eq!(ask("list", ""), (Ok(0), "h1,\n".to_owned()));
         assert_eq!(ask("status", "h1").0, Ok(0));
         assert_eq!(ask("off", "H1").0, Ok(0));
-        assert_eq!(ask("status", "h1").0, Ok(OFF));
+        assert_eq!(ask("status", "h1").0, Ok(EXIT_POWERED_OFF));
         assert_eq!(ask("on", "h1").0, Ok(0));
         assert_eq!(ask("status", "h1").0, Ok(0));
         assert!(ask("off", "h2").0.is_err());
@@ -257,14 +261,17 @@ mod tests {
         assert!(ask("monitor", "").0.is_err());
         let words = ["-o", "off", "--devices=a,b", "-n", "h1"].map(str::to_owned);
         assert_eq!(
-            Call::of_words(&words),
-            Call::of_lines("action=off\ndevices=a,b\nport=h1")
+            AgentParams::parse_arguments(&words),
+            AgentParams::parse_lines("action=off\ndevices=a,b\nport=h1")
         );
     }
 
     #[test]
     fn the_delay_is_in_seconds() {
-        assert_eq!(Call::of_lines("delay=15").delay_ms, 15_000);
-        assert_eq!(Call::of_words(&["--delay=2".into()]).delay_ms, 2_000);
+        assert_eq!(AgentParams::parse_lines("delay=15").delay_ms, 15_000);
+        assert_eq!(
+            AgentParams::parse_arguments(&["--delay=2".into()]).delay_ms,
+            2_000
+        );
     }
 }

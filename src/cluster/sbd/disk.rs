@@ -10,12 +10,12 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use rustix::io::Errno;
 
-use super::format::{self, HEADER, Header, Mailbox, Message};
+use super::format::{self, HEADER_BYTES, Header, Mailbox, Message};
 
 /// Buffer alignment required for direct I/O.
-const ALIGNED: usize = 4096;
+const BUFFER_ALIGNMENT: usize = 4096;
 /// Size of a slot and its mailbox at the largest sector size.
-const LONGEST: usize = 2 * 4096;
+const MAX_SLOT_BYTES: usize = 2 * 4096;
 
 /// Error from an SBD disk.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +58,7 @@ impl Disk {
     /// # Errors
     /// Returns the disk and the cause.
     pub fn open(path: &Path, to_write: bool) -> Result<Self, Error> {
-        let file = direct(path, to_write).map_err(|e| Error::Io(path.into(), e))?;
+        let file = open_direct(path, to_write).map_err(|e| Error::Io(path.into(), e))?;
         Self::from_file(path, file)
     }
 
@@ -66,7 +66,7 @@ impl Disk {
         let mut disk = Self {
             path: path.into(),
             file,
-            memory: vec![0; LONGEST + ALIGNED],
+            memory: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
             header: Header::default(),
         };
         disk.header = disk.read_header()?;
@@ -80,12 +80,12 @@ impl Disk {
     /// Returns the disk and the cause.
     pub fn create(path: &Path, header: Header) -> Result<Header, Error> {
         let io = |e: io::Error| Error::Io(path.into(), e);
-        let file = direct(path, true).map_err(io)?;
-        let mut memory = vec![0; LONGEST + ALIGNED];
+        let file = open_direct(path, true).map_err(io)?;
+        let mut memory = vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT];
         // The sector size is the smallest unit that can be read.
         let sizes = [512, 1024, 2048, 4096];
         let mut fits = sizes.into_iter().filter(|size: &u32| {
-            let piece = aligned(&mut memory, *size as usize);
+            let piece = aligned_slice(&mut memory, *size as usize);
             file.read_exact_at(piece, 0).is_ok()
         });
         let sector = fits.next().ok_or_else(|| {
@@ -97,14 +97,18 @@ impl Disk {
         let mut disk = Self {
             path: path.into(),
             file,
-            memory: vec![0; LONGEST + ALIGNED],
+            memory: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
             header,
         };
         for slot in 0..header.slots {
-            let empty = [header.slot(None), header.mailbox(Message::Clear, "")].concat();
-            disk.write_at(header.place(slot), &empty)?;
+            let empty = [
+                header.encode_slot(None),
+                header.encode_mailbox(Message::Clear, ""),
+            ]
+            .concat();
+            disk.write_at(header.slot_offset(slot), &empty)?;
         }
-        disk.write_at(0, &header.bytes())?;
+        disk.write_at(0, &header.encode())?;
         Ok(header)
     }
 
@@ -112,7 +116,7 @@ impl Disk {
     /// do not pile up behind a hung read. Returns `None` after `limit`. Messages ignore this lock.
     pub(super) fn open_exclusive(path: &Path, limit: Duration) -> Result<Option<Self>, Error> {
         const PAUSE: Duration = Duration::from_millis(20);
-        let file = direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
+        let file = open_direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
         for _ in 0..=limit.as_millis() / PAUSE.as_millis() {
             // A file system without locks is read unlocked.
             if flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(Errno::WOULDBLOCK) {
@@ -130,7 +134,7 @@ impl Disk {
     pub fn find(&mut self, node: &str) -> Result<Option<u8>, Error> {
         for slot in 0..self.header.slots {
             let owner = self.look(slot)?.0;
-            if owner.is_some_and(|owner| format::is_same(&owner, node)) {
+            if owner.is_some_and(|owner| format::is_same_node(&owner, node)) {
                 return Ok(Some(slot));
             }
         }
@@ -152,12 +156,12 @@ impl Disk {
                 let next = slot.checked_add(1).filter(|next| *next < self.header.slots);
                 slot = next.ok_or_else(|| Error::Full(self.path.clone()))?;
             }
-            let place = self.header.place(slot);
+            let place = self.header.slot_offset(slot);
             self.write_at(
                 place + u64::from(self.header.sector),
-                &self.header.mailbox(Message::Clear, ""),
+                &self.header.encode_mailbox(Message::Clear, ""),
             )?;
-            self.write_at(place, &self.header.slot(Some(node)))?;
+            self.write_at(place, &self.header.encode_slot(Some(node)))?;
             std::thread::sleep(Duration::from_secs(self.header.allocate_s.min(60).into()));
         }
     }
@@ -167,10 +171,10 @@ impl Disk {
     /// # Errors
     /// Fails on an I/O error.
     pub fn look(&mut self, slot: u8) -> Result<(Option<String>, Mailbox), Error> {
-        let (place, sector) = (self.header.place(slot), self.header.sector as usize);
+        let (place, sector) = (self.header.slot_offset(slot), self.header.sector as usize);
         let both = self.read_at(place, 2 * sector)?;
         let (slot, mailbox) = both.split_at(sector);
-        Ok((format::owner(slot), Mailbox::parse(mailbox)))
+        Ok((format::parse_slot_owner(slot), Mailbox::parse(mailbox)))
     }
 
     /// Reads the mailbox of the node that owns this slot.
@@ -181,7 +185,7 @@ impl Disk {
     pub fn orders(&mut self, slot: u8, node: &str) -> Result<Mailbox, Error> {
         let header = self.read_header()?;
         let (owner, mailbox) = self.look(slot)?;
-        let is_ours = owner.is_some_and(|owner| format::is_same(&owner, node));
+        let is_ours = owner.is_some_and(|owner| format::is_same_node(&owner, node));
         match header == self.header && is_ours {
             true => Ok(mailbox),
             false => Err(Error::Changed(self.path.clone())),
@@ -194,38 +198,38 @@ impl Disk {
     /// Fails on an I/O error.
     pub fn order(&mut self, slot: u8, message: Message, from: &str) -> Result<(), Error> {
         let sector = u64::from(self.header.sector);
-        let mailbox = self.header.mailbox(message, from);
-        self.write_at(self.header.place(slot) + sector, &mailbox)
+        let mailbox = self.header.encode_mailbox(message, from);
+        self.write_at(self.header.slot_offset(slot) + sector, &mailbox)
     }
 
     fn read_header(&mut self) -> Result<Header, Error> {
-        let header = Header::parse(self.read_at(0, HEADER)?);
+        let header = Header::parse(self.read_at(0, HEADER_BYTES)?);
         header.ok_or_else(|| Error::NoHeader(self.path.clone()))
     }
 
     fn read_at(&mut self, at: u64, length: usize) -> Result<&[u8], Error> {
-        let bytes = aligned(&mut self.memory, length);
+        let bytes = aligned_slice(&mut self.memory, length);
         let read = self.file.read_exact_at(bytes, at);
         read.map_err(|e| Error::Io(self.path.clone(), e))?;
         Ok(bytes)
     }
 
     fn write_at(&mut self, at: u64, content: &[u8]) -> Result<(), Error> {
-        let bytes = aligned(&mut self.memory, content.len());
+        let bytes = aligned_slice(&mut self.memory, content.len());
         bytes.copy_from_slice(content);
         let written = self.file.write_all_at(bytes, at);
         written.map_err(|e| Error::Io(self.path.clone(), e))
     }
 }
 
-fn aligned(memory: &mut [u8], length: usize) -> &mut [u8] {
-    let start = memory.as_ptr().align_offset(ALIGNED);
+fn aligned_slice(memory: &mut [u8], length: usize) -> &mut [u8] {
+    let start = memory.as_ptr().align_offset(BUFFER_ALIGNMENT);
     &mut memory[start..start + length]
 }
 
 /// Opens with `O_DIRECT`. Some file systems lack it for a regular file that stands in for a disk,
 /// which only this host then uses.
-fn direct(path: &Path, to_write: bool) -> io::Result<File> {
+fn open_direct(path: &Path, to_write: bool) -> io::Result<File> {
     let rights = if to_write {
         OFlags::RDWR
     } else {
@@ -259,7 +263,7 @@ mod tests {
             msgwait_s: 10,
         };
         let path = dir.join("disk");
-        let mut bytes = header.bytes();
+        let mut bytes = header.encode();
         bytes.resize(1 << 20, 0);
         std::fs::write(&path, bytes).expect("ours");
         path

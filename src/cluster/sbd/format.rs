@@ -25,9 +25,9 @@ use uuid::Uuid;
 const MAGIC: &[u8] = b"SBD_SBD_";
 const VERSION: u8 = 2;
 /// Maximum name length, excluding the terminating NUL.
-const NAME: usize = 63;
+const MAX_NAME_LENGTH: usize = 63;
 /// Number of bytes read for a header, regardless of the sector size.
-pub(super) const HEADER: usize = 4096;
+pub(super) const HEADER_BYTES: usize = 4096;
 
 /// Header of an SBD disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Header {
     }
 
     /// Encodes the first sector.
-    pub(super) fn bytes(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.extend([VERSION, self.slots, 0, 0]);
         let times = [
@@ -81,29 +81,29 @@ impl Header {
         bytes.extend(numbers.flat_map(u32::to_be_bytes));
         bytes.push(u8::from(self.uuid.is_some()));
         bytes.extend(self.uuid.unwrap_or_default().as_bytes());
-        self.filled(bytes)
+        self.pad_to_sector(bytes)
     }
 
     /// Returns the byte offset of a slot. Its mailbox is the next sector.
-    pub(super) fn place(&self, slot: u8) -> u64 {
+    pub(super) fn slot_offset(&self, slot: u8) -> u64 {
         (1 + 2 * u64::from(slot)) * u64::from(self.sector)
     }
 
     /// Encodes a slot owned by `node`, or a free slot for `None`.
-    pub(super) fn slot(&self, node: Option<&str>) -> Vec<u8> {
+    pub(super) fn encode_slot(&self, node: Option<&str>) -> Vec<u8> {
         let mut bytes = vec![u8::from(node.is_some())];
-        bytes.extend(name(node.unwrap_or_default()));
-        self.filled(bytes)
+        bytes.extend(truncate_name(node.unwrap_or_default()));
+        self.pad_to_sector(bytes)
     }
 
     /// Encodes a mailbox sector.
-    pub(super) fn mailbox(&self, message: Message, from: &str) -> Vec<u8> {
+    pub(super) fn encode_mailbox(&self, message: Message, from: &str) -> Vec<u8> {
         let mut bytes = vec![message as u8];
-        bytes.extend(name(from));
-        self.filled(bytes)
+        bytes.extend(truncate_name(from));
+        self.pad_to_sector(bytes)
     }
 
-    fn filled(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+    fn pad_to_sector(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         bytes.resize(self.sector as usize, 0);
         bytes
     }
@@ -165,27 +165,27 @@ impl Mailbox {
         let known = Message::ALL.into_iter().find(|one| *one as u8 == word);
         Self {
             message: known.ok_or(word),
-            from: name_in(bytes),
+            from: parse_name(bytes),
         }
     }
 }
 
 /// Returns the owner of a slot, or `None` if it is free.
-pub(super) fn owner(bytes: &[u8]) -> Option<String> {
-    (*bytes.first()? == 1).then(|| name_in(bytes))
+pub(super) fn parse_slot_owner(bytes: &[u8]) -> Option<String> {
+    (*bytes.first()? == 1).then(|| parse_name(bytes))
 }
 
 /// Whether `owner` names `node`, ignoring case and anything beyond the slot's name length.
-pub(super) fn is_same(owner: &str, node: &str) -> bool {
-    owner.as_bytes().eq_ignore_ascii_case(name(node))
+pub(super) fn is_same_node(owner: &str, node: &str) -> bool {
+    owner.as_bytes().eq_ignore_ascii_case(truncate_name(node))
 }
 
-fn name(node: &str) -> &[u8] {
-    &node.as_bytes()[..node.len().min(NAME)]
+fn truncate_name(node: &str) -> &[u8] {
+    &node.as_bytes()[..node.len().min(MAX_NAME_LENGTH)]
 }
 
-fn name_in(bytes: &[u8]) -> String {
-    let field = bytes.get(1..=NAME).unwrap_or_default();
+fn parse_name(bytes: &[u8]) -> String {
+    let field = bytes.get(1..=MAX_NAME_LENGTH).unwrap_or_default();
     let end = field.iter().position(|byte| *byte == 0);
     String::from_utf8_lossy(&field[..end.unwrap_or(field.len())]).into_owned()
 }
@@ -236,11 +236,14 @@ mod tests {
             msgwait_s: 10,
         };
         assert_eq!(header, expected);
-        assert_eq!(header.bytes(), sector(CREATED, 512));
-        assert_eq!((header.place(0), header.place(1)), (0x200, 0x600));
+        assert_eq!(header.encode(), sector(CREATED, 512));
+        assert_eq!(
+            (header.slot_offset(0), header.slot_offset(1)),
+            (0x200, 0x600)
+        );
         let large = Header::parse(&sector(LARGE, 4096)).expect("sbd wrote it");
-        assert_eq!((large.sector, large.place(0)), (4096, 0x1000));
-        assert_eq!(large.bytes(), sector(LARGE, 4096));
+        assert_eq!((large.sector, large.slot_offset(0)), (4096, 0x1000));
+        assert_eq!(large.encode(), sector(LARGE, 4096));
     }
 
     #[test]
@@ -257,23 +260,23 @@ mod tests {
         let header = Header::parse(&sector(CREATED, 512)).expect("sbd wrote it");
         let slot = sector(SLOT, 512);
         let node = "beta-with-a-long.name.example.com";
-        assert_eq!(owner(&slot).as_deref(), Some(node));
-        assert_eq!(header.slot(Some(node)), slot);
-        assert_eq!(owner(&sector("", 512)), None);
+        assert_eq!(parse_slot_owner(&slot).as_deref(), Some(node));
+        assert_eq!(header.encode_slot(Some(node)), slot);
+        assert_eq!(parse_slot_owner(&sector("", 512)), None);
         for (word, hex) in MAILBOXES {
             let bytes = sector(hex, 512);
             let mailbox = Mailbox::parse(&bytes);
             let message = mailbox.message.expect("a word of sbd");
             assert_eq!((message.as_str(), mailbox.from.as_str()), (word, "vm"));
-            assert_eq!(header.mailbox(message, "vm"), bytes);
+            assert_eq!(header.encode_mailbox(message, "vm"), bytes);
         }
         assert_eq!(Mailbox::parse(&sector("09", 512)).message, Err(9));
     }
 
     #[test]
     fn names_match_ignoring_case_and_truncation() {
-        assert!(is_same("alpha", "ALPHA") && !is_same("alpha", "alpha2"));
+        assert!(is_same_node("alpha", "ALPHA") && !is_same_node("alpha", "alpha2"));
         let long = "n".repeat(70);
-        assert!(is_same(&long[..63], &long));
+        assert!(is_same_node(&long[..63], &long));
     }
 }

@@ -6,25 +6,25 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Disk, Header};
 use crate::clock::Mono;
-use crate::counts::Family;
+use crate::counts::MetricFamily;
 
 /// How long a check result is reused.
-const FRESH_MS: u64 = 30_000;
+const CHECK_CACHE_TTL_MS: u64 = 30_000;
 /// Time after which a pending read counts as hung.
-const PATIENCE_MS: u64 = 10_000;
+const HUNG_READ_TIMEOUT_MS: u64 = 10_000;
 
 /// Health of this node's SBD disks.
 #[derive(Debug)]
-pub struct Health(Vec<Arc<Watched>>);
+pub struct Health(Vec<Arc<MonitoredDisk>>);
 
 #[derive(Debug)]
-struct Watched {
+struct MonitoredDisk {
     path: PathBuf,
-    seen: Mutex<Seen>,
+    seen: Mutex<DiskCheck>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Seen {
+struct DiskCheck {
     /// Start time of the last check.
     began: Mono,
     is_under_way: bool,
@@ -37,31 +37,31 @@ impl Health {
     pub fn new(disks: Vec<PathBuf>) -> Self {
         let watched = |path| {
             let seen = Mutex::default();
-            let disk = Arc::new(Watched { path, seen });
-            disk.look(Mono::now());
+            let disk = Arc::new(MonitoredDisk { path, seen });
+            disk.poll_check(Mono::now());
             disk
         };
         Self(disks.into_iter().map(watched).collect())
     }
 
     /// Returns metrics named as in ha_cluster_exporter; none if there are no disks.
-    pub fn families(&self) -> Vec<Family> {
+    pub fn families(&self) -> Vec<MetricFamily> {
         if self.0.is_empty() {
             return Vec::new();
         }
-        let mut devices = Family::gauge(
+        let mut devices = MetricFamily::gauge(
             "ha_cluster_sbd_devices",
             "SBD disks used to fence this node, and whether it can read them.",
         );
-        let mut timeouts = Family::gauge(
+        let mut timeouts = MetricFamily::gauge(
             "ha_cluster_sbd_timeouts",
             "Timeouts stored in the SBD disk header, in seconds.",
         );
         let now = Mono::now();
         for disk in &self.0 {
-            let seen = disk.look(now);
+            let seen = disk.poll_check(now);
             let waits_ms = now.since(seen.began);
-            let hangs = seen.is_under_way && waits_ms >= PATIENCE_MS;
+            let hangs = seen.is_under_way && waits_ms >= HUNG_READ_TIMEOUT_MS;
             let header = seen.header.filter(|_| !hangs);
             // The first check is still running, so the state is unknown.
             if header.is_none() && seen.is_under_way && !hangs {
@@ -86,11 +86,11 @@ impl Health {
     }
 }
 
-impl Watched {
+impl MonitoredDisk {
     /// Returns the last result, and starts a background check if it is stale.
-    fn look(self: &Arc<Self>, now: Mono) -> Seen {
+    fn poll_check(self: &Arc<Self>, now: Mono) -> DiskCheck {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_fresh = seen.began > Mono::default() && now.since(seen.began) < FRESH_MS;
+        let is_fresh = seen.began > Mono::default() && now.since(seen.began) < CHECK_CACHE_TTL_MS;
         if seen.is_under_way || is_fresh {
             return *seen;
         }

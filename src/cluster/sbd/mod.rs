@@ -23,4 +23,8 @@ pub use health::Health;
 pub(crate) use parallel::IO_TIMEOUT;
 #[doc(hidden)]
 pub use parallel::read_headers;
-pub use tool::{Tool, called_as, run};
+pub use tool::{SbdArgs, called_as, run};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::SbdArgs as Tool;

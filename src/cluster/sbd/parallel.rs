@@ -20,12 +20,12 @@ const GRACE_MS: u64 = 500;
 
 /// Runs `work` for every disk and returns the results in the order of `devices`. Returns when all
 /// have finished, shortly after a majority has succeeded, or after `limit`.
-pub(super) fn on_each<T: Send + 'static>(
+pub(super) fn run_on_each_disk<T: Send + 'static>(
     devices: &[PathBuf],
     limit: Duration,
     work: impl Fn(&Path) -> Result<T, Error> + Clone + Send + 'static,
 ) -> Vec<Result<T, Error>> {
-    let mut results: Vec<_> = devices.iter().map(|it| Err(timed_out(it))).collect();
+    let mut results: Vec<_> = devices.iter().map(|it| Err(timeout_error(it))).collect();
     let (sender, receiver) = channel();
     for (index, device) in devices.iter().enumerate() {
         let (sender, work, path) = (sender.clone(), work.clone(), device.clone());
@@ -42,7 +42,7 @@ pub(super) fn on_each<T: Send + 'static>(
     let left = |deadline: Mono| Duration::from_millis(deadline.since(Mono::now()));
     while let Ok((index, result)) = receiver.recv_timeout(left(deadline)) {
         results[index] = result;
-        if is_majority(&results) {
+        if majority_succeeded(&results) {
             deadline = deadline.min(Mono::now().plus(GRACE_MS));
         }
     }
@@ -50,11 +50,11 @@ pub(super) fn on_each<T: Send + 'static>(
 }
 
 /// Whether more than half of the disks succeeded.
-pub(super) fn is_majority<T>(results: &[Result<T, Error>]) -> bool {
+pub(super) fn majority_succeeded<T>(results: &[Result<T, Error>]) -> bool {
     results.iter().flatten().count() > results.len() / 2
 }
 
-pub(super) fn timed_out(device: &Path) -> Error {
+pub(super) fn timeout_error(device: &Path) -> Error {
     let cause = io::Error::new(io::ErrorKind::TimedOut, "the disk did not respond in time");
     Error::Io(device.into(), cause)
 }
@@ -62,36 +62,36 @@ pub(super) fn timed_out(device: &Path) -> Error {
 /// Reads the headers of all disks. However often it is called, a hung disk holds only one thread.
 #[doc(hidden)]
 pub fn read_headers(devices: &[PathBuf], limit: Duration) -> Vec<Result<Header, Error>> {
-    on_each(devices, limit, move |device| {
-        let _turn = Turn::take(device, limit)?;
+    run_on_each_disk(devices, limit, move |device| {
+        let _turn = HeaderReadLock::acquire(device, limit)?;
         Ok(Disk::open(device, false)?.header)
     })
 }
 
 /// Disks with a pending header read in this process.
-static PENDING: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
-static FINISHED: Condvar = Condvar::new();
+static PENDING_READS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+static READ_FINISHED: Condvar = Condvar::new();
 
 /// The exclusive right to read the header of one disk.
-struct Turn(PathBuf);
+struct HeaderReadLock(PathBuf);
 
-impl Turn {
-    fn take(device: &Path, limit: Duration) -> Result<Self, Error> {
-        let pending = PENDING.lock().unwrap_or_else(PoisonError::into_inner);
-        let waited = FINISHED.wait_timeout_while(pending, limit, |all| all.contains(device));
+impl HeaderReadLock {
+    fn acquire(device: &Path, limit: Duration) -> Result<Self, Error> {
+        let pending = PENDING_READS.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = READ_FINISHED.wait_timeout_while(pending, limit, |all| all.contains(device));
         let (mut pending, _) = waited.unwrap_or_else(PoisonError::into_inner);
         match pending.insert(device.into()) {
             true => Ok(Self(device.into())),
-            false => Err(timed_out(device)),
+            false => Err(timeout_error(device)),
         }
     }
 }
 
-impl Drop for Turn {
+impl Drop for HeaderReadLock {
     fn drop(&mut self) {
-        let mut pending = PENDING.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = PENDING_READS.lock().unwrap_or_else(PoisonError::into_inner);
         pending.remove(&self.0);
-        FINISHED.notify_all();
+        READ_FINISHED.notify_all();
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
 
     /// Which disks succeed when those named `hung` never return.
     fn outcome(names: [&str; 3], limit: Duration) -> Vec<bool> {
-        let results = on_each(&names.map(PathBuf::from), limit, |device| {
+        let results = run_on_each_disk(&names.map(PathBuf::from), limit, |device| {
             if device == Path::new("hung") {
                 thread::sleep(FOREVER);
             }
@@ -129,7 +129,7 @@ mod tests {
         let disks = [dir.path().join("disk")];
         std::fs::write(&disks[0], vec![0; 1 << 20]).expect("writable");
         Disk::create(&disks[0], Header::default()).expect("writable");
-        let pending = Turn::take(&disks[0], FOREVER).expect("no other read");
+        let pending = HeaderReadLock::acquire(&disks[0], FOREVER).expect("no other read");
         assert!(read_headers(&disks, Duration::from_millis(200))[0].is_err());
         drop(pending);
         assert!(read_headers(&disks, FOREVER)[0].is_ok());

@@ -13,11 +13,11 @@ use uuid::Uuid;
 use super::{Disk, Error, Header, Message, agent, parallel};
 
 /// Timeout for writing a message to a disk.
-pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Command-line arguments of the `sbd` tool.
 #[derive(Debug, Args)]
-pub struct Tool {
+pub struct SbdArgs {
     /// Shared disk; may be given up to three times
     #[arg(short = 'd', value_name = "DEVICE", required = true)]
     devices: Vec<PathBuf>,
@@ -43,9 +43,9 @@ enum Command {
     /// Initialize the disks; OVERWRITES the first megabyte of each
     Create,
     /// List all slots and their messages
-    List(Ignored),
+    List(IgnoredArgs),
     /// Show the disk headers
-    Dump(Ignored),
+    Dump(IgnoredArgs),
     /// Allocate a slot for a node (nodes otherwise do this themselves)
     Allocate {
         /// Node name
@@ -56,19 +56,19 @@ enum Command {
         /// Node name
         node: String,
         /// test, reset, off, crashdump, exit or clear
-        #[arg(value_parser = word)]
+        #[arg(value_parser = parse_message)]
         message: Message,
     },
 }
 
 /// Extra arguments: `fence_sbd` calls `list None`, which `sbd` accepts.
 #[derive(Debug, Args)]
-struct Ignored {
+struct IgnoredArgs {
     #[arg(hide = true)]
     _words: Vec<String>,
 }
 
-fn word(text: &str) -> Result<Message, String> {
+fn parse_message(text: &str) -> Result<Message, String> {
     let known = Message::ALL.into_iter().find(|one| one.as_str() == text);
     known.ok_or_else(|| "expected test, reset, off, crashdump, exit or clear".into())
 }
@@ -76,9 +76,9 @@ fn word(text: &str) -> Result<Message, String> {
 /// Command line when invoked as `sbd`.
 #[derive(Debug, Parser)]
 #[command(name = "sbd", version, about = "Manage shared disks for SBD fencing")]
-struct Sbd {
+struct SbdCli {
     #[command(flatten)]
-    tool: Tool,
+    tool: SbdArgs,
 }
 
 /// Runs the tool if invoked as `sbd`, or the agent if invoked as `fence_sbd`, and returns the exit
@@ -91,7 +91,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         _ => return None,
     }
     let words = std::iter::once("sbd".to_owned()).chain(rest.iter().cloned());
-    Some(match Sbd::try_parse_from(words) {
+    Some(match SbdCli::try_parse_from(words) {
         Ok(sbd) => run(&sbd.tool),
         Err(e) => {
             // The caller may have closed standard output.
@@ -102,15 +102,15 @@ pub fn called_as(args: &[String]) -> Option<u8> {
 }
 
 /// Runs the command. Returns 0 on success and 1 on failure.
-pub fn run(tool: &Tool) -> u8 {
+pub fn run(tool: &SbdArgs) -> u8 {
     let done = match &tool.command {
-        Command::Message { node, message } => give(&tool.devices, node, *message),
+        Command::Message { node, message } => send_message(&tool.devices, node, *message),
         // Process every disk, even if one fails.
         _ => {
             let done: Vec<_> = tool
                 .devices
                 .iter()
-                .map(|device| one(tool, device))
+                .map(|device| run_on_disk(tool, device))
                 .collect();
             done.into_iter().collect()
         }
@@ -125,7 +125,7 @@ pub fn run(tool: &Tool) -> u8 {
 }
 
 /// Runs a per-disk command.
-fn one(tool: &Tool, device: &Path) -> Result<(), Error> {
+fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
     let (name, mut out) = (device.display(), io::stdout().lock());
     let mut say = |text: String| {
         // The caller may have closed standard output.
@@ -187,20 +187,20 @@ fn one(tool: &Tool, device: &Path) -> Result<(), Error> {
 
 /// Sends a message. It succeeds once a majority of the disks has it, since the node then reads at
 /// least one of them. A hung disk does not block the others.
-pub(super) fn give(devices: &[PathBuf], node: &str, message: Message) -> Result<(), Error> {
+pub(super) fn send_message(devices: &[PathBuf], node: &str, message: Message) -> Result<(), Error> {
     let from = rustix::system::uname()
         .nodename()
         .to_string_lossy()
         .into_owned();
     let node = node.to_owned();
-    let written = parallel::on_each(devices, PATIENCE, move |device| {
+    let written = parallel::run_on_each_disk(devices, WRITE_TIMEOUT, move |device| {
         let mut disk = Disk::open(device, true)?;
         let no_slot = || Error::NoSlot(device.into(), node.clone());
         let slot = disk.find(&node)?.ok_or_else(no_slot)?;
         disk.order(slot, message, &from)?;
         Ok(disk.header.msgwait_s)
     });
-    if !parallel::is_majority(&written) {
+    if !parallel::majority_succeeded(&written) {
         let failed = written.into_iter().find_map(Result::err);
         return Err(failed.unwrap_or(Error::Silent));
     }

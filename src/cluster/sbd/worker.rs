@@ -11,14 +11,14 @@ use std::process::{Command, Stdio};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The only argument of a worker.
-pub(super) const ARGUMENT: &str = "--internal-worker";
+pub(super) const WORKER_ARGUMENT: &str = "--internal-worker";
 
 /// Starts a worker, sends it `request`, and returns its response.
 pub(super) fn call<R: DeserializeOwned>(request: &impl Serialize) -> io::Result<R> {
     #[expect(clippy::disallowed_methods, reason = "it must not be waited for")]
     let mut worker = Command::new("/proc/self/exe")
         .arg0("fence_sbd")
-        .arg(ARGUMENT)
+        .arg(WORKER_ARGUMENT)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         // A blocked worker must not keep the caller's pipes open.

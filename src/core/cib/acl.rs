@@ -10,11 +10,11 @@ use crate::xml::{Element, Node, XPath, xpath::literal};
 #[derive(Debug)]
 pub struct Acl {
     user: String,
-    permissions: Vec<(Kind, XPath)>,
+    permissions: Vec<(PermissionKind, XPath)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum PermissionKind {
     Read,
     Write,
     Deny,
@@ -22,18 +22,18 @@ enum Kind {
 
 /// The permission kinds that match an element.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Marks {
+struct PermissionMarks {
     read: bool,
     write: bool,
     deny: bool,
 }
 
 /// Marks, keyed by the child-index path from the root to the element.
-type Marked = BTreeMap<Vec<usize>, Marks>;
+type MarksByPath = BTreeMap<Vec<usize>, PermissionMarks>;
 
 /// A user's access to an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Right {
+pub enum AccessLevel {
     /// Read and write access.
     Write,
     /// Read-only access.
@@ -51,14 +51,14 @@ impl Acl {
         if trusted || !options::boolean(cib, "enable-acl") {
             return None;
         }
-        let permissions = permissions(cib, user, &origin.groups);
+        let permissions = collect_permissions(cib, user, &origin.groups);
         Some(Self {
             user: user.into(),
             permissions,
         })
     }
 
-    pub(super) fn denied(&self, what: String) -> Error {
+    pub(super) fn denied_error(&self, what: String) -> Error {
         Error::Denied {
             user: self.user.clone(),
             what,
@@ -69,41 +69,41 @@ impl Acl {
     pub fn redact(&self, root: &Element) -> Result<Element, Error> {
         let marked = self.marks(root);
         redacted(root, &mut Vec::new(), &marked, false)
-            .ok_or_else(|| self.denied("read anything".into()))
+            .ok_or_else(|| self.denied_error("read anything".into()))
     }
 
     /// Whether the user may read everything, including past and future content.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
         let whole = marked.get::<[usize]>(&[]);
-        !self.denies() && whole.is_some_and(|marks| marks.read || marks.write)
+        !self.has_deny_rule() && whole.is_some_and(|marks| marks.read || marks.write)
     }
 
     /// Whether the user may write the entire status section.
     pub fn writes_status(&self, root: &Element) -> bool {
-        !self.denies() && may_write(root, "/cib/status", &self.marks(root))
+        !self.has_deny_rule() && may_write(root, "/cib/status", &self.marks(root))
     }
 
-    fn denies(&self) -> bool {
+    fn has_deny_rule(&self) -> bool {
         let mut kinds = self.permissions.iter().map(|(kind, _)| *kind);
-        kinds.any(|kind| kind == Kind::Deny)
+        kinds.any(|kind| kind == PermissionKind::Deny)
     }
 
     /// Returns the elements at which access changes, keyed by child-index path. Always includes the
     /// root.
-    pub fn rights(&self, root: &Element) -> BTreeMap<Vec<usize>, Right> {
-        let own = |marks: &Marks| {
+    pub fn rights(&self, root: &Element) -> BTreeMap<Vec<usize>, AccessLevel> {
+        let own = |marks: &PermissionMarks| {
             if marks.deny {
-                Right::Denied
+                AccessLevel::Denied
             } else if marks.write {
-                Right::Write
+                AccessLevel::Write
             } else {
-                Right::Read
+                AccessLevel::Read
             }
         };
         let marked = self.marks(root);
-        let mut rights: BTreeMap<Vec<usize>, Right> = BTreeMap::new();
-        rights.insert(Vec::new(), Right::Denied);
+        let mut rights: BTreeMap<Vec<usize>, AccessLevel> = BTreeMap::new();
+        rights.insert(Vec::new(), AccessLevel::Denied);
         // Parents sort before their children, so the inherited access is already known.
         for (path, marks) in &marked {
             let around = (0..path.len())
@@ -145,28 +145,28 @@ impl Acl {
                 }
             };
             if !allowed {
-                return Err(self.denied(what));
+                return Err(self.denied_error(what));
             }
         }
         Ok(())
     }
 
-    fn marks(&self, root: &Element) -> Marked {
-        let mut marked = Marked::new();
+    fn marks(&self, root: &Element) -> MarksByPath {
+        let mut marked = MarksByPath::new();
         for (kind, xpath) in &self.permissions {
             // If the XPath is too expensive to evaluate, a grant grants nothing and a denial denies
             // everything.
             let found = match xpath.select(root) {
                 Ok(found) => found.into_iter().map(|found| found.path).collect(),
-                Err(_) if *kind == Kind::Deny => vec![Vec::new()],
+                Err(_) if *kind == PermissionKind::Deny => vec![Vec::new()],
                 Err(_) => Vec::new(),
             };
             for path in found {
                 let marks = marked.entry(path).or_default();
                 match kind {
-                    Kind::Read => marks.read = true,
-                    Kind::Write => marks.write = true,
-                    Kind::Deny => marks.deny = true,
+                    PermissionKind::Read => marks.read = true,
+                    PermissionKind::Write => marks.write = true,
+                    PermissionKind::Deny => marks.deny = true,
                 }
             }
         }
@@ -176,7 +176,7 @@ impl Acl {
 
 /// Returns the user's permissions in document order: by target or group, then role, then
 /// permission.
-fn permissions(cib: &Cib, user: &str, groups: &[String]) -> Vec<(Kind, XPath)> {
+fn collect_permissions(cib: &Cib, user: &str, groups: &[String]) -> Vec<(PermissionKind, XPath)> {
     let Some(acls) = cib.section("acls") else {
         return Vec::new();
     };
@@ -193,15 +193,15 @@ fn permissions(cib: &Cib, user: &str, groups: &[String]) -> Vec<(Kind, XPath)> {
     let roles = references.filter_map(|reference| acls.child_by_id("acl_role", reference.id()?));
     roles
         .flat_map(|role| role.children_named("acl_permission"))
-        .filter_map(permission)
+        .filter_map(parse_permission)
         .collect()
 }
 
-fn permission(element: &Element) -> Option<(Kind, XPath)> {
+fn parse_permission(element: &Element) -> Option<(PermissionKind, XPath)> {
     let kind = match element.get("kind")? {
-        "read" => Kind::Read,
-        "write" => Kind::Write,
-        "deny" => Kind::Deny,
+        "read" => PermissionKind::Read,
+        "write" => PermissionKind::Write,
+        "deny" => PermissionKind::Deny,
         _ => return None,
     };
     let (tag, reference) = (element.get("object-type"), element.get("reference"));
@@ -224,14 +224,14 @@ fn permission(element: &Element) -> Option<(Kind, XPath)> {
     match XPath::parse(&xpath) {
         Ok(xpath) => Some((kind, xpath)),
         // An unparsable grant grants nothing; an unparsable denial denies everything.
-        Err(_) if kind == Kind::Deny => Some((kind, XPath::parse("/*").ok()?)),
+        Err(_) if kind == PermissionKind::Deny => Some((kind, XPath::parse("/*").ok()?)),
         Err(_) => None,
     }
 }
 
 /// Whether the path is writable. The nearest `write` or `deny` mark decides; the default is to
 /// deny.
-fn decides(path: &[usize], marked: &Marked) -> bool {
+fn is_path_writable(path: &[usize], marked: &MarksByPath) -> bool {
     for length in (0..=path.len()).rev() {
         match marked.get(&path[..length]) {
             Some(marks) if marks.deny => return false,
@@ -242,20 +242,26 @@ fn decides(path: &[usize], marked: &Marked) -> bool {
     false
 }
 
-fn may_write(root: &Element, path: &str, marked: &Marked) -> bool {
-    patch::locate(root, path).is_some_and(|place| decides(&place, marked))
+fn may_write(root: &Element, path: &str, marked: &MarksByPath) -> bool {
+    patch::locate(root, path).is_some_and(|place| is_path_writable(&place, marked))
 }
 
-fn may_create(root: &Element, parent: &[usize], path: &str, node: &Node, marked: &Marked) -> bool {
+fn may_create(
+    root: &Element,
+    parent: &[usize],
+    path: &str,
+    node: &Node,
+    marked: &MarksByPath,
+) -> bool {
     let Some(new) = node.as_element() else {
-        return decides(parent, marked);
+        return is_path_writable(parent, marked);
     };
     let siblings = root.at(parent).map(Element::nodes).unwrap_or_default();
     let place = siblings
         .iter()
         .position(|n| n.as_element().is_some_and(|e| e.ptr_eq(new) || e == new));
     let own: Vec<usize> = parent.iter().copied().chain(place).collect();
-    if decides(&own, marked) {
+    if is_path_writable(&own, marked) {
         return true;
     }
     // Allow scaffolding: an element without content of its own that only wraps permitted elements.
@@ -274,7 +280,7 @@ fn may_create(root: &Element, parent: &[usize], path: &str, node: &Node, marked:
 fn redacted(
     element: &Element,
     path: &mut Vec<usize>,
-    marked: &Marked,
+    marked: &MarksByPath,
     inherited: bool,
 ) -> Option<Element> {
     let readable = match marked.get(path.as_slice()) {
@@ -313,6 +319,10 @@ fn redacted(
     *copy.nodes_mut() = nodes;
     Some(copy)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AccessLevel as Right;
 
 #[cfg(test)]
 mod tests;

@@ -34,7 +34,7 @@ pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
         return Ok(false);
     }
     acl.check(&seen, &after, &patch)?;
-    Err(acl.denied("change content that the user cannot read".into()))
+    Err(acl.denied_error("change content that the user cannot read".into()))
 }
 
 /// Returns the query result, or the CIB that a write would produce, redacted for the user.

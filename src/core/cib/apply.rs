@@ -7,9 +7,9 @@
 use super::{
     Change, Cib, Command, Error, Patch, Version,
     acl::Acl,
-    ops::{self, Counters},
+    ops::{self, CounterUpdate},
     patch,
-    schema::{self, Measure},
+    schema::{self, SchemaStrictness},
     upgrade,
 };
 use crate::{
@@ -41,30 +41,34 @@ pub struct Preview {
 
 /// Applies a command under this release's rules. Pure and deterministic.
 pub fn apply(cib: &Cib, command: &Command) -> Applied {
-    apply_under(cib, command, Rules::Ours(Measure::Lenient))
+    apply_with_validation(
+        cib,
+        command,
+        ValidationMode::Ours(SchemaStrictness::Lenient),
+    )
 }
 
 /// Applies a command with the validation strictness that all cluster members enforce.
-pub fn apply_by(cib: &Cib, command: &Command, measure: Measure) -> Applied {
-    apply_under(cib, command, Rules::Ours(measure))
+pub fn apply_by(cib: &Cib, command: &Command, measure: SchemaStrictness) -> Applied {
+    apply_with_validation(cib, command, ValidationMode::Ours(measure))
 }
 
 /// Applies a command to a CIB file, which may come from Pacemaker. Existing content that only our
 /// schema rejects is tolerated.
 pub fn apply_to_file(cib: &Cib, command: &Command) -> Applied {
-    apply_under(cib, command, Rules::Inherited)
+    apply_with_validation(cib, command, ValidationMode::Inherited)
 }
 
 /// The validation rules for a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rules {
+enum ValidationMode {
     /// Our full schema, at the given strictness.
-    Ours(Measure),
+    Ours(SchemaStrictness),
     /// Our schema, but existing content that only we reject is tolerated.
     Inherited,
 }
 
-fn apply_under(cib: &Cib, command: &Command, rules: Rules) -> Applied {
+fn apply_with_validation(cib: &Cib, command: &Command, rules: ValidationMode) -> Applied {
     let unchanged = |answer| Applied {
         cib: cib.clone(),
         answer,
@@ -74,7 +78,7 @@ fn apply_under(cib: &Cib, command: &Command, rules: Rules) -> Applied {
     if !command.op.writes() {
         return unchanged(query(cib, command));
     }
-    let (next, answer, patch) = match change(cib, command, rules) {
+    let (next, answer, patch) = match compute_change(cib, command, rules) {
         Ok(changed) => changed,
         Err(error) => return unchanged(Err(error)),
     };
@@ -105,9 +109,13 @@ pub fn query(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     }
 }
 
-type Changed = (Cib, Option<Element>, Patch);
+type ChangeOutput = (Cib, Option<Element>, Patch);
 
-fn change(cib: &Cib, command: &Command, rules: Rules) -> Result<Changed, Error> {
+fn compute_change(
+    cib: &Cib,
+    command: &Command,
+    rules: ValidationMode,
+) -> Result<ChangeOutput, Error> {
     let old = cib.root();
     let outcome = ops::perform(old, command)?;
     let mut new = outcome.root;
@@ -128,9 +136,9 @@ fn change(cib: &Cib, command: &Command, rules: Rules) -> Result<Changed, Error> 
     check_feature_set(&new)?;
     check_version(old, &new, &outcome.counters)?;
 
-    count_up(&mut new, &patch, &outcome.counters);
+    update_version_counters(&mut new, &patch, &outcome.counters);
     if patch.configuration_changed() && !command.flags.as_received {
-        sign(&mut new, command);
+        record_origin(&mut new, command);
     }
     patch.set_root_change(old, &new);
     let next = Cib::new(new);
@@ -150,7 +158,7 @@ fn check_feature_set(new: &Element) -> Result<(), Error> {
 }
 
 /// Validates the schema only if the configuration or `validate-with` changed.
-fn check_schema(old: &Cib, new: &Cib, rules: Rules) -> Result<(), Error> {
+fn check_schema(old: &Cib, new: &Cib, rules: ValidationMode) -> Result<(), Error> {
     let same = match (old.configuration(), new.configuration()) {
         (Some(old), Some(new)) => old.ptr_eq(new),
         _ => false,
@@ -160,13 +168,13 @@ fn check_schema(old: &Cib, new: &Cib, rules: Rules) -> Result<(), Error> {
         return Ok(());
     }
     let measure = match rules {
-        Rules::Ours(measure) => measure,
-        Rules::Inherited => Measure::Lenient,
+        ValidationMode::Ours(measure) => measure,
+        ValidationMode::Inherited => SchemaStrictness::Lenient,
     };
     let mut found = schema::check_replicated(new, measure);
-    if !found.is_empty() && rules == Rules::Inherited {
+    if !found.is_empty() && rules == ValidationMode::Inherited {
         let before = schema::check_replicated(old, measure);
-        let common = schema::check_replicated(new, Measure::Common);
+        let common = schema::check_replicated(new, SchemaStrictness::Common);
         found.retain(|it| common.contains(it) || !before.contains(it));
     }
     if found.is_empty() {
@@ -177,25 +185,25 @@ fn check_schema(old: &Cib, new: &Cib, rules: Rules) -> Result<(), Error> {
 }
 
 /// Rejects a decrease of either epoch. `num_updates` may decrease.
-fn check_version(old: &Element, new: &Element, counters: &Counters) -> Result<(), Error> {
+fn check_version(old: &Element, new: &Element, counters: &CounterUpdate) -> Result<(), Error> {
     let (current, found) = (Version::of(old), Version::of(new));
     let falls = (found.admin_epoch, found.epoch) < (current.admin_epoch, current.epoch);
-    if falls && !matches!(counters, Counters::AsReceived) {
+    if falls && !matches!(counters, CounterUpdate::AsReceived) {
         return Err(Error::OldData { found, current });
     }
     Ok(())
 }
 
 // rules/cluster §1.2
-fn count_up(new: &mut Element, patch: &Patch, counters: &Counters) {
+fn update_version_counters(new: &mut Element, patch: &Patch, counters: &CounterUpdate) {
     let mut version = Version::of(new);
     match counters {
-        Counters::AsReceived => return,
-        Counters::Exactly(target) => version = *target,
-        Counters::Managed if !patch.configuration_changed() => {
+        CounterUpdate::AsReceived => return,
+        CounterUpdate::Exactly(target) => version = *target,
+        CounterUpdate::Managed if !patch.configuration_changed() => {
             version.num_updates = version.num_updates.saturating_add(1);
         }
-        Counters::Managed | Counters::Configuration => {
+        CounterUpdate::Managed | CounterUpdate::Configuration => {
             version.epoch = version.epoch.saturating_add(1);
             version.num_updates = 0;
         }
@@ -204,7 +212,7 @@ fn count_up(new: &mut Element, patch: &Patch, counters: &Counters) {
 }
 
 /// Records who changed the configuration and when. Uses UTC so that all nodes write the same value.
-fn sign(new: &mut Element, command: &Command) {
+fn record_origin(new: &mut Element, command: &Command) {
     new.set(
         "cib-last-written",
         &DateTime::from_epoch(command.time_s).ctime(),

@@ -28,7 +28,7 @@ pub enum Error {
     Denied { user: String, what: String },
     #[error("{0}")]
     Invalid(String),
-    #[error("the result would not be valid: {}", list(.0))]
+    #[error("the result would not be valid: {}", format_violations(.0))]
     Schema(Vec<Violation>),
     #[error("cannot apply the patch: {0}")]
     DiffFailed(String),
@@ -118,7 +118,7 @@ impl fmt::Display for Violation {
 }
 
 /// Lists the first few violations and the number of remaining ones.
-fn list(violations: &[Violation]) -> String {
+fn format_violations(violations: &[Violation]) -> String {
     const SHOWN: usize = 5;
     let mut out: Vec<String> = violations
         .iter()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{
     Cib, Command, Error, Flags, Op, Patch, Target, Version, Violation, sections, upgrade,
-    version::COUNTERS,
+    version::COUNTER_ATTRIBUTES,
 };
 use crate::{
     terms::Score,
@@ -16,12 +16,12 @@ use crate::{
 pub(super) struct Outcome {
     pub(super) root: Element,
     pub(super) answer: Option<Element>,
-    pub(super) counters: Counters,
+    pub(super) counters: CounterUpdate,
 }
 
 /// How to update the version counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Counters {
+pub(super) enum CounterUpdate {
     /// Increment according to what changed.
     Managed,
     /// Always increment as for a configuration change.
@@ -39,7 +39,7 @@ pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Erro
     };
     let (target, flags) = (&command.target, &command.flags);
     let mut new = root.clone();
-    let mut counters = Counters::Managed;
+    let mut counters = CounterUpdate::Managed;
     match &command.op {
         Op::Query => {
             let answer = Some(query(root, target, flags)?);
@@ -62,10 +62,10 @@ pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Erro
         },
         Op::Erase => {
             erase(&mut new);
-            counters = Counters::Configuration;
+            counters = CounterUpdate::Configuration;
         }
-        Op::Bump => raise(&mut new, "epoch"),
-        Op::Patch => counters = patch(&mut new, input()?)?,
+        Op::Bump => increment_counter(&mut new, "epoch"),
+        Op::Patch => counters = apply_patch_element(&mut new, input()?)?,
         Op::Upgrade => upgrade_all(&mut new)?,
         Op::CommitTransaction(commands) => {
             for (index, nested) in commands.iter().enumerate() {
@@ -107,11 +107,11 @@ pub(super) fn query(root: &Element, target: &Target, flags: &Flags) -> Result<El
         };
         return found
             .map(bare)
-            .ok_or_else(|| Error::NoSuch(describe(target)));
+            .ok_or_else(|| Error::NoSuch(describe_target(target)));
     };
     let found = select(root, xpath)?;
     match found.as_slice() {
-        [] => Err(Error::NoSuch(describe(target))),
+        [] => Err(Error::NoSuch(describe_target(target))),
         [
             Match {
                 element,
@@ -144,7 +144,7 @@ fn create(
                 .into_iter()
                 .next()
                 .map(|found| found.path);
-            let path = first.ok_or_else(|| Error::NoSuch(describe(target)))?;
+            let path = first.ok_or_else(|| Error::NoSuch(describe_target(target)))?;
             root.at_mut(&path)
                 .expect("an XPath match is in the document")
         }
@@ -175,7 +175,7 @@ fn create_child(parent: &mut Element, new: &Element) -> Result<(), Error> {
             .with_child(new.clone());
         let failed = Element::new("failed").with_child(update);
         return Err(Error::Exists {
-            what: name(new),
+            what: describe_element(new),
             failed,
         });
     }
@@ -191,7 +191,7 @@ fn modify(
     input: &Element,
     flags: &Flags,
 ) -> Result<(), Error> {
-    let missing = || Error::NoSuch(name(input));
+    let missing = || Error::NoSuch(describe_element(input));
     if let Target::XPath(xpath) = target {
         let paths: Vec<_> = select(root, xpath)?
             .into_iter()
@@ -200,7 +200,7 @@ fn modify(
         let mut merged = false;
         for path in paths {
             let top = root.at(&path).expect("an XPath match is in the document");
-            if let Some(below) = find(top, |e| is_same(e, input)) {
+            if let Some(below) = find_path(top, |e| has_same_tag_and_id(e, input)) {
                 let path: Vec<usize> = path.into_iter().chain(below).collect();
                 merge_at(root, &path, input, flags);
                 merged = true;
@@ -212,7 +212,7 @@ fn modify(
         return if merged { Ok(()) } else { Err(missing()) };
     }
     let section = section_path(target);
-    let input = narrow(section, input);
+    let input = narrow_to_section(section, input);
     let section = match section {
         Some(path) => section_or_new(root, path),
         None => root,
@@ -221,12 +221,15 @@ fn modify(
     // cannot also occur deeper.
     let direct = |section: &Element| {
         let found = matches!(input.tag(), "node_state" | "tickets" | "node");
-        let is_it = |n: &Node| n.as_element().is_some_and(|e| is_same(e, input));
+        let is_it = |n: &Node| {
+            n.as_element()
+                .is_some_and(|e| has_same_tag_and_id(e, input))
+        };
         found
             .then(|| section.nodes().iter().position(is_it).map(|at| vec![at]))
             .flatten()
     };
-    match direct(section).or_else(|| find(section, |e| is_same(e, input))) {
+    match direct(section).or_else(|| find_path(section, |e| has_same_tag_and_id(e, input))) {
         Some(path) => merge_at(section, &path, input, flags),
         None if flags.can_create => {
             let mut new = Element::new(input.tag());
@@ -248,22 +251,22 @@ pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
     for (name, value) in input.attrs() {
         let old = target.get(name).or(flags.from_zero.then_some("0"));
         let expanded = if flags.score {
-            expand(name, value, old)
+            expand_increment(name, value, old)
         } else {
             None
         };
         target.set(name, expanded.as_deref().unwrap_or(value));
     }
-    let mut places = Places::of(target, input);
+    let mut places = ChildIndex::build(target, input);
     for node in input.nodes() {
         match node {
-            Node::Element(child) => match places.of_counterpart(target, child) {
+            Node::Element(child) => match places.find_counterpart(target, child) {
                 Some(at) => merge_at(target, &[at], child, flags),
                 None => {
                     let mut new = Element::new(child.tag());
                     merge(&mut new, child, flags);
                     target.push(new);
-                    places.pushed(target, child);
+                    places.record_append(target, child);
                 }
             },
             Node::Comment(_) if !target.nodes().contains(node) => {
@@ -276,14 +279,14 @@ pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
 
 /// Index of child positions by tag and id. Both the section and the merged input may have thousands
 /// of children.
-struct Places(Option<BTreeMap<(String, String), usize>>);
+struct ChildIndex(Option<BTreeMap<(String, String), usize>>);
 
-impl Places {
+impl ChildIndex {
     /// Number of input children from which an index beats linear search.
-    const MANY: usize = 16;
+    const MIN_INDEXED_CHILDREN: usize = 16;
 
-    fn of(target: &Element, input: &Element) -> Self {
-        let many = input.nodes().len() >= Self::MANY;
+    fn build(target: &Element, input: &Element) -> Self {
+        let many = input.nodes().len() >= Self::MIN_INDEXED_CHILDREN;
         Self(many.then(|| {
             let mut places = BTreeMap::new();
             for (at, node) in target.nodes().iter().enumerate() {
@@ -296,7 +299,7 @@ impl Places {
     }
 
     /// Returns the position of the target's child that `child` merges into.
-    fn of_counterpart(&self, target: &Element, child: &Element) -> Option<usize> {
+    fn find_counterpart(&self, target: &Element, child: &Element) -> Option<usize> {
         if let (Some(places), Some(id)) = (&self.0, child.id()) {
             return places.get(&(child.tag().into(), id.into())).copied();
         }
@@ -313,7 +316,7 @@ impl Places {
     }
 
     /// Records that `child` was appended to the target.
-    fn pushed(&mut self, target: &Element, child: &Element) {
+    fn record_append(&mut self, target: &Element, child: &Element) {
         if let (Some(places), Some(id)) = (&mut self.0, child.id()) {
             let at = target.nodes().len() - 1;
             places.insert((child.tag().into(), id.into()), at);
@@ -322,7 +325,7 @@ impl Places {
 }
 
 /// Expands `NAME++` and `NAME+=N` for an existing attribute. // rules/cluster §2.2
-fn expand(name: &str, value: &str, old: Option<&str>) -> Option<String> {
+fn expand_increment(name: &str, value: &str, old: Option<&str>) -> Option<String> {
     let old = Score::parse(old?).unwrap_or_default();
     let step = match value.strip_prefix(name)? {
         "++" => Score::new(1),
@@ -336,11 +339,11 @@ fn replace(
     target: &Target,
     input: &Element,
     flags: &Flags,
-) -> Result<Counters, Error> {
+) -> Result<CounterUpdate, Error> {
     if let Target::XPath(xpath) = target {
         let found = select(root, xpath)?;
         if found.is_empty() {
-            return Err(Error::NoSuch(describe(target)));
+            return Err(Error::NoSuch(describe_target(target)));
         }
         let wanted = if flags.multiple { found.len() } else { 1 };
         let paths: Vec<_> = found
@@ -358,29 +361,33 @@ fn replace(
                 parent.push(input.clone());
             }
         }
-        return Ok(Counters::Managed);
+        return Ok(CounterUpdate::Managed);
     }
     let section = section_path(target);
-    let input = narrow(section, input);
+    let input = narrow_to_section(section, input);
     if input.is("cib") {
         return replace_whole(root, input, flags);
     }
     let fits = |e: &Element| e.is(input.tag()) && (input.id().is_none() || e.id() == input.id());
-    let missing = || Error::NoSuch(name(input));
+    let missing = || Error::NoSuch(describe_element(input));
     let place = match section {
         Some(path) if path.last() != Some(&input.tag()) => {
             let top = section_index(root, path).ok_or_else(missing)?;
             let section = root.at(&top).expect("the section was found there");
-            let below = find_below(section, fits).ok_or_else(missing)?;
+            let below = find_descendant_path(section, fits).ok_or_else(missing)?;
             top.into_iter().chain(below).collect::<Vec<_>>()
         }
-        _ => find(root, fits).ok_or_else(missing)?,
+        _ => find_path(root, fits).ok_or_else(missing)?,
     };
     *root.at_mut(&place).expect("the element was found there") = input.clone();
-    Ok(Counters::Managed)
+    Ok(CounterUpdate::Managed)
 }
 
-fn replace_whole(root: &mut Element, input: &Element, flags: &Flags) -> Result<Counters, Error> {
+fn replace_whole(
+    root: &mut Element,
+    input: &Element,
+    flags: &Flags,
+) -> Result<CounterUpdate, Error> {
     if !input.is("cib") {
         let problem = format!(
             "a CIB can only be replaced by a <cib>, not by a <{}>",
@@ -401,15 +408,15 @@ fn replace_whole(root: &mut Element, input: &Element, flags: &Flags) -> Result<C
     }
     *root = input.clone();
     Ok(if flags.as_received {
-        Counters::AsReceived
+        CounterUpdate::AsReceived
     } else {
-        Counters::Managed
+        CounterUpdate::Managed
     })
 }
 
 fn delete(root: &mut Element, target: &Target, input: &Element) {
     let section = section_path(target);
-    let input = narrow(section, input);
+    let input = narrow_to_section(section, input);
     let top = match section {
         Some(path) => section_index(root, path),
         None => Some(Vec::new()),
@@ -419,15 +426,15 @@ fn delete(root: &mut Element, target: &Target, input: &Element) {
     };
     if input.is(section.tag()) {
         for child in input.children() {
-            delete_like(section, child);
+            delete_first_matching(section, child);
         }
     } else {
-        delete_like(section, input);
+        delete_first_matching(section, input);
     }
 }
 
 /// Removes the first descendant that has all attributes of `like`.
-fn delete_like(top: &mut Element, like: &Element) {
+fn delete_first_matching(top: &mut Element, like: &Element) {
     let fits = |e: &Element| {
         let has = |(name, value): (&str, &str)| {
             e.get(name)
@@ -435,8 +442,8 @@ fn delete_like(top: &mut Element, like: &Element) {
         };
         e.is(like.tag()) && like.attrs().all(has)
     };
-    if let Some(path) = find_below(top, fits) {
-        remove(top, &path);
+    if let Some(path) = find_descendant_path(top, fits) {
+        remove_at(top, &path);
     }
 }
 
@@ -458,12 +465,12 @@ fn delete_matches(root: &mut Element, xpath: &str, multiple: bool) -> Result<(),
         .map(|found| found.path)
         .collect();
     for path in paths.iter().rev() {
-        remove(root, path);
+        remove_at(root, path);
     }
     Ok(())
 }
 
-fn remove(top: &mut Element, path: &[usize]) {
+fn remove_at(top: &mut Element, path: &[usize]) {
     if let Some((index, parent)) = path.split_last()
         && let Some(parent) = top.at_mut(parent)
     {
@@ -473,12 +480,12 @@ fn remove(top: &mut Element, path: &[usize]) {
 
 fn erase(root: &mut Element) {
     *root.nodes_mut() = Cib::empty().into_root().nodes().to_vec();
-    raise(root, "admin_epoch");
+    increment_counter(root, "admin_epoch");
 }
 
-fn raise(root: &mut Element, counter: &str) {
+fn increment_counter(root: &mut Element, counter: &str) {
     let version = Version::of(root);
-    let at = COUNTERS
+    let at = COUNTER_ATTRIBUTES
         .iter()
         .position(|name| *name == counter)
         .expect("it is a counter");
@@ -488,10 +495,12 @@ fn raise(root: &mut Element, counter: &str) {
     );
 }
 
-fn patch(root: &mut Element, input: &Element) -> Result<Counters, Error> {
+fn apply_patch_element(root: &mut Element, input: &Element) -> Result<CounterUpdate, Error> {
     let patch = Patch::from_element(input)?;
     patch.check_source(Version::of(root))?;
-    let counters = patch.target.map_or(Counters::Managed, Counters::Exactly);
+    let counters = patch
+        .target
+        .map_or(CounterUpdate::Managed, CounterUpdate::Exactly);
     *root = patch.apply(root)?;
     if let Some(target) = patch.target {
         target.write_to(root);
@@ -540,7 +549,7 @@ fn section_path(target: &Target) -> Option<&'static [&'static str]> {
 }
 
 /// If the input is a whole CIB and a section is named, returns that section of the input.
-fn narrow<'a>(section: Option<&[&str]>, input: &'a Element) -> &'a Element {
+fn narrow_to_section<'a>(section: Option<&[&str]>, input: &'a Element) -> &'a Element {
     match section {
         Some(path) if input.is("cib") => input.descend(path).unwrap_or(input),
         _ => input,
@@ -566,20 +575,20 @@ fn section_index(root: &Element, path: &[&str]) -> Option<Vec<usize>> {
     Some(out)
 }
 
-fn is_same(a: &Element, b: &Element) -> bool {
+fn has_same_tag_and_id(a: &Element, b: &Element) -> bool {
     a.is(b.tag()) && a.id() == b.id()
 }
 
 /// Returns the path of the first matching element in document order, including `top` itself.
-fn find(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
+fn find_path(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
     if passes(top) {
         Some(Vec::new())
     } else {
-        find_below(top, passes)
+        find_descendant_path(top, passes)
     }
 }
 
-fn find_below(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
+fn find_descendant_path(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
     fn walk(at: &Element, passes: &dyn Fn(&Element) -> bool, path: &mut Vec<usize>) -> bool {
         for (index, node) in at.nodes().iter().enumerate() {
             if let Some(child) = node.as_element() {
@@ -596,14 +605,14 @@ fn find_below(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<us
     walk(top, &passes, &mut path).then_some(path)
 }
 
-fn name(element: &Element) -> String {
+fn describe_element(element: &Element) -> String {
     match element.id() {
         Some(id) => format!("<{} id=\"{id}\">", element.tag()),
         None => format!("<{}>", element.tag()),
     }
 }
 
-fn describe(target: &Target) -> String {
+fn describe_target(target: &Target) -> String {
     match target {
         Target::Whole => "CIB".into(),
         Target::Section(name) => format!("section {name}"),

@@ -15,12 +15,12 @@ use crate::{
     terms::{Role, Score, span, text},
     xml::{Element, is_id},
 };
-use table::{Attribute, Kind, Rules};
+use table::{AttributeRule, AttributeType, ElementRules};
 
 /// Validation strictness. All members must reject the same changes, so the cluster level selects
 /// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Measure {
+pub enum SchemaStrictness {
     /// Every value must match its type, as in the first releases.
     Exact,
     /// Accepts any text where Pacemaker does. An unparsable value causes a warning and is treated
@@ -32,7 +32,7 @@ pub enum Measure {
 }
 
 /// The known schema versions, in order.
-const SERIES: [(u32, &[u32]); 4] = [
+const SCHEMA_VERSIONS: [(u32, &[u32]); 4] = [
     (1, &[0, 2, 3]),
     (2, &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]),
     (3, &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]),
@@ -43,7 +43,7 @@ const SERIES: [(u32, &[u32]); 4] = [
 pub fn version(name: &str) -> Option<(u32, u32)> {
     let (major, minor) = name.strip_prefix("pacemaker-")?.split_once('.')?;
     let (major, minor) = (major.parse().ok()?, minor.parse().ok()?);
-    let known = SERIES
+    let known = SCHEMA_VERSIONS
         .iter()
         .any(|(m, minors)| *m == major && minors.contains(&minor));
     known.then_some((major, minor))
@@ -51,7 +51,7 @@ pub fn version(name: &str) -> Option<(u32, u32)> {
 
 /// Returns the known schema names, oldest first.
 pub fn names() -> impl Iterator<Item = String> {
-    let all = SERIES
+    let all = SCHEMA_VERSIONS
         .iter()
         .flat_map(|(major, minors)| minors.iter().map(move |minor| (major, minor)));
     all.map(|(major, minor)| format!("pacemaker-{major}.{minor}"))
@@ -75,32 +75,32 @@ pub fn next_fitting(root: &Element) -> Option<String> {
     newer.into_iter().find(|name| {
         let mut tried = root.clone();
         tried.set("validate-with", name);
-        check_all(&Cib::new(tried), false, Measure::Lenient).is_empty()
+        check_all(&Cib::new(tried), false, SchemaStrictness::Lenient).is_empty()
     })
 }
 
 /// Returns all schema violations; none if the CIB has `validate-with="none"`.
 pub fn check(cib: &Cib) -> Vec<Violation> {
-    check_all(cib, true, Measure::Lenient)
+    check_all(cib, true, SchemaStrictness::Lenient)
 }
 
 /// Returns values that are allowed but unparsable. They are treated as unset.
 pub fn unreadable(cib: &Cib) -> Vec<Violation> {
     let wrong = check(cib);
-    let mut found = check_all(cib, true, Measure::Exact);
+    let mut found = check_all(cib, true, SchemaStrictness::Exact);
     found.retain(|violation| !wrong.contains(violation));
     found
 }
 
 /// Returns all violations without line numbers, which differ between a node that read a file and
 /// one that read the log.
-pub fn check_replicated(cib: &Cib, measure: Measure) -> Vec<Violation> {
+pub fn check_replicated(cib: &Cib, measure: SchemaStrictness) -> Vec<Violation> {
     let mut found = check_all(cib, false, measure);
     found.iter_mut().for_each(|violation| violation.line = 0);
     found
 }
 
-fn check_all(cib: &Cib, lines: bool, measure: Measure) -> Vec<Violation> {
+fn check_all(cib: &Cib, lines: bool, measure: SchemaStrictness) -> Vec<Violation> {
     let root = cib.root();
     if !root.is("cib") {
         return vec![Violation::at(root, "the root element must be <cib>")];
@@ -129,7 +129,7 @@ fn check_all(cib: &Cib, lines: bool, measure: Measure) -> Vec<Violation> {
         references: Vec::new(),
         found: Vec::new(),
     };
-    checker.element(root, None);
+    checker.check_element(root, None);
     checker.check_references();
     checker.found
 }
@@ -137,7 +137,7 @@ fn check_all(cib: &Cib, lines: bool, measure: Measure) -> Vec<Violation> {
 struct Checker<'a> {
     rules: &'static table::Table,
     version: (u32, u32),
-    measure: Measure,
+    measure: SchemaStrictness,
     /// Whether messages include line numbers.
     lines: bool,
     /// Elements by id. Never iterated, so the output does not depend on its order. Any user with
@@ -147,13 +147,13 @@ struct Checker<'a> {
     /// too.
     plain_ids: IndexSet<&'a str, RandomState>,
     /// References to check: element, attribute and the expected kind of target.
-    references: Vec<(&'a Element, &'static str, Referent)>,
+    references: Vec<(&'a Element, &'static str, ReferenceTarget)>,
     found: Vec<Violation>,
 }
 
 /// What a reference may point to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Referent {
+enum ReferenceTarget {
     Resource,
     Template,
     Role,
@@ -170,21 +170,23 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn element(&mut self, element: &'a Element, parent: Option<&str>) {
+    fn check_element(&mut self, element: &'a Element, parent: Option<&str>) {
         let Some(rules) = self.rules.get(element.tag()) else {
             let place = parent.map(|p| format!(" in <{p}>")).unwrap_or_default();
             self.report(element, format!("unknown element{place}; remove it"));
             return;
         };
-        self.attributes(element, rules);
+        self.check_attributes(element, rules);
         if element.is("status") {
             return;
         }
         for child in element.children() {
             match rules.children.iter().find(|rule| rule.name == child.tag()) {
-                Some(rule) if rule.holds(self.version) => self.element(child, Some(element.tag())),
+                Some(rule) if rule.applies_to(self.version) => {
+                    self.check_element(child, Some(element.tag()))
+                }
                 Some(_) => {
-                    let name = self.schema();
+                    let name = self.schema_name();
                     let problem =
                         format!("the schema {name} does not support it; upgrade or remove it");
                     self.report(child, problem);
@@ -203,7 +205,7 @@ impl<'a> Checker<'a> {
                 }
             }
         }
-        let counted = |rule: &&table::Child| rule.required || rule.once;
+        let counted = |rule: &&table::ChildRule| rule.required || rule.once;
         for rule in rules.children.iter().filter(counted) {
             let mut found = element.children_named(rule.name);
             match (found.next(), found.next()) {
@@ -220,19 +222,21 @@ impl<'a> Checker<'a> {
                 _ => {}
             }
         }
-        self.combination(element);
+        self.check_combination(element);
     }
 
-    fn schema(&self) -> String {
+    fn schema_name(&self) -> String {
         format!("pacemaker-{}.{}", self.version.0, self.version.1)
     }
 
-    fn attributes(&mut self, element: &'a Element, rules: &'static Rules) {
+    fn check_attributes(&mut self, element: &'a Element, rules: &'static ElementRules) {
         for (name, value) in element.attrs() {
             match rules.attributes.iter().find(|rule| rule.name == name) {
-                Some(rule) if rule.holds(self.version) => self.value(element, rule, value),
+                Some(rule) if rule.applies_to(self.version) => {
+                    self.check_value(element, rule, value)
+                }
                 Some(_) => {
-                    let schema = self.schema();
+                    let schema = self.schema_name();
                     self.report(
                         element,
                         format!("attribute {name} is not in the schema {schema}"),
@@ -255,41 +259,47 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn value(&mut self, element: &'a Element, rule: &'static Attribute, value: &'a str) {
-        if rule.any_text && self.measure != Measure::Exact {
+    fn check_value(&mut self, element: &'a Element, rule: &'static AttributeRule, value: &'a str) {
+        if rule.any_text && self.measure != SchemaStrictness::Exact {
             return;
         }
         let wrong = match &rule.kind {
-            Kind::Text => {
+            AttributeType::Text => {
                 if rule.name == "id" {
                     self.plain_ids.insert(value);
                 }
                 None
             }
-            Kind::Id => {
-                self.declare(element, value);
+            AttributeType::Id => {
+                self.declare_id(element, value);
                 None
             }
-            Kind::Reference(referent) => {
+            AttributeType::Reference(referent) => {
                 self.references.push((element, rule.name, *referent));
                 None
             }
-            Kind::Boolean if text::boolean(value).is_none() => Some("true or false".to_string()),
-            Kind::Number if value.parse::<u64>().is_err() => Some("a number".to_string()),
-            Kind::Score if !is_score(self.as_read(value)) => {
+            AttributeType::Boolean if text::boolean(value).is_none() => {
+                Some("true or false".to_string())
+            }
+            AttributeType::Number if value.parse::<u64>().is_err() => Some("a number".to_string()),
+            AttributeType::Score if !is_score(self.trim_number(value)) => {
                 Some("a number, INFINITY or -INFINITY".to_string())
             }
-            Kind::Span if span::parse_ms(value).is_err() => {
+            AttributeType::Span if span::parse_ms(value).is_err() => {
                 Some("a time span such as 10s or 1min".to_string())
             }
-            Kind::Role if Role::parse(value).is_none_or(|role| role == Role::Unknown) => {
+            AttributeType::Role if Role::parse(value).is_none_or(|role| role == Role::Unknown) => {
                 Some("one of Stopped, Started, Promoted, Unpromoted".to_string())
             }
-            Kind::Choice(words) if !words.contains(&value) => {
+            AttributeType::Choice(words) if !words.contains(&value) => {
                 Some(format!("one of {}", words.join(", ")))
             }
-            Kind::Boolean | Kind::Number | Kind::Score | Kind::Span | Kind::Role => None,
-            Kind::Choice(_) => None,
+            AttributeType::Boolean
+            | AttributeType::Number
+            | AttributeType::Score
+            | AttributeType::Span
+            | AttributeType::Role => None,
+            AttributeType::Choice(_) => None,
         };
         if let Some(wanted) = wrong {
             self.report(
@@ -300,14 +310,14 @@ impl<'a> Checker<'a> {
     }
 
     /// Pacemaker's schema accepts whitespace around a number.
-    fn as_read<'b>(&self, value: &'b str) -> &'b str {
+    fn trim_number<'b>(&self, value: &'b str) -> &'b str {
         match self.measure {
-            Measure::Common => value.trim(),
-            Measure::Exact | Measure::Lenient => value,
+            SchemaStrictness::Common => value.trim(),
+            SchemaStrictness::Exact | SchemaStrictness::Lenient => value,
         }
     }
 
-    fn declare(&mut self, element: &'a Element, id: &'a str) {
+    fn declare_id(&mut self, element: &'a Element, id: &'a str) {
         if !is_id(id) {
             let problem = format!(
                 "`{id}` is not a valid id; begin with a letter or _, then letters, digits, and . \
@@ -341,16 +351,18 @@ impl<'a> Checker<'a> {
             let target = self.ids.get(id).map(|found| found.tag());
             let fits = |tags: &[&str]| target.is_some_and(|tag| tags.contains(&tag));
             let wanted = match referent {
-                Referent::Resource if fits(&table::RESOURCES) => continue,
-                Referent::Resource => "resource",
-                Referent::Template if fits(&["template"]) => continue,
-                Referent::Template => "template",
-                Referent::Role if fits(&["acl_role"]) => continue,
-                Referent::Role => "acl_role",
-                Referent::Anything if target.is_some() || self.plain_ids.contains(id) => continue,
-                Referent::Anything => "element",
-                Referent::SameTag if target == Some(element.tag()) => continue,
-                Referent::SameTag => element.tag(),
+                ReferenceTarget::Resource if fits(&table::RESOURCE_TAGS) => continue,
+                ReferenceTarget::Resource => "resource",
+                ReferenceTarget::Template if fits(&["template"]) => continue,
+                ReferenceTarget::Template => "template",
+                ReferenceTarget::Role if fits(&["acl_role"]) => continue,
+                ReferenceTarget::Role => "acl_role",
+                ReferenceTarget::Anything if target.is_some() || self.plain_ids.contains(id) => {
+                    continue;
+                }
+                ReferenceTarget::Anything => "element",
+                ReferenceTarget::SameTag if target == Some(element.tag()) => continue,
+                ReferenceTarget::SameTag => element.tag(),
             };
             let problem = format!(
                 "{name} names `{id}`, and no {wanted} has that id; create it first, or correct {name}"
@@ -360,10 +372,10 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks rules that involve several attributes or children.
-    fn combination(&mut self, element: &'a Element) {
+    fn check_combination(&mut self, element: &'a Element) {
         let has = |name: &str| element.has(name);
         let sets = element.child("resource_set").is_some();
-        let strictly = self.measure != Measure::Common;
+        let strictly = self.measure != SchemaStrictness::Common;
         let same = |a: &str, b: &str| strictly && has(a) && element.get(a) == element.get(b);
         let problem = match element.tag() {
             "nvpair" if !has("id-ref") && !(has("id") && has("name")) => {
@@ -407,7 +419,7 @@ impl<'a> Checker<'a> {
             "clone" | "master"
                 if element
                     .children()
-                    .filter(|e| table::RESOURCES.contains(&e.tag()))
+                    .filter(|e| table::RESOURCE_TAGS.contains(&e.tag()))
                     .count()
                     != 1 =>
             {
@@ -478,6 +490,10 @@ fn is_score(value: &str) -> bool {
     digits
         || matches!(value, "INFINITY" | "+INFINITY" | "-INFINITY") && Score::parse(value).is_some()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::SchemaStrictness as Measure;
 
 #[cfg(test)]
 mod tests;

@@ -93,7 +93,7 @@ pub fn understood(root: &Element) -> Element {
     match new.get("validate-with") {
         // Disabling validation is an old workaround for schema problems, so the content may use
         // obsolete syntax.
-        Some("none") => renamed(&new).unwrap_or(new),
+        Some("none") => convert_master_resources(&new).unwrap_or(new),
         _ => new,
     }
 }
@@ -104,19 +104,19 @@ pub fn todays_words(root: &Element) -> Option<Element> {
     if root.get("validate-with") != Some(SCHEMA) {
         return None;
     }
-    renamed(root)
+    convert_master_resources(root)
 }
 
-fn renamed(root: &Element) -> Option<Element> {
+fn convert_master_resources(root: &Element) -> Option<Element> {
     let old = |element: &Element| element.is("master");
     let resources = root.descend(&["configuration", "resources"])?;
     if !resources.descendants().any(old) {
         return None;
     }
     let mut new = root.clone();
-    each(section(&mut new, "resources")?, &old, &mut |master| {
+    for_each_matching(section(&mut new, "resources")?, &old, &mut |master| {
         master.set_tag("clone");
-        add_pair(master, "meta_attributes", "promotable", "true");
+        add_nvpair(master, "meta_attributes", "promotable", "true");
     });
     Some(new)
 }
@@ -131,7 +131,7 @@ pub fn is_latest(root: &Element) -> bool {
 
 /// Calls `change` on every descendant for which `wanted` is true, innermost first. Subtrees without
 /// a match are not copied.
-fn each(
+fn for_each_matching(
     top: &mut Element,
     wanted: &dyn Fn(&Element) -> bool,
     change: &mut dyn FnMut(&mut Element),
@@ -142,7 +142,7 @@ fn each(
         };
         if child.descendants().any(wanted) {
             let child = top.at_mut(&[node]).expect("the node is an element");
-            each(child, wanted, change);
+            for_each_matching(child, wanted, change);
             if wanted(child) {
                 change(child);
             }
@@ -151,14 +151,14 @@ fn each(
 }
 
 /// Removes every descendant that matches the predicate.
-fn remove(top: &mut Element, unwanted: &dyn Fn(&Element) -> bool) {
+fn remove_matching(top: &mut Element, unwanted: &dyn Fn(&Element) -> bool) {
     if !top.descendants().skip(1).any(unwanted) {
         return;
     }
     top.retain_children(|child| !unwanted(child));
     for index in 0..top.nodes().len() {
         if let Some(child) = top.at_mut(&[index]) {
-            remove(child, unwanted);
+            remove_matching(child, unwanted);
         }
     }
 }
@@ -176,13 +176,13 @@ fn is_named(element: &Element, names: &[&str]) -> bool {
 }
 
 /// Returns the set's own `<nvpair>` with this name.
-fn pair<'a>(set: &'a Element, name: &str) -> Option<&'a Element> {
+fn find_nvpair<'a>(set: &'a Element, name: &str) -> Option<&'a Element> {
     set.children().find(|pair| is_named(pair, &[name]))
 }
 
 /// Adds a pair to the first rule-less set with this tag, creating the set if needed. An existing
 /// name keeps its value.
-fn add_pair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
+fn add_nvpair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
     let owner = parent.id().unwrap_or(parent.tag()).to_string();
     let plain = |e: &Element| e.is(set_tag) && e.child("rule").is_none() && !e.has("id-ref");
     let there = parent
@@ -195,7 +195,7 @@ fn add_pair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
         parent.nodes().len() - 1
     });
     let set = parent.at_mut(&[index]).expect("the node is a set");
-    if pair(set, name).is_none() {
+    if find_nvpair(set, name).is_none() {
         let id = format!("{}-{name}", set.id().unwrap_or(&set_id));
         set.push(
             Element::new("nvpair")

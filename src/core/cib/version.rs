@@ -20,13 +20,13 @@ pub struct Version {
 }
 
 /// The attributes that hold the counters, the most significant first.
-pub(super) const COUNTERS: [&str; 3] = ["admin_epoch", "epoch", "num_updates"];
+pub(super) const COUNTER_ATTRIBUTES: [&str; 3] = ["admin_epoch", "epoch", "num_updates"];
 
 impl Version {
     /// Reads the version from an element's attributes.
     pub fn of(element: &Element) -> Self {
         let read = |name| element.get(name).and_then(text::integer).unwrap_or(0);
-        let [admin_epoch, epoch, num_updates] = COUNTERS.map(read);
+        let [admin_epoch, epoch, num_updates] = COUNTER_ATTRIBUTES.map(read);
         Self {
             admin_epoch,
             epoch,
@@ -40,7 +40,7 @@ impl Version {
 
     /// Writes the counters into the attributes of this element.
     pub fn write_to(self, element: &mut Element) {
-        for (name, value) in COUNTERS.iter().zip(self.counters()) {
+        for (name, value) in COUNTER_ATTRIBUTES.iter().zip(self.counters()) {
             element.set(name, &value.to_string());
         }
     }

@@ -103,33 +103,33 @@ impl fmt::Display for Violation {
 /// Returns all rule violations in the graph. Group ordering is checked only if `configuration` is
 /// given.
 pub fn check(graph: &Graph, configuration: Option<&Element>) -> Vec<Violation> {
-    every_rule(graph, configuration, None)
+    check_all_rules(graph, configuration, None)
 }
 
 /// Like `check`, but also uses the status section to verify that no resource starts while it is
 /// active elsewhere.
 pub fn check_against(graph: &Graph, cib: &Element) -> Vec<Violation> {
-    every_rule(graph, cib.child("configuration"), Some(cib))
+    check_all_rules(graph, cib.child("configuration"), Some(cib))
 }
 
-fn every_rule(
+fn check_all_rules(
     graph: &Graph,
     configuration: Option<&Element>,
     cib: Option<&Element>,
 ) -> Vec<Violation> {
     let mut found = Vec::new();
-    let index = match Index::of(graph, &mut found) {
+    let index = match ActionIndex::build(graph, &mut found) {
         Some(index) => index,
         None => return found,
     };
     let mut wanted = Vec::new();
-    fencing(&index, &mut wanted);
-    resources(&index, &mut wanted);
-    promoted::promoted(&index, &mut wanted, &mut found);
-    let active = cib.map(|cib| active::active(cib, &index));
-    active::started_elsewhere(&index, &active.unwrap_or_default(), &mut wanted, &mut found);
+    require_fencing_order(&index, &mut wanted);
+    require_resource_order(&index, &mut wanted);
+    promoted::check_promotions(&index, &mut wanted, &mut found);
+    let active = cib.map(|cib| active::find_active_resources(cib, &index));
+    active::require_stop_before_start(&index, &active.unwrap_or_default(), &mut wanted, &mut found);
     for members in configuration.map(ordered_groups).unwrap_or_default() {
-        group(&index, &members, &mut wanted);
+        require_group_order(&index, &members, &mut wanted);
     }
     for step in index
         .steps
@@ -140,24 +140,24 @@ fn every_rule(
             found.push(Violation {
                 rule: Rule::NoNode,
                 first: String::new(),
-                then: show(step),
+                then: describe_action(step),
             });
         }
     }
-    index.unordered(wanted, &mut found);
+    index.report_missing_orderings(wanted, &mut found);
     found
 }
 
-/// A required ordering, `first` before `then`, as indexes into `Index::steps`.
+/// A required ordering, `first` before `then`, as indexes into `ActionIndex::steps`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Wanted {
+struct RequiredOrdering {
     first: usize,
     then: usize,
     rule: Rule,
 }
 
 /// The graph's actions in topological order.
-struct Index<'g> {
+struct ActionIndex<'g> {
     steps: Vec<&'g Action>,
     inputs: Vec<Vec<usize>>,
     /// Marks actions that can never begin because they depend on an input that this graph does not
@@ -167,14 +167,14 @@ struct Index<'g> {
     by_rsc: BTreeMap<&'g str, Vec<usize>>,
 }
 
-impl<'g> Index<'g> {
+impl<'g> ActionIndex<'g> {
     /// Builds the index. Returns `None` if the graph is too malformed to be sorted.
-    fn of(graph: &'g Graph, found: &mut Vec<Violation>) -> Option<Self> {
+    fn build(graph: &'g Graph, found: &mut Vec<Violation>) -> Option<Self> {
         let mut place: BTreeMap<ActionId, usize> = BTreeMap::new();
         let actions: Vec<&Action> = graph.actions().collect();
         for (at, action) in actions.iter().enumerate() {
             if let Some(other) = place.insert(action.id, at) {
-                let (first, then) = (show(actions[other]), show(action));
+                let (first, then) = (describe_action(actions[other]), describe_action(action));
                 found.push(Violation {
                     rule: Rule::NumberTwice,
                     first,
@@ -189,8 +189,10 @@ impl<'g> Index<'g> {
         for (at, synapse) in graph.synapses.iter().enumerate() {
             for input in &synapse.inputs {
                 let Some(&from) = place.get(input) else {
-                    let first = graph.action(*input).map_or_else(|| input.to_string(), show);
-                    let then = show(&synapse.action);
+                    let first = graph
+                        .action(*input)
+                        .map_or_else(|| input.to_string(), describe_action);
+                    let then = describe_action(&synapse.action);
                     found.push(Violation {
                         rule: Rule::WaitsForNothing,
                         first,
@@ -221,7 +223,7 @@ impl<'g> Index<'g> {
                 .enumerate()
                 .filter(|(_, missing)| **missing > 0)
             {
-                let then = show(actions[at]);
+                let then = describe_action(actions[at]);
                 found.push(Violation {
                     rule: Rule::Cycle,
                     first: String::new(),
@@ -245,11 +247,11 @@ impl<'g> Index<'g> {
         }
         let mut by_rsc: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, action) in steps.iter().enumerate() {
-            if let Some(rsc) = subject(action) {
+            if let Some(rsc) = action_resource_id(action) {
                 by_rsc.entry(rsc).or_default().push(at);
             }
         }
-        Some(Index {
+        Some(ActionIndex {
             steps,
             inputs,
             never,
@@ -264,7 +266,11 @@ impl<'g> Index<'g> {
     }
 
     /// Reports the required orderings that the graph lacks.
-    fn unordered(&self, mut wanted: Vec<Wanted>, found: &mut Vec<Violation>) {
+    fn report_missing_orderings(
+        &self,
+        mut wanted: Vec<RequiredOrdering>,
+        found: &mut Vec<Violation>,
+    ) {
         wanted.sort();
         wanted.dedup();
         let mut firsts: Vec<usize> = wanted.iter().map(|one| one.first).collect();
@@ -288,8 +294,8 @@ impl<'g> Index<'g> {
                 if after[one.then] & (1 << bit) == 0 {
                     found.push(Violation {
                         rule: one.rule,
-                        first: show(self.steps[one.first]),
-                        then: show(self.steps[one.then]),
+                        first: describe_action(self.steps[one.first]),
+                        then: describe_action(self.steps[one.then]),
                     });
                 }
             }
@@ -298,7 +304,7 @@ impl<'g> Index<'g> {
 }
 
 /// Returns the id of the action's resource, including its instance number.
-fn subject(action: &Action) -> Option<&str> {
+fn action_resource_id(action: &Action) -> Option<&str> {
     if action.is_fencing() {
         return None;
     }
@@ -307,7 +313,7 @@ fn subject(action: &Action) -> Option<&str> {
     rest.strip_suffix(action.task.as_str())?.strip_suffix('_')
 }
 
-fn show(action: &Action) -> String {
+fn describe_action(action: &Action) -> String {
     match &action.node {
         Some(node) => format!("{} on {}", action.key, node.name),
         None => action.key.clone(),
@@ -316,7 +322,7 @@ fn show(action: &Action) -> String {
 
 /// Returns the action's node, including for a pseudo-action that represents an action on a specific
 /// node.
-fn place(action: &Action) -> Option<&str> {
+fn action_node(action: &Action) -> Option<&str> {
     action
         .node
         .as_ref()
@@ -330,13 +336,13 @@ fn is_real(action: &Action) -> bool {
 
 /// Requires that nothing happens on a node between the decision to fence it and the completion of
 /// fencing.
-fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
+fn require_fencing_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrdering>) {
     let kills: Vec<(usize, &str)> = index
         .steps
         .iter()
         .enumerate()
         .filter(|(_, action)| action.kills_node())
-        .filter_map(|(at, action)| Some((at, place(action)?)))
+        .filter_map(|(at, action)| Some((at, action_node(action)?)))
         .collect();
     // A guest node is fenced once its container has stopped. Its fencing pseudo-action only
     // represents that stop, and not every action waits for it.
@@ -350,7 +356,7 @@ fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
     });
     for (first, node) in kills {
         for (then, action) in index.steps.iter().enumerate() {
-            if place(action) != Some(node) || action.is_fencing() {
+            if action_node(action) != Some(node) || action.is_fencing() {
                 continue;
             }
             let Task::Resource(verb) = &action.task else {
@@ -361,13 +367,13 @@ fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
             let starts = is_real(action) && brings_up;
             let stopped = action.kind == ActionKind::Pseudo && takes_down;
             if starts {
-                wanted.push(Wanted {
+                wanted.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::StartBeforeFencing,
                 });
             } else if stopped {
-                wanted.push(Wanted {
+                wanted.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::StoppedBeforeFencing,
@@ -378,14 +384,17 @@ fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
 }
 
 /// Collects the orderings required between the actions of a single resource.
-fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
-    let same_place = |a: usize, b: usize| place(index.steps[a]) == place(index.steps[b]);
+fn require_resource_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrdering>) {
+    let same_place =
+        |a: usize, b: usize| action_node(index.steps[a]) == action_node(index.steps[b]);
     for (then, action) in index.steps.iter().enumerate() {
-        let Some(rsc) = subject(action) else { continue };
+        let Some(rsc) = action_resource_id(action) else {
+            continue;
+        };
         match action.task {
             Task::Resource(Verb::Start) if is_real(action) => {
                 for first in index.find(rsc, Verb::Stop) {
-                    wanted.push(Wanted {
+                    wanted.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::StartBeforeStop,
@@ -398,7 +407,7 @@ fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
                     .into_iter()
                     .filter(|first| same_place(*first, then))
                 {
-                    wanted.push(Wanted {
+                    wanted.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::PromoteBeforeStart,
@@ -411,7 +420,7 @@ fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
                     .into_iter()
                     .filter(|first| same_place(*first, then))
                 {
-                    wanted.push(Wanted {
+                    wanted.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::StopBeforeDemote,
@@ -424,7 +433,7 @@ fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
                     .into_iter()
                     .filter(|first| same_place(*first, then));
                 for first in starts {
-                    wanted.push(Wanted {
+                    wanted.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::MonitorBeforeStart,
@@ -437,26 +446,29 @@ fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
 }
 
 /// A group and its members, in order.
-struct Members<'c> {
+struct OrderedGroup<'c> {
     group: &'c str,
     ids: Vec<&'c str>,
 }
 
 /// Returns the configured members of every ordered group.
-fn ordered_groups(configuration: &Element) -> Vec<Members<'_>> {
+fn ordered_groups(configuration: &Element) -> Vec<OrderedGroup<'_>> {
     let defaults = configuration
         .child("rsc_defaults")
         .into_iter()
         .flat_map(Element::children);
-    if defaults.into_iter().any(mentions_order) {
+    if defaults.into_iter().any(mentions_ordered_attribute) {
         return Vec::new();
     }
     let mut groups = Vec::new();
     let mut open: Vec<&Element> = configuration.children_named("resources").collect();
     while let Some(element) = open.pop() {
-        for child in element.children().filter(|child| !sets_order(child)) {
+        for child in element
+            .children()
+            .filter(|child| !sets_ordered_attribute(child))
+        {
             match child.tag() {
-                "group" => groups.push(Members {
+                "group" => groups.push(OrderedGroup {
                     group: child.id().unwrap_or_default(),
                     ids: child
                         .children_named("primitive")
@@ -473,19 +485,23 @@ fn ordered_groups(configuration: &Element) -> Vec<Members<'_>> {
 
 /// Whether the element sets `ordered`. The group, its clone or a default can disable ordering,
 /// possibly through a rule; when in doubt the checker reports nothing.
-fn sets_order(element: &Element) -> bool {
+fn sets_ordered_attribute(element: &Element) -> bool {
     element
         .children_named("meta_attributes")
-        .any(mentions_order)
+        .any(mentions_ordered_attribute)
 }
 
-fn mentions_order(block: &Element) -> bool {
+fn mentions_ordered_attribute(block: &Element) -> bool {
     block
         .children_named("nvpair")
         .any(|pair| pair.get("name") == Some("ordered"))
 }
 
-fn group(index: &Index<'_>, members: &Members<'_>, wanted: &mut Vec<Wanted>) {
+fn require_group_order(
+    index: &ActionIndex<'_>,
+    members: &OrderedGroup<'_>,
+    wanted: &mut Vec<RequiredOrdering>,
+) {
     // An instance whose number is no longer needed belongs to no group instance, so no group stop
     // accompanies it.
     let belongs = |number: &str| {
@@ -496,24 +512,24 @@ fn group(index: &Index<'_>, members: &Members<'_>, wanted: &mut Vec<Wanted>) {
     };
     for pair in members.ids.windows(2) {
         let (front, behind) = (pair[0], pair[1]);
-        for then in instances(index, behind, Verb::Start) {
-            let number = instance(index.steps[then], behind);
+        for then in instance_actions(index, behind, Verb::Start) {
+            let number = instance_suffix(index.steps[then], behind);
             for first in index.find(&format!("{front}{number}"), Verb::Start) {
-                wanted.push(Wanted {
+                wanted.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::GroupStart,
                 });
             }
         }
-        for first in instances(index, behind, Verb::Stop) {
-            let number = instance(index.steps[first], behind);
+        for first in instance_actions(index, behind, Verb::Stop) {
+            let number = instance_suffix(index.steps[first], behind);
             if !belongs(number) {
                 continue;
             }
             for then in index.find(&format!("{front}{number}"), Verb::Stop) {
                 if is_real(index.steps[then]) {
-                    wanted.push(Wanted {
+                    wanted.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::GroupStop,
@@ -525,7 +541,7 @@ fn group(index: &Index<'_>, members: &Members<'_>, wanted: &mut Vec<Wanted>) {
 }
 
 /// Returns the real (non-pseudo) actions of a resource or any of its instances.
-fn instances(index: &Index<'_>, id: &str, verb: Verb) -> Vec<usize> {
+fn instance_actions(index: &ActionIndex<'_>, id: &str, verb: Verb) -> Vec<usize> {
     index
         .by_rsc
         .range(id..)
@@ -537,8 +553,8 @@ fn instances(index: &Index<'_>, id: &str, verb: Verb) -> Vec<usize> {
 }
 
 /// Returns the instance suffix (`:2` for `db:2`), or an empty string.
-fn instance<'a>(action: &'a Action, id: &str) -> &'a str {
-    subject(action)
+fn instance_suffix<'a>(action: &'a Action, id: &str) -> &'a str {
+    action_resource_id(action)
         .and_then(|rsc| rsc.strip_prefix(id))
         .unwrap_or("")
 }

@@ -8,7 +8,7 @@ use crate::terms::Verb;
 /// The contents of a DOT graph. May include optional and unrunnable actions, which a transition
 /// graph omits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Drawing {
+pub struct DotGraph {
     /// Nodes, in output order.
     pub nodes: Vec<DotNode>,
     /// Edges between the nodes.
@@ -39,10 +39,10 @@ pub struct DotEdge {
     pub style: &'static str,
 }
 
-impl Drawing {
+impl DotGraph {
     /// Builds a drawing of only the actions in the transition graph.
     pub fn of(graph: &Graph) -> Self {
-        let mut drawing = Drawing::default();
+        let mut drawing = DotGraph::default();
         for action in graph.actions() {
             let font = if action.kind == ActionKind::Pseudo {
                 "orange"
@@ -50,7 +50,7 @@ impl Drawing {
                 "black"
             };
             drawing.nodes.push(DotNode {
-                name: name(action),
+                name: action_label(action),
                 style: "bold",
                 color: "green",
                 font,
@@ -60,8 +60,8 @@ impl Drawing {
             for input in &synapse.inputs {
                 if let Some(first) = graph.action(*input) {
                     drawing.edges.push(DotEdge {
-                        from: name(first),
-                        to: name(&synapse.action),
+                        from: action_label(first),
+                        to: action_label(&synapse.action),
                         style: "bold",
                     });
                 }
@@ -72,7 +72,7 @@ impl Drawing {
 }
 
 /// Returns the label of an action.
-fn name(action: &Action) -> String {
+fn action_label(action: &Action) -> String {
     let node = action.node.as_ref().map(|node| node.name.as_str());
     let mut text = String::new();
     match (action.fencing_op(), node) {
@@ -101,7 +101,7 @@ fn name(action: &Action) -> String {
     text
 }
 
-impl fmt::Display for Drawing {
+impl fmt::Display for DotGraph {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, " digraph \"g\" {{")?;
         for node in &self.nodes {

@@ -17,7 +17,7 @@ use super::{Action, Graph};
 
 /// The position of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct GridPosition {
     /// Index of its synapse.
     pub(super) at: usize,
     /// Column index, from the left.
@@ -41,22 +41,22 @@ pub(super) struct Layout {
     pub(super) lanes: Vec<Lane>,
     pub(super) columns: usize,
     /// Positions, in synapse order.
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<GridPosition>,
     /// Pairs of synapse indexes: an input and its dependent.
     pub(super) arrows: Vec<(usize, usize)>,
 }
 
 /// Computes the positions of all actions in a graph.
 pub(super) fn layout(graph: &Graph) -> Layout {
-    let arrows = arrows(graph);
-    let columns = columns(graph.synapses.len(), &arrows);
-    let arrows = reduced(&arrows, &columns);
-    let (lanes, rows) = rows(graph, &columns);
+    let arrows = collect_edges(graph);
+    let columns = assign_columns(graph.synapses.len(), &arrows);
+    let arrows = transitive_reduction(&arrows, &columns);
+    let (lanes, rows) = assign_rows(graph, &columns);
     let places = columns
         .iter()
         .zip(rows)
         .enumerate()
-        .map(|(at, (column, row))| Place {
+        .map(|(at, (column, row))| GridPosition {
             at,
             column: *column,
             row,
@@ -70,7 +70,7 @@ pub(super) fn layout(graph: &Graph) -> Layout {
 }
 
 /// Returns the edges from input to dependent, as synapse indexes.
-fn arrows(graph: &Graph) -> Vec<(usize, usize)> {
+fn collect_edges(graph: &Graph) -> Vec<(usize, usize)> {
     let index: BTreeMap<_, _> = graph
         .actions()
         .enumerate()
@@ -89,7 +89,7 @@ fn arrows(graph: &Graph) -> Vec<(usize, usize)> {
 
 /// Returns each action's column: the length of the longest path to it. Actions blocked by a cycle,
 /// which a valid graph does not have, are placed last.
-fn columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
+fn assign_columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
     let mut waits = vec![0_usize; count];
     let mut followers = vec![Vec::new(); count];
     for (first, then) in arrows {
@@ -123,7 +123,7 @@ fn columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
 
 /// Returns the transitive reduction of the arrows. An arrow to the adjacent column is never implied
 /// by a longer path.
-fn reduced(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> {
+fn transitive_reduction(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> {
     let mut followers = vec![Vec::new(); columns.len()];
     for (first, then) in arrows {
         followers[*first].push(*then);
@@ -149,10 +149,10 @@ fn reduced(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> 
 }
 
 /// Assigns lanes by node, with the cluster lane first. Rows are ordered by their first action.
-fn rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
+fn assign_rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
     let key = |action: &Action| {
         let node = action.node.as_ref().map(|node| node.name.to_string());
-        (node, subject(action))
+        (node, row_name(action))
     };
     let mut lanes: BTreeMap<Option<String>, BTreeMap<String, Vec<usize>>> = BTreeMap::new();
     for (at, action) in graph.actions().enumerate() {
@@ -195,7 +195,7 @@ fn rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
 }
 
 /// Returns the row name for an action: its resource, `fencing` or `cluster`.
-pub(super) fn subject(action: &Action) -> String {
+pub(super) fn row_name(action: &Action) -> String {
     if let Some(rsc) = &action.rsc {
         return rsc.long_id.as_ref().unwrap_or(&rsc.id).to_string();
     }
@@ -281,7 +281,7 @@ mod tests {
     fn subject_is_parsed_from_the_action_key() {
         let of = |task: &str, key: &str| {
             let task = Task::read(ActionKind::Pseudo, task);
-            subject(&Action::new(ActionId(1), ActionKind::Pseudo, task, key))
+            row_name(&Action::new(ActionId(1), ActionKind::Pseudo, task, key))
         };
         assert_eq!(of("running", "my_group_running_0"), "my_group");
         assert_eq!(of("notified", "c_confirmed-post_notify_running_0"), "c");

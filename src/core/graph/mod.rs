@@ -12,7 +12,7 @@ mod task;
 mod xml;
 
 pub use check::{Rule, Violation, check, check_against};
-pub use dot::{DotEdge, DotNode, Drawing};
+pub use dot::{DotEdge, DotGraph, DotNode};
 pub use model::{
     Action, ActionId, ActionKind, Delay, Graph, NodeMaintenance, NodeRef, RscRef, Synapse,
 };
@@ -35,3 +35,7 @@ pub(crate) mod tests_support {
             .collect()
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::DotGraph as Drawing;

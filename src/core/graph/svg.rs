@@ -9,28 +9,37 @@ use super::{Action, ActionKind, Graph, Point, Task};
 use crate::terms::Verb;
 use crate::xml::{Element, Node, write};
 
-const ROW: usize = 30;
-const BOX: usize = 22;
-const GAP: usize = 44;
+const ROW_HEIGHT: usize = 30;
+const BOX_HEIGHT: usize = 22;
+const COLUMN_GAP: usize = 44;
 const MARGIN: usize = 14;
-const LETTER: usize = 7;
+const CHAR_WIDTH: usize = 7;
 const LANE_GAP: usize = 10;
-const FONT: &str = "font-family:DejaVu Sans,Verdana,sans-serif;font-size:12px";
+const FONT_STYLE: &str = "font-family:DejaVu Sans,Verdana,sans-serif;font-size:12px";
 
 /// Fill colour, border colour and legend label.
-type Paint = (&'static str, &'static str, &'static str);
-const START: Paint = ("#d6f0d6", "#2e8b3d", "start");
-const STOP: Paint = ("#fbe3c4", "#c07a1b", "stop");
-const ROLE: Paint = ("#e6dcf5", "#7a4fb5", "promote, demote");
-const MOVE: Paint = ("#d3eef0", "#1f8a92", "migrate, reload");
-const LOOK: Paint = ("#dbe8fb", "#3a6fc4", "monitor, cancel");
-const FENCE: Paint = ("#f6c9c9", "#b3261e", "fence");
-const OTHER: Paint = ("#f4efcf", "#8a7f2e", "other");
-const POINT: Paint = ("#f3f3f3", "#8c8c8c", "pseudo-action");
-const PAINTS: [Paint; 8] = [START, STOP, ROLE, MOVE, LOOK, FENCE, OTHER, POINT];
+type BoxStyle = (&'static str, &'static str, &'static str);
+const START_STYLE: BoxStyle = ("#d6f0d6", "#2e8b3d", "start");
+const STOP_STYLE: BoxStyle = ("#fbe3c4", "#c07a1b", "stop");
+const ROLE_STYLE: BoxStyle = ("#e6dcf5", "#7a4fb5", "promote, demote");
+const MOVE_STYLE: BoxStyle = ("#d3eef0", "#1f8a92", "migrate, reload");
+const MONITOR_STYLE: BoxStyle = ("#dbe8fb", "#3a6fc4", "monitor, cancel");
+const FENCE_STYLE: BoxStyle = ("#f6c9c9", "#b3261e", "fence");
+const OTHER_STYLE: BoxStyle = ("#f4efcf", "#8a7f2e", "other");
+const PSEUDO_STYLE: BoxStyle = ("#f3f3f3", "#8c8c8c", "pseudo-action");
+const BOX_STYLES: [BoxStyle; 8] = [
+    START_STYLE,
+    STOP_STYLE,
+    ROLE_STYLE,
+    MOVE_STYLE,
+    MONITOR_STYLE,
+    FENCE_STYLE,
+    OTHER_STYLE,
+    PSEUDO_STYLE,
+];
 
 /// Pixel dimensions shared by the parts of the image.
-struct Sizes {
+struct Dimensions {
     /// X offsets of the row names and of the boxes.
     names: usize,
     boxes: usize,
@@ -44,9 +53,9 @@ struct Sizes {
     bottom: usize,
 }
 
-impl Sizes {
-    fn of(graph: &Graph, layout: &Layout) -> Self {
-        let text = |text: &str| text.chars().count() * LETTER;
+impl Dimensions {
+    fn compute(graph: &Graph, layout: &Layout) -> Self {
+        let text = |text: &str| text.chars().count() * CHAR_WIDTH;
         let lane_names = layout
             .lanes
             .iter()
@@ -63,22 +72,25 @@ impl Sizes {
         let mut x = boxes;
         for (left, width) in &mut columns {
             *left = x;
-            x += *width + GAP;
+            x += *width + COLUMN_GAP;
         }
         let (mut rows, mut lanes, mut y) = (Vec::new(), Vec::new(), 44);
         for lane in &layout.lanes {
             let top = y;
             y += 4;
             for _ in &lane.rows {
-                rows.push(y + (ROW - BOX) / 2);
-                y += ROW;
+                rows.push(y + (ROW_HEIGHT - BOX_HEIGHT) / 2);
+                y += ROW_HEIGHT;
             }
             y += 4;
             lanes.push((top, y - top));
             y += LANE_GAP;
         }
-        let legend = PAINTS.iter().map(|paint| text(paint.2) + 34).sum::<usize>();
-        Sizes {
+        let legend = BOX_STYLES
+            .iter()
+            .map(|paint| text(paint.2) + 34)
+            .sum::<usize>();
+        Dimensions {
             names,
             boxes,
             columns,
@@ -94,14 +106,14 @@ impl Sizes {
 #[must_use]
 pub fn svg(graph: &Graph) -> String {
     let layout = layout(graph);
-    let sizes = Sizes::of(graph, &layout);
+    let sizes = Dimensions::compute(graph, &layout);
     let height = sizes.bottom + 40;
     let mut picture = Element::new("svg")
         .with("xmlns", "http://www.w3.org/2000/svg")
         .with("width", sizes.width.to_string())
         .with("height", height.to_string())
         .with("viewBox", format!("0 0 {} {height}", sizes.width))
-        .with("style", FONT)
+        .with("style", FONT_STYLE)
         .with_child(
             Element::new("rect")
                 .with("width", "100%")
@@ -120,7 +132,7 @@ pub fn svg(graph: &Graph) -> String {
     }
     let names = layout.lanes.iter().flat_map(|lane| &lane.rows);
     for (name, top) in names.zip(&sizes.rows).filter(|(name, _)| !name.is_empty()) {
-        picture.push(words(sizes.names, top + 15, name).with("fill", "#333333"));
+        picture.push(text_element(sizes.names, top + 15, name).with("fill", "#333333"));
     }
     // Draw arrows first so that boxes cover them.
     for (first, then) in &layout.arrows {
@@ -147,7 +159,7 @@ fn lane_name(node: Option<&str>) -> &str {
 }
 
 /// Returns a text element at the given position.
-fn words(x: usize, y: usize, text: &str) -> Element {
+fn text_element(x: usize, y: usize, text: &str) -> Element {
     let mut element = Element::new("text")
         .with("x", x.to_string())
         .with("y", y.to_string());
@@ -162,7 +174,7 @@ fn title(graph: &Graph) -> Element {
         count => format!("{count} actions"),
     };
     let text = text + "; arrows point to dependent actions";
-    words(MARGIN, 26, &text)
+    text_element(MARGIN, 26, &text)
         .with("fill", "#333333")
         .with("font-weight", "bold")
 }
@@ -183,7 +195,7 @@ fn arrow_head() -> Element {
     Element::new("defs").with_child(marker)
 }
 
-fn lane_band(sizes: &Sizes, name: &str, top: usize, height: usize) -> Element {
+fn lane_band(sizes: &Dimensions, name: &str, top: usize, height: usize) -> Element {
     let band = Element::new("rect")
         .with("x", MARGIN.to_string())
         .with("y", top.to_string())
@@ -198,26 +210,29 @@ fn lane_band(sizes: &Sizes, name: &str, top: usize, height: usize) -> Element {
         .with("y1", top.to_string())
         .with("y2", (top + height).to_string())
         .with("stroke", "#e4e4e4");
-    let name = words(MARGIN + 8, top + height / 2 + 4, name).with("font-weight", "bold");
+    let name = text_element(MARGIN + 8, top + height / 2 + 4, name).with("font-weight", "bold");
     Element::new("g").with_children([band, edge, name])
 }
 
-fn arrow(layout: &Layout, sizes: &Sizes, first: usize, then: usize) -> Element {
+fn arrow(layout: &Layout, sizes: &Dimensions, first: usize, then: usize) -> Element {
     let (from, to) = (&layout.places[first], &layout.places[then]);
     let (left, width) = sizes.columns[from.column];
-    let (x1, y1) = (left + width, sizes.rows[from.row] + BOX / 2);
-    let (x2, y2) = (sizes.columns[to.column].0, sizes.rows[to.row] + BOX / 2);
+    let (x1, y1) = (left + width, sizes.rows[from.row] + BOX_HEIGHT / 2);
+    let (x2, y2) = (
+        sizes.columns[to.column].0,
+        sizes.rows[to.row] + BOX_HEIGHT / 2,
+    );
     let passes = to.column > from.column + 1;
     let mut path = format!("M{x1},{y1} ");
     if passes {
         // Route vertically in the gap after the box, then between the rows, so that no box is
         // crossed.
         let between = if y2 >= y1 {
-            sizes.rows[to.row] - (ROW - BOX) / 2
+            sizes.rows[to.row] - (ROW_HEIGHT - BOX_HEIGHT) / 2
         } else {
-            sizes.rows[to.row] + BOX + (ROW - BOX) / 2
+            sizes.rows[to.row] + BOX_HEIGHT + (ROW_HEIGHT - BOX_HEIGHT) / 2
         };
-        let (turn, end) = (x1 + GAP / 2, x2 - GAP / 2);
+        let (turn, end) = (x1 + COLUMN_GAP / 2, x2 - COLUMN_GAP / 2);
         let _ = write!(
             path,
             "C{turn},{y1} {},{between} {turn},{between} L{end},{between} C{},{between} {},{y2} {x2},{y2}",
@@ -238,12 +253,12 @@ fn arrow(layout: &Layout, sizes: &Sizes, first: usize, then: usize) -> Element {
 }
 
 fn action_box(action: &Action, left: usize, top: usize, width: usize) -> Element {
-    let (fill, edge, _) = paint(action);
+    let (fill, edge, _) = box_style(action);
     let frame = Element::new("rect")
         .with("x", left.to_string())
         .with("y", top.to_string())
         .with("width", width.to_string())
-        .with("height", BOX.to_string())
+        .with("height", BOX_HEIGHT.to_string())
         .with("rx", "5")
         .with("fill", fill)
         .with("stroke", edge)
@@ -252,8 +267,9 @@ fn action_box(action: &Action, left: usize, top: usize, width: usize) -> Element
             (action.kind == ActionKind::Pseudo).then_some("4 3"),
         );
     let mut told = Element::new("title");
-    told.nodes_mut().push(Node::text(&told_of(action)));
-    let label = words(left + width / 2, top + 15, &label(action)).with("text-anchor", "middle");
+    told.nodes_mut().push(Node::text(&action_tooltip(action)));
+    let label =
+        text_element(left + width / 2, top + 15, &label(action)).with("text-anchor", "middle");
     Element::new("g").with_children([told, frame, label])
 }
 
@@ -277,7 +293,7 @@ fn label(action: &Action) -> String {
     }
 }
 
-fn told_of(action: &Action) -> String {
+fn action_tooltip(action: &Action) -> String {
     let mut text = format!("action {}: {}", action.id, action.key);
     if let Some(node) = &action.node {
         let _ = write!(text, " on {}", node.name);
@@ -288,38 +304,38 @@ fn told_of(action: &Action) -> String {
     text
 }
 
-fn paint(action: &Action) -> Paint {
+fn box_style(action: &Action) -> BoxStyle {
     if action.is_fencing() {
-        return FENCE;
+        return FENCE_STYLE;
     }
     if action.kind == ActionKind::Pseudo && action.node.is_none() {
-        return POINT;
+        return PSEUDO_STYLE;
     }
     match &action.task {
         Task::Resource(verb) => match verb {
-            Verb::Start => START,
-            Verb::Stop => STOP,
-            Verb::Promote | Verb::Demote => ROLE,
-            Verb::MigrateTo | Verb::MigrateFrom | Verb::Reload | Verb::ReloadAgent => MOVE,
-            Verb::Monitor | Verb::Cancel => LOOK,
-            Verb::Notify | Verb::MetaData | Verb::Delete | Verb::Other(_) => OTHER,
+            Verb::Start => START_STYLE,
+            Verb::Stop => STOP_STYLE,
+            Verb::Promote | Verb::Demote => ROLE_STYLE,
+            Verb::MigrateTo | Verb::MigrateFrom | Verb::Reload | Verb::ReloadAgent => MOVE_STYLE,
+            Verb::Monitor | Verb::Cancel => MONITOR_STYLE,
+            Verb::Notify | Verb::MetaData | Verb::Delete | Verb::Other(_) => OTHER_STYLE,
         },
         Task::Point(point) => match point {
-            Point::Running => START,
-            Point::Stopped => STOP,
-            Point::Promoted | Point::Demoted => ROLE,
-            Point::Notified | Point::Maintenance | Point::Named(_) => OTHER,
+            Point::Running => START_STYLE,
+            Point::Stopped => STOP_STYLE,
+            Point::Promoted | Point::Demoted => ROLE_STYLE,
+            Point::Notified | Point::Maintenance | Point::Named(_) => OTHER_STYLE,
         },
-        Task::Fence => FENCE,
-        Task::Shutdown => STOP,
-        Task::Forget | Task::ClearFailures => OTHER,
+        Task::Fence => FENCE_STYLE,
+        Task::Shutdown => STOP_STYLE,
+        Task::Forget | Task::ClearFailures => OTHER_STYLE,
     }
 }
 
 fn legend(top: usize) -> Element {
     let mut legend = Element::new("g").with("fill", "#333333");
     let mut x = MARGIN;
-    for (fill, edge, means) in PAINTS {
+    for (fill, edge, means) in BOX_STYLES {
         let sample = Element::new("rect")
             .with("x", x.to_string())
             .with("y", top.to_string())
@@ -329,8 +345,8 @@ fn legend(top: usize) -> Element {
             .with("fill", fill)
             .with("stroke", edge);
         legend.push(sample);
-        legend.push(words(x + 20, top + 12, means));
-        x += means.chars().count() * LETTER + 34;
+        legend.push(text_element(x + 20, top + 12, means));
+        x += means.chars().count() * CHAR_WIDTH + 34;
     }
     legend
 }

@@ -24,14 +24,14 @@ pub fn write(graph: &Graph) -> Element {
     if let Some(time_s) = graph.recheck_by {
         root = root.with("recheck-by", time_s.to_string());
     }
-    let names = Triggers::of(graph);
+    let names = TriggerIndex::from_graph(graph);
     for (number, synapse) in graph.synapses.iter().enumerate() {
         root = root.with_child(synapse_element(number, synapse, &names));
     }
     root
 }
 
-fn synapse_element(number: usize, synapse: &Synapse, names: &Triggers<'_>) -> Element {
+fn synapse_element(number: usize, synapse: &Synapse, names: &TriggerIndex<'_>) -> Element {
     let mut element = Element::new("synapse").with("id", number.to_string());
     if synapse.priority > 0 {
         element = element.with("priority", synapse.priority.to_string());
@@ -39,7 +39,8 @@ fn synapse_element(number: usize, synapse: &Synapse, names: &Triggers<'_>) -> El
     let mut inputs = Element::new("inputs");
     for input in &synapse.inputs {
         if let Some(action) = names.get(*input) {
-            inputs = inputs.with_child(Element::new("trigger").with_child(identity(action)));
+            inputs =
+                inputs.with_child(Element::new("trigger").with_child(identity_element(action)));
         }
     }
     element
@@ -48,17 +49,17 @@ fn synapse_element(number: usize, synapse: &Synapse, names: &Triggers<'_>) -> El
 }
 
 /// Actions sorted by id, for looking up the names in triggers.
-struct Triggers<'g>(Vec<(ActionId, &'g Action)>);
+struct TriggerIndex<'g>(Vec<(ActionId, &'g Action)>);
 
-impl<'g> Triggers<'g> {
-    fn of(graph: &'g Graph) -> Self {
+impl<'g> TriggerIndex<'g> {
+    fn from_graph(graph: &'g Graph) -> Self {
         let mut all: Vec<_> = graph
             .actions()
             .chain(&graph.absent)
             .map(|action| (action.id, action))
             .collect();
         all.sort_by_key(|(id, _)| *id);
-        Triggers(all)
+        TriggerIndex(all)
     }
 
     fn get(&self, id: ActionId) -> Option<&'g Action> {
@@ -68,7 +69,7 @@ impl<'g> Triggers<'g> {
 }
 
 /// Returns an element with only the action's identifying attributes, as shown in a trigger.
-fn identity(action: &Action) -> Element {
+fn identity_element(action: &Action) -> Element {
     let tag = match action.kind {
         ActionKind::Resource => "rsc_op",
         ActionKind::Cluster => "crm_event",
@@ -97,7 +98,7 @@ fn identity(action: &Action) -> Element {
 }
 
 fn action_element(action: &Action) -> Element {
-    let mut element = identity(action);
+    let mut element = identity_element(action);
     if let Some(since_s) = action.shutdown_lock {
         element = element.with("shutdown-lock", since_s.to_string());
     }

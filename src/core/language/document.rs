@@ -20,13 +20,13 @@ use super::{
     equivalence,
     error::SyntaxError,
     ids,
-    parse::{MEMBER, Object, Place},
+    parse::{MEMBER_REF_TAG, Object, ObjectSection},
     print::print_object,
     secret,
 };
-use index::Places;
-pub use redirect_constraints::Followed;
-use tree::{merged, path_to, remove_resources, resources, store};
+use index::PositionIndex;
+pub use redirect_constraints::RedirectedConstraint;
+use tree::{collect_resources, merge_attribute_sets, path_to, remove_resources, upsert_element};
 
 /// How a statement treats an existing object with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,14 +44,14 @@ pub enum Mode {
 pub struct Document {
     configuration: Element,
     used: BTreeSet<String>,
-    places: Places,
-    together: Together,
-    followed: Vec<Followed>,
+    places: PositionIndex,
+    together: BatchContext,
+    followed: Vec<RedirectedConstraint>,
 }
 
 /// Context shared by the statements of one input, so that their order does not matter.
 #[derive(Clone, Debug, Default)]
-struct Together {
+struct BatchContext {
     /// Members of the groups and clones that the input defines.
     members: BTreeMap<String, Vec<String>>,
     /// Constraints that the input defines. These are never redirected to a new group or clone.
@@ -61,28 +61,28 @@ struct Together {
     bound: BTreeSet<String>,
 }
 
-impl Together {
-    fn of(objects: &[Object]) -> Self {
+impl BatchContext {
+    fn from_objects(objects: &[Object]) -> Self {
         let ids = |place| {
             let of = objects.iter().filter(move |object| object.place == place);
             of.map(|object| (object.id().to_owned(), &object.element))
         };
         let members = |element: &Element| {
-            let members = element.children().filter(|child| child.is(MEMBER));
+            let members = element.children().filter(|child| child.is(MEMBER_REF_TAG));
             members.filter_map(Element::id).map(str::to_owned).collect()
         };
-        Together {
-            members: ids(Place::Resource)
+        BatchContext {
+            members: ids(ObjectSection::Resource)
                 .map(|(id, element)| (id, members(element)))
                 .filter(|(_, members): &(_, Vec<_>)| !members.is_empty())
                 .collect(),
-            constraints: ids(Place::Constraint).map(|(id, _)| id).collect(),
+            constraints: ids(ObjectSection::Constraint).map(|(id, _)| id).collect(),
             bound: BTreeSet::new(),
         }
     }
 
     /// Whether the same input removes this member from the collective.
-    fn lets_go(&self, collective: &str, member: &str) -> bool {
+    fn removes_member(&self, collective: &str, member: &str) -> bool {
         let members = self.members.get(collective);
         members.is_some_and(|members| !members.iter().any(|id| id == member))
     }
@@ -94,7 +94,7 @@ pub(crate) fn is_resource(tag: &str) -> bool {
 }
 
 /// Expands fencing levels without a target to one level per node.
-pub(crate) fn levels_for_all(topology: &Element, nodes: &[String]) -> Element {
+pub(crate) fn expand_untargeted_levels(topology: &Element, nodes: &[String]) -> Element {
     let mut out = Element::new("fencing-topology");
     let general = |level: &&Element| {
         !["target", "target-pattern", "target-attribute"]
@@ -112,19 +112,19 @@ pub(crate) fn levels_for_all(topology: &Element, nodes: &[String]) -> Element {
 impl Document {
     /// Creates a document from a CIB's `configuration` element.
     pub fn new(configuration: Element) -> Self {
-        let used = ids::used(&configuration);
-        let places = Places::of(&configuration);
+        let used = ids::defined_ids(&configuration);
+        let places = PositionIndex::build(&configuration);
         Document {
             configuration,
             used,
             places,
-            together: Together::default(),
+            together: BatchContext::default(),
             followed: Vec::new(),
         }
     }
 
     /// Takes the constraints that were redirected to a new collective since the last call.
-    pub fn followed(&mut self) -> Vec<Followed> {
+    pub fn followed(&mut self) -> Vec<RedirectedConstraint> {
         std::mem::take(&mut self.followed)
     }
 
@@ -143,43 +143,43 @@ impl Document {
     }
 
     /// Returns all objects in display order: by kind, then by name.
-    pub fn objects(&self) -> Vec<(Place, &Element)> {
-        let mut found = self.unsorted();
+    pub fn objects(&self) -> Vec<(ObjectSection, &Element)> {
+        let mut found = self.unsorted_objects();
         found.sort_by_key(|(place, element)| {
             (
-                rank(*place, element.tag()),
-                name(*place, element).to_owned(),
+                sort_rank(*place, element.tag()),
+                object_name(*place, element).to_owned(),
             )
         });
         found
     }
 
-    fn unsorted(&self) -> Vec<(Place, &Element)> {
+    fn unsorted_objects(&self) -> Vec<(ObjectSection, &Element)> {
         let mut found = Vec::new();
         for section in self.configuration.children() {
-            objects_in(section, &mut found);
+            collect_objects(section, &mut found);
         }
         found
     }
 
     /// Finds an object by name.
-    pub fn find(&self, id: &str) -> Option<(Place, &Element)> {
+    pub fn find(&self, id: &str) -> Option<(ObjectSection, &Element)> {
         self.configuration.children().find_map(|section| {
             if section.is("resources") {
                 let path = self.places.path_to(section, id)?;
-                return Some((Place::Resource, section.at(&path)?));
+                return Some((ObjectSection::Resource, section.at(&path)?));
             }
             if section.is("constraints") {
                 let at = self
                     .places
                     .find(section, id, |child| child.id() == Some(id))?;
                 let found = section.nodes()[at].as_element()?;
-                return Some((Place::of_tag(found.tag())?, found));
+                return Some((ObjectSection::of_tag(found.tag())?, found));
             }
             let mut objects = Vec::new();
-            objects_in(section, &mut objects);
+            collect_objects(section, &mut objects);
             let mut objects = objects.into_iter();
-            objects.find(|(place, element)| name(*place, element) == id)
+            objects.find(|(place, element)| object_name(*place, element) == id)
         })
     }
 
@@ -189,14 +189,14 @@ impl Document {
         Some(print_object(
             place,
             element,
-            &equivalence::referenced(&self.configuration),
+            &equivalence::referenced_ids(&self.configuration),
             &self.nodes(),
         ))
     }
 
     /// Prints the objects that `wanted` accepts as statements.
-    pub fn show(&self, wanted: impl Fn(Place, &Element) -> bool) -> String {
-        let referenced = equivalence::referenced(&self.configuration);
+    pub fn show(&self, wanted: impl Fn(ObjectSection, &Element) -> bool) -> String {
+        let referenced = equivalence::referenced_ids(&self.configuration);
         let nodes = self.nodes();
         let objects = self
             .objects()
@@ -210,23 +210,23 @@ impl Document {
     /// Adds or updates objects, then checks that all their references resolve.
     pub fn put_all(&mut self, objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
         let old = self.configuration.clone();
-        let written = ids_of(&objects);
+        let written = explicit_ids(&objects);
         self.put_each(objects, mode)?;
-        if preserve::keep(&mut self.configuration, &old, &written) {
-            self.look_again();
+        if preserve::restore_unchanged(&mut self.configuration, &old, &written) {
+            self.rebuild_index();
         }
         Ok(())
     }
 
     /// Rebuilds the id set and the position index after a bulk change.
-    fn look_again(&mut self) {
-        self.used = ids::used(&self.configuration);
-        self.places = Places::of(&self.configuration);
+    fn rebuild_index(&mut self) {
+        self.used = ids::defined_ids(&self.configuration);
+        self.places = PositionIndex::build(&self.configuration);
     }
 
     fn put_each(&mut self, mut objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
         self.unmask(&mut objects)?;
-        let references: Vec<(String, Place, Vec<(String, Range<usize>)>)> = objects
+        let references: Vec<(String, ObjectSection, Vec<(String, Range<usize>)>)> = objects
             .iter()
             .map(|object| {
                 (
@@ -236,15 +236,18 @@ impl Document {
                 )
             })
             .collect();
-        self.together = Together::of(&objects);
+        self.together = BatchContext::from_objects(&objects);
         if let Some(constraints) = self.configuration.child("constraints") {
             self.together.bound =
-                redirect_constraints::named(constraints, &self.together.constraints);
+                redirect_constraints::referenced_resources(constraints, &self.together.constraints);
         }
         // Add contained and referenced objects first, regardless of statement order.
         let (collective, plain): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
-            object.place == Place::Resource
-                && object.element.children().any(|child| child.is(MEMBER))
+            object.place == ObjectSection::Resource
+                && object
+                    .element
+                    .children()
+                    .any(|child| child.is(MEMBER_REF_TAG))
         });
         let (groups, clones): (Vec<_>, Vec<_>) = collective
             .into_iter()
@@ -260,21 +263,21 @@ impl Document {
         {
             self.put(object, mode)?;
         }
-        self.together = Together::default();
+        self.together = BatchContext::default();
         let known: BTreeSet<&str> = self
             .objects()
             .iter()
-            .map(|(place, element)| name(*place, element))
+            .map(|(place, element)| object_name(*place, element))
             .collect();
         for (id, place, names) in &references {
             for (name, span) in names {
                 if !known.contains(name.as_str()) {
-                    let what = if *place == Place::Acl {
+                    let what = if *place == ObjectSection::Acl {
                         "role"
                     } else {
                         "resource"
                     };
-                    return Err(dangling(
+                    return Err(dangling_reference_error(
                         &format!("{id}: there is no {what} {name:?}"),
                         name,
                         span,
@@ -290,7 +293,7 @@ impl Document {
     pub fn replace_all(&mut self, mut objects: Vec<Object>) -> Result<(), SyntaxError> {
         self.unmask(&mut objects)?;
         let old = self.clone();
-        let written = ids_of(&objects);
+        let written = explicit_ids(&objects);
         for section in self.configuration.children_mut() {
             section.clear();
         }
@@ -300,21 +303,21 @@ impl Document {
                 && place == object.place
                 && former.is(object.element.tag())
             {
-                ids::adopt(&mut object.element, former);
+                ids::inherit_ids(&mut object.element, former);
                 // A node keeps the id assigned by this cluster, even if the input comes from
                 // another.
-                if place == Place::Node {
+                if place == ObjectSection::Node {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             }
             object
         });
         let lent: Vec<Object> = lent.collect();
-        self.look_again();
+        self.rebuild_index();
         self.put_each(lent, Mode::Define)?;
-        preserve::keep(&mut self.configuration, &old.configuration, &written);
-        preserve::keep_order(&mut self.configuration, &old.configuration);
-        self.look_again();
+        preserve::restore_unchanged(&mut self.configuration, &old.configuration, &written);
+        preserve::restore_order(&mut self.configuration, &old.configuration);
+        self.rebuild_index();
         Ok(())
     }
 
@@ -335,7 +338,7 @@ impl Document {
 
     /// Adds or updates one object.
     pub fn put(&mut self, object: Object, mode: Mode) -> Result<(), SyntaxError> {
-        if let Some(id) = ids::twice(&object.element) {
+        if let Some(id) = ids::find_duplicate_id(&object.element) {
             let what = format!("{}: the id {id:?} is used twice", object.id());
             let mut named = object.references.iter().filter(|(name, _)| name == id);
             let again = named.nth(1).map_or(&object.name_span, |(_, span)| span);
@@ -343,55 +346,56 @@ impl Document {
                 .cure("list each member once, and give each element a unique id"));
         }
         match object.place {
-            Place::Resource => self.put_resource(object, mode),
-            Place::Topology => {
-                let mut element = levels_for_all(&object.element, &self.nodes());
+            ObjectSection::Resource => self.put_resource(object, mode),
+            ObjectSection::Topology => {
+                let mut element = expand_untargeted_levels(&object.element, &self.nodes());
                 if !element.has_children() {
                     self.configuration
                         .retain_children(|section| !section.is("fencing-topology"));
                     return Ok(());
                 }
                 let section = self.configuration.child_or_new("fencing-topology");
-                ids::adopt(&mut element, section);
-                self.named(element, |configuration, _, element| {
+                ids::inherit_ids(&mut element, section);
+                self.with_generated_ids(element, |configuration, _, element| {
                     *configuration.child_or_new("fencing-topology") = element;
                 });
                 Ok(())
             }
-            Place::Property | Place::RscDefaults | Place::OpDefaults => {
+            ObjectSection::Property | ObjectSection::RscDefaults | ObjectSection::OpDefaults => {
                 self.put_options(object, mode);
                 Ok(())
             }
-            Place::Node => {
+            ObjectSection::Node => {
                 self.put_node(object, mode);
                 Ok(())
             }
-            Place::Tag | Place::Constraint | Place::Acl | Place::Alert => {
-                self.put_plain(object, mode)
-            }
+            ObjectSection::Tag
+            | ObjectSection::Constraint
+            | ObjectSection::Acl
+            | ObjectSection::Alert => self.put_plain(object, mode),
         }
     }
 
     /// Generates missing ids in an element and passes it to `store`.
-    fn named(
+    fn with_generated_ids(
         &mut self,
         mut element: Element,
-        store: impl FnOnce(&mut Element, &mut Places, Element),
+        store: impl FnOnce(&mut Element, &mut PositionIndex, Element),
     ) {
         // Reserve the explicit ids first, so that generated ids do not collide with them.
-        self.used.extend(ids::used(&element));
-        ids::fill(&mut element, &mut self.used);
+        self.used.extend(ids::defined_ids(&element));
+        ids::generate_ids(&mut element, &mut self.used);
         store(&mut self.configuration, &mut self.places, element);
     }
 
-    fn forget(&mut self, element: &Element) {
-        for id in ids::used(element) {
+    fn release_ids(&mut self, element: &Element) {
+        for id in ids::defined_ids(element) {
             self.used.remove(&id);
         }
     }
 
     /// Rejects an id that is already in use.
-    fn may_be_new(
+    fn check_id_unused(
         &self,
         object: &Object,
         former: Option<&Element>,
@@ -424,22 +428,22 @@ impl Document {
         // An ACL user and an ACL group may have the same name.
         let same_kind = |child: &Element| {
             child.id() == Some(&id)
-                && (object.place != Place::Acl || child.is(object.element.tag()))
+                && (object.place != ObjectSection::Acl || child.is(object.element.tag()))
         };
         let at = section.and_then(|section| self.places.find(section, &id, same_kind));
         let former = at.and_then(|at| section?.nodes()[at].as_element().cloned());
-        if object.place != Place::Acl || former.is_some() {
-            self.may_be_new(&object, former.as_ref(), mode)?;
+        if object.place != ObjectSection::Acl || former.is_some() {
+            self.check_id_unused(&object, former.as_ref(), mode)?;
         }
         let mut element = object.element;
         if let Some(former) = &former {
-            self.forget(former);
-            ids::adopt(&mut element, former);
+            self.release_ids(former);
+            ids::inherit_ids(&mut element, former);
         }
-        self.named(element, |configuration, places, element| {
+        self.with_generated_ids(element, |configuration, places, element| {
             let section = configuration.child_or_new(tag);
             let at = at.unwrap_or(section.nodes().len());
-            places.stands(tag, &element, at);
+            places.record_position(tag, &element, at);
             put_at(section, at, element);
         });
         Ok(())
@@ -457,14 +461,14 @@ impl Document {
         let mut element = object.element;
         if let Some(former) = former {
             if mode != Mode::Define && !element.children().any(|child| child.is("rule")) {
-                element = merged(&former, &element);
+                element = merge_attribute_sets(&former, &element);
             }
-            self.forget(&former);
-            ids::adopt(&mut element, &former);
+            self.release_ids(&former);
+            ids::inherit_ids(&mut element, &former);
         }
-        self.named(element, |configuration, _, element| {
+        self.with_generated_ids(element, |configuration, _, element| {
             let section = configuration.child_or_new(tag);
-            store(section, element, "id");
+            upsert_element(section, element, "id");
         });
     }
 
@@ -482,14 +486,14 @@ impl Document {
         }
         if let Some(former) = former {
             if mode != Mode::Define {
-                element = merged(&former, &element);
+                element = merge_attribute_sets(&former, &element);
             }
-            self.forget(&former);
-            ids::adopt(&mut element, &former);
+            self.release_ids(&former);
+            ids::inherit_ids(&mut element, &former);
         }
-        self.named(element, |configuration, _, element| {
+        self.with_generated_ids(element, |configuration, _, element| {
             let nodes = configuration.child_or_new("nodes");
-            store(nodes, element, "uname");
+            upsert_element(nodes, element, "uname");
         });
     }
 
@@ -499,7 +503,7 @@ impl Document {
         let resources = self.resources();
         let path = self.places.path_to(resources, &id);
         let former = path.and_then(|path| resources.at(&path)).cloned();
-        self.may_be_new(&object, former.as_ref(), mode)?;
+        self.check_id_unused(&object, former.as_ref(), mode)?;
         let is_template =
             |child: &Element, id: &str| child.is("template") && child.id() == Some(id);
         if let Some(template) = object.element.get("template")
@@ -512,7 +516,7 @@ impl Document {
                 .filter(|child| child.is("template"))
                 .filter_map(Element::id)
                 .collect();
-            return Err(dangling(
+            return Err(dangling_reference_error(
                 &format!("{id}: there is no template {template:?}"),
                 template,
                 &object.name_span,
@@ -523,21 +527,21 @@ impl Document {
         let mut taken = Vec::new();
         for child in element.children_mut() {
             let inner = child.id().unwrap_or_default().to_owned();
-            if child.is(MEMBER) {
+            if child.is(MEMBER_REF_TAG) {
                 let span = object
                     .references
                     .iter()
                     .find(|(name, _)| *name == inner)
                     .map_or(object.name_span.clone(), |(_, span)| span.clone());
-                *child = self.member(resources, &id, &inner, span)?;
+                *child = self.resolve_member(resources, &id, &inner, span)?;
                 taken.push(inner);
             } else if is_resource(child.tag()) {
                 taken.push(inner);
             }
         }
         if let Some(former) = &former {
-            self.forget(former);
-            ids::adopt(&mut element, former);
+            self.release_ids(former);
+            ids::inherit_ids(&mut element, former);
         }
         let left: Vec<Element> = former
             .iter()
@@ -547,23 +551,23 @@ impl Document {
             })
             .cloned()
             .collect();
-        self.used.extend(left.iter().flat_map(ids::used));
+        self.used.extend(left.iter().flat_map(ids::defined_ids));
         if former.is_none() {
-            self.take_constraints(&taken, &id);
+            self.redirect_member_constraints(&taken, &id);
         }
         // Move the members into the object. Removed members become top-level resources.
-        self.take_out(&taken, &id);
+        self.remove_resources(&taken, &id);
         let path = self.places.path_to(self.resources(), &id);
-        self.named(element, |configuration, places, element| {
+        self.with_generated_ids(element, |configuration, places, element| {
             let resources = configuration.child_or_new("resources");
             let path = path.unwrap_or_else(|| vec![resources.nodes().len()]);
-            places.stands("resources", &element, path[0]);
+            places.record_position("resources", &element, path[0]);
             match path[..] {
                 [at] => put_at(resources, at, element),
                 _ => *resources.at_mut(&path).expect("the path was just found") = element,
             }
             for child in left {
-                places.stands("resources", &child, resources.nodes().len());
+                places.record_position("resources", &child, resources.nodes().len());
                 resources.push(child);
             }
         });
@@ -576,7 +580,7 @@ impl Document {
     }
 
     /// Redirects the constraints on a new collective's members to the collective.
-    fn take_constraints(&mut self, taken: &[String], collective: &str) {
+    fn redirect_member_constraints(&mut self, taken: &[String], collective: &str) {
         let Some(constraints) = self.configuration.child_mut("constraints") else {
             return;
         };
@@ -587,23 +591,24 @@ impl Document {
             }
             self.together.bound.insert(collective.to_owned());
             let except = &self.together.constraints;
-            let followed = redirect_constraints::follow(constraints, member, collective, except);
+            let followed =
+                redirect_constraints::redirect_references(constraints, member, collective, except);
             self.followed.extend(followed);
         }
         if constraints.nodes().len() != before {
-            self.places = Places::of(&self.configuration);
+            self.places = PositionIndex::build(&self.configuration);
         }
     }
 
     /// Removes the resources with these ids everywhere except in the object `keep`.
-    fn take_out(&mut self, ids: &[String], keep: &str) {
+    fn remove_resources(&mut self, ids: &[String], keep: &str) {
         for id in ids {
             let path = self.places.path_to(self.resources(), id);
             let resources = self.configuration.child_or_new("resources");
             match path.as_deref() {
                 Some([at]) => {
                     resources.nodes_mut().remove(*at);
-                    self.places.took_out(*at);
+                    self.places.record_removal(*at);
                 }
                 Some([at, ..]) => {
                     let top = resources.nodes_mut()[*at].as_element_mut();
@@ -618,7 +623,7 @@ impl Document {
     }
 
     /// Looks up the resource that is to become a member of a collective.
-    fn member(
+    fn resolve_member(
         &self,
         resources: &Element,
         of: &str,
@@ -629,10 +634,10 @@ impl Document {
             let objects = self.objects();
             let known: BTreeSet<&str> = objects
                 .iter()
-                .filter(|(place, _)| *place == Place::Resource)
+                .filter(|(place, _)| *place == ObjectSection::Resource)
                 .filter_map(|(_, element)| element.id())
                 .collect();
-            return Err(dangling(
+            return Err(dangling_reference_error(
                 &format!("{of}: there is no resource {id:?}"),
                 id,
                 &span,
@@ -643,7 +648,7 @@ impl Document {
             .at(&path[..path.len() - 1])
             .expect("a prefix of a path");
         let holder = parent.id().unwrap_or_default();
-        if path.len() > 1 && holder != of && !self.together.lets_go(holder, id) {
+        if path.len() > 1 && holder != of && !self.together.removes_member(holder, id) {
             let parent = holder;
             return Err(
                 SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}")).cure(
@@ -663,32 +668,34 @@ impl Document {
 }
 
 /// Returns the explicit ids in the input, before any are generated.
-fn ids_of(objects: &[Object]) -> BTreeSet<String> {
-    let used = objects.iter().map(|object| ids::used(&object.element));
+fn explicit_ids(objects: &[Object]) -> BTreeSet<String> {
+    let used = objects
+        .iter()
+        .map(|object| ids::defined_ids(&object.element));
     used.flatten().collect()
 }
 
 /// The objects of one section of a configuration.
-fn objects_in<'a>(section: &'a Element, found: &mut Vec<(Place, &'a Element)>) {
+fn collect_objects<'a>(section: &'a Element, found: &mut Vec<(ObjectSection, &'a Element)>) {
     match section.tag() {
-        "resources" => resources(section, found),
+        "resources" => collect_resources(section, found),
         "fencing-topology" => {
             if section.has_children() {
-                found.push((Place::Topology, section));
+                found.push((ObjectSection::Topology, section));
             }
         }
         "rsc_defaults" | "op_defaults" => {
             let place = if section.is("op_defaults") {
-                Place::OpDefaults
+                ObjectSection::OpDefaults
             } else {
-                Place::RscDefaults
+                ObjectSection::RscDefaults
             };
             found.extend(section.children().map(|set| (place, set)));
         }
         _ => found.extend(
             section
                 .children()
-                .filter_map(|child| Some((Place::of_tag(child.tag())?, child))),
+                .filter_map(|child| Some((ObjectSection::of_tag(child.tag())?, child))),
         ),
     }
 }
@@ -702,7 +709,12 @@ fn put_at(section: &mut Element, at: usize, element: Element) {
 }
 
 /// Builds the error for a dangling reference, suggesting a similar name if there is one.
-fn dangling(message: &str, name: &str, span: &Range<usize>, known: &BTreeSet<&str>) -> SyntaxError {
+fn dangling_reference_error(
+    message: &str,
+    name: &str,
+    span: &Range<usize>,
+    known: &BTreeSet<&str>,
+) -> SyntaxError {
     let error = SyntaxError::at(span.clone(), message);
     match super::error::meant(name, known.iter().copied()) {
         Some(meant) => error.cure(format!("did you mean {meant:?}?")),
@@ -710,35 +722,35 @@ fn dangling(message: &str, name: &str, span: &Range<usize>, known: &BTreeSet<&st
     }
 }
 
-pub(super) fn name(place: Place, element: &Element) -> &str {
+pub(super) fn object_name(place: ObjectSection, element: &Element) -> &str {
     match place {
-        Place::Node => element.get("uname").unwrap_or_default(),
-        Place::Topology => "fencing_topology",
+        ObjectSection::Node => element.get("uname").unwrap_or_default(),
+        ObjectSection::Topology => "fencing_topology",
         _ => element.id().unwrap_or_default(),
     }
 }
 
-fn rank(place: Place, tag: &str) -> usize {
+fn sort_rank(place: ObjectSection, tag: &str) -> usize {
     match (place, tag) {
-        (Place::Node, _) => 0,
+        (ObjectSection::Node, _) => 0,
         (_, "template") => 1,
         (_, "primitive") => 2,
         (_, "bundle") => 3,
         (_, "group") => 4,
         (_, "master") => 5,
         (_, "clone") => 6,
-        (Place::Resource | Place::Tag, _) => 7,
+        (ObjectSection::Resource | ObjectSection::Tag, _) => 7,
         (_, "rsc_colocation") => 8,
         (_, "rsc_location") => 9,
         (_, "rsc_order") => 10,
-        (Place::Topology, _) => 11,
-        (Place::Constraint, _) => 12,
-        (Place::Property, _) => 13,
-        (Place::RscDefaults, _) => 14,
-        (Place::OpDefaults, _) => 15,
+        (ObjectSection::Topology, _) => 11,
+        (ObjectSection::Constraint, _) => 12,
+        (ObjectSection::Property, _) => 13,
+        (ObjectSection::RscDefaults, _) => 14,
+        (ObjectSection::OpDefaults, _) => 15,
         (_, "acl_role") => 16,
         (_, "acl_group") => 17,
-        (Place::Acl, _) => 18,
-        (Place::Alert, _) => 19,
+        (ObjectSection::Acl, _) => 18,
+        (ObjectSection::Alert, _) => 19,
     }
 }

@@ -8,26 +8,29 @@ use crate::xml::Element;
 
 use super::{
     document::Document,
-    parse::{MEMBER, Place},
+    parse::{MEMBER_REF_TAG, ObjectSection},
 };
 
 /// Whether two elements are semantically equal.
-pub(crate) fn same(a: &Element, b: &Element, referenced: &BTreeSet<String>) -> bool {
-    plain(a, referenced, true) == plain(b, referenced, true)
+pub(crate) fn is_equivalent(a: &Element, b: &Element, referenced: &BTreeSet<String>) -> bool {
+    canonical_form(a, referenced, true) == canonical_form(b, referenced, true)
 }
 
 /// Returns the canonical form of a child element.
-pub(super) fn meaning(element: &Element, referenced: &BTreeSet<String>) -> String {
-    plain(element, referenced, false)
+pub(super) fn canonical_child(element: &Element, referenced: &BTreeSet<String>) -> String {
+    canonical_form(element, referenced, false)
 }
 
 /// Lists the objects that differ between two configurations, one entry each. Object order is
 /// ignored.
 pub fn differences(old: &Element, new: &Element) -> Vec<String> {
-    let mut named = referenced(old);
-    named.extend(referenced(new));
-    let (old, new) = (texts(old, &named), texts(new, &named));
-    let names: BTreeSet<&(Place, String)> = old.keys().chain(new.keys()).collect();
+    let mut named = referenced_ids(old);
+    named.extend(referenced_ids(new));
+    let (old, new) = (
+        canonical_objects(old, &named),
+        canonical_objects(new, &named),
+    );
+    let names: BTreeSet<&(ObjectSection, String)> = old.keys().chain(new.keys()).collect();
     let mut found = Vec::new();
     for name in names {
         match (old.get(name), new.get(name)) {
@@ -43,41 +46,44 @@ pub fn differences(old: &Element, new: &Element) -> Vec<String> {
 }
 
 /// Returns the canonical form of every object. Empty option sets are omitted.
-fn texts(configuration: &Element, named: &BTreeSet<String>) -> BTreeMap<(Place, String), String> {
+fn canonical_objects(
+    configuration: &Element,
+    named: &BTreeSet<String>,
+) -> BTreeMap<(ObjectSection, String), String> {
     let document = Document::new(configuration.clone());
     let mut found = BTreeMap::new();
     for (place, element) in document.objects() {
         let options = matches!(
             place,
-            Place::Property | Place::RscDefaults | Place::OpDefaults
+            ObjectSection::Property | ObjectSection::RscDefaults | ObjectSection::OpDefaults
         );
         if options && !element.has_children() {
             continue;
         }
         let mut element = element.clone();
-        if place == Place::Node
+        if place == ObjectSection::Node
             && element
                 .get("type")
                 .is_some_and(|kind| matches!(kind, "normal" | "member"))
         {
             element.unset("type");
         }
-        let name = super::document::name(place, &element).to_owned();
+        let name = super::document::object_name(place, &element).to_owned();
         found.insert(
             (place, format!("{} {name}", element.tag())),
-            plain(&element, named, true),
+            canonical_form(&element, named, true),
         );
     }
     found
 }
 
 /// Returns an element's canonical form, which is equal for semantically equal elements.
-fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String {
+fn canonical_form(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String {
     let tag = element.tag();
     let mut attributes: Vec<(&str, &str)> = element
         .attrs()
         .filter(|(name, value)| match *name {
-            "id" => top || keeps_id(tag) || referenced.contains(*value),
+            "id" => top || is_id_significant(tag) || referenced.contains(*value),
             "boolean-op" => *value != "and",
             // String comparison is the default, except for ordering comparisons.
             "type" if tag == "expression" => {
@@ -100,12 +106,12 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
         let Some(child) = node.as_element() else {
             continue;
         };
-        if child.is(MEMBER) || super::document::is_resource(child.tag()) {
+        if child.is(MEMBER_REF_TAG) || super::document::is_resource(child.tag()) {
             // Members are separate objects.
-            let member = format!("<{MEMBER} {:?}>", child.id());
-            parts.entry(MEMBER).or_default().push_str(&member);
-        } else if says_something(child, referenced) {
-            let text = plain(child, referenced, false);
+            let member = format!("<{MEMBER_REF_TAG} {:?}>", child.id());
+            parts.entry(MEMBER_REF_TAG).or_default().push_str(&member);
+        } else if is_significant(child, referenced) {
+            let text = canonical_form(child, referenced, false);
             parts.entry(child.tag()).or_default().push_str(&text);
         }
     }
@@ -115,7 +121,7 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
 }
 
 /// Whether an element is significant. An empty, unreferenced set is not.
-fn says_something(element: &Element, referenced: &BTreeSet<String>) -> bool {
+fn is_significant(element: &Element, referenced: &BTreeSet<String>) -> bool {
     let list = matches!(
         element.tag(),
         "instance_attributes" | "meta_attributes" | "utilization" | "operations"
@@ -126,15 +132,15 @@ fn says_something(element: &Element, referenced: &BTreeSet<String>) -> bool {
         || element.id().is_some_and(|id| referenced.contains(id))
 }
 
-fn keeps_id(tag: &str) -> bool {
+fn is_id_significant(tag: &str) -> bool {
     matches!(
         tag,
-        MEMBER | "resource_ref" | "obj_ref" | "role" | "port-mapping" | "storage-mapping"
+        MEMBER_REF_TAG | "resource_ref" | "obj_ref" | "role" | "port-mapping" | "storage-mapping"
     )
 }
 
 /// Returns the ids referenced by an `id-ref`.
-pub(crate) fn referenced(root: &Element) -> BTreeSet<String> {
+pub(crate) fn referenced_ids(root: &Element) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = vec![root];
     while let Some(element) = open.pop() {

@@ -5,34 +5,39 @@ use std::collections::BTreeSet;
 
 use crate::xml::{Element, id_of};
 
-use super::parse::MEMBER;
+use super::parse::MEMBER_REF_TAG;
 
 /// Whether the element's id is a reference or, for a node, belongs to a separate namespace.
-fn refers(tag: &str) -> bool {
-    matches!(tag, MEMBER | "resource_ref" | "obj_ref" | "role" | "node")
+fn id_is_reference(tag: &str) -> bool {
+    matches!(
+        tag,
+        MEMBER_REF_TAG | "resource_ref" | "obj_ref" | "role" | "node"
+    )
 }
 
 /// Returns all ids defined in an element's subtree.
-pub(crate) fn used(element: &Element) -> BTreeSet<String> {
-    let own = element.descendants().filter(|part| !refers(part.tag()));
+pub(crate) fn defined_ids(element: &Element) -> BTreeSet<String> {
+    let own = element
+        .descendants()
+        .filter(|part| !id_is_reference(part.tag()));
     own.filter_map(Element::id).map(str::to_owned).collect()
 }
 
 /// Returns an id that occurs twice among an object's elements and member references.
-pub(crate) fn twice(object: &Element) -> Option<&str> {
+pub(crate) fn find_duplicate_id(object: &Element) -> Option<&str> {
     let mut found = BTreeSet::new();
     object
         .descendants()
-        .filter(|part| part.is(MEMBER) || !refers(part.tag()))
+        .filter(|part| part.is(MEMBER_REF_TAG) || !id_is_reference(part.tag()))
         .filter_map(Element::id)
         .find(|id| !found.insert(*id))
 }
 
 /// Generates ids for the object's elements that have none.
-pub(crate) fn fill(object: &mut Element, used: &mut BTreeSet<String>) {
+pub(crate) fn generate_ids(object: &mut Element, used: &mut BTreeSet<String>) {
     if object.is("fencing-topology") {
         for level in object.children_mut().filter(|level| !level.has("id")) {
-            let id = free("fencing".to_owned(), used);
+            let id = reserve_id("fencing".to_owned(), used);
             level.set("id", &id);
         }
         return;
@@ -42,19 +47,23 @@ pub(crate) fn fill(object: &mut Element, used: &mut BTreeSet<String>) {
         _ => object.id(),
     };
     let id = id.unwrap_or_default().to_owned();
-    parts(object, &id, &id, used);
+    generate_child_ids(object, &id, &id, used);
 }
 
 /// Generates ids for the children of `parent`, which has the id `id` and belongs to the object
 /// `of`.
-fn parts(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) {
+fn generate_child_ids(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) {
     let mut recipients = 0;
     for (index, child) in parent.children_mut().enumerate() {
         let tag = child.tag().to_owned();
         if tag == "recipient" {
             recipients += 1;
         }
-        if matches!(tag.as_str(), MEMBER | "resource_ref" | "obj_ref" | "role") || nested(&tag) {
+        if matches!(
+            tag.as_str(),
+            MEMBER_REF_TAG | "resource_ref" | "obj_ref" | "role"
+        ) || is_resource_tag(&tag)
+        {
             continue;
         }
         if child.has("id-ref") {
@@ -65,11 +74,11 @@ fn parts(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) 
             || matches!(tag.as_str(), "network" | "storage")
         {
             let inner = child.id().map_or_else(|| id.to_owned(), str::to_owned);
-            parts(child, &inner, of, used);
+            generate_child_ids(child, &inner, of, used);
             continue;
         }
         if let Some(own) = child.id().map(str::to_owned) {
-            parts(child, &own, of, used);
+            generate_child_ids(child, &own, of, used);
             continue;
         }
         let wanted = match tag.as_str() {
@@ -94,22 +103,22 @@ fn parts(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) 
             | "port-mapping"
             | "storage-mapping" => format!("{id}-{tag}"),
             _ => {
-                parts(child, id, of, used);
+                generate_child_ids(child, id, of, used);
                 continue;
             }
         };
-        let own = free(wanted, used);
+        let own = reserve_id(wanted, used);
         child.set("id", &own);
-        parts(child, &own, of, used);
+        generate_child_ids(child, &own, of, used);
     }
 }
 
-fn nested(tag: &str) -> bool {
+fn is_resource_tag(tag: &str) -> bool {
     matches!(tag, "primitive" | "group" | "clone" | "master" | "template")
 }
 
 /// Reserves the wanted id, adding a numeric suffix if it is taken.
-fn free(wanted: String, used: &mut BTreeSet<String>) -> String {
+fn reserve_id(wanted: String, used: &mut BTreeSet<String>) -> String {
     let wanted = id_of(&wanted);
     let mut id = wanted.clone();
     let mut number = 0;
@@ -121,17 +130,19 @@ fn free(wanted: String, used: &mut BTreeSet<String>) -> String {
 }
 
 /// Copies ids from the previous version of an object to the corresponding new elements.
-pub(crate) fn adopt(new: &mut Element, old: &Element) {
+pub(crate) fn inherit_ids(new: &mut Element, old: &Element) {
     let mut taken = BTreeSet::new();
     for child in new.children_mut() {
         let counterpart = old
             .children()
             .enumerate()
-            .find(|(at, former)| !taken.contains(at) && stands_for(child, former))
+            .find(|(at, former)| !taken.contains(at) && corresponds_to(child, former))
             .or_else(|| {
                 let mut same = old.children().enumerate();
                 same.find(|(at, former)| {
-                    !taken.contains(at) && former.is(child.tag()) && by_position(child.tag())
+                    !taken.contains(at)
+                        && former.is(child.tag())
+                        && is_matched_by_position(child.tag())
                 })
             });
         let Some((at, former)) = counterpart else {
@@ -144,16 +155,18 @@ pub(crate) fn adopt(new: &mut Element, old: &Element) {
         {
             child.set("id", id);
         }
-        adopt(child, former);
+        inherit_ids(child, former);
     }
 }
 
 /// Whether elements with this tag have no name and are matched by position.
-fn by_position(tag: &str) -> bool {
-    !matches!(tag, "nvpair" | "op" | "fencing-level") && !nested(tag) && tag != MEMBER
+fn is_matched_by_position(tag: &str) -> bool {
+    !matches!(tag, "nvpair" | "op" | "fencing-level")
+        && !is_resource_tag(tag)
+        && tag != MEMBER_REF_TAG
 }
 
-fn stands_for(new: &Element, old: &Element) -> bool {
+fn corresponds_to(new: &Element, old: &Element) -> bool {
     let same = |name: &str| new.get(name) == old.get(name);
     if !new.is(old.tag()) {
         return false;

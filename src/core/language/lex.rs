@@ -11,7 +11,7 @@ use crate::xml::forbidden;
 
 /// One token of a statement.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Word {
+pub struct StatementToken {
     /// The text, without quotes.
     pub text: String,
     /// Byte range in the source.
@@ -22,10 +22,10 @@ pub struct Word {
     equals: Option<usize>,
 }
 
-impl Word {
+impl StatementToken {
     /// Creates a word without a source location.
     pub fn bare(text: &str) -> Self {
-        Word {
+        StatementToken {
             text: text.to_owned(),
             span: 0..0,
             quoted: false,
@@ -45,7 +45,7 @@ impl Word {
     }
 
     /// Returns a substring of an unquoted word as a new word.
-    pub(crate) fn part(&self, from: usize, to: usize) -> Word {
+    pub(crate) fn substring(&self, from: usize, to: usize) -> StatementToken {
         let text = self.text[from..to].to_owned();
         let equals = text.find('=');
         let span = if self.quoted {
@@ -53,7 +53,7 @@ impl Word {
         } else {
             self.span.start + from..self.span.start + to
         };
-        Word {
+        StatementToken {
             text,
             span,
             quoted: self.quoted,
@@ -66,7 +66,7 @@ impl Word {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statement {
     /// The tokens.
-    pub words: Vec<Word>,
+    pub words: Vec<StatementToken>,
     /// Comment lines directly above it, without the `#`.
     pub comments: Vec<String>,
     /// The raw text after the first word, with continuation lines joined and quotes intact. Used by
@@ -85,7 +85,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
         );
         return Err(SyntaxError::at(at..at + c.len_utf8(), message).cure("remove it"));
     }
-    if let Some((at, c)) = source.char_indices().find(|(_, c)| !fits_in_xml(*c)) {
+    if let Some((at, c)) = source.char_indices().find(|(_, c)| !is_xml_char(*c)) {
         let text = format!(
             "the character {} can't be part of a CIB",
             c.escape_unicode()
@@ -96,7 +96,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     let mut comments = Vec::new();
     let mut at = 0;
     while at < source.len() {
-        let end = logical_end(source, at);
+        let end = logical_line_end(source, at);
         let line = &source[at..end];
         let trimmed = line.trim();
         if trimmed.is_empty() {
@@ -107,9 +107,9 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
         } else if let Some(comment) = trimmed.strip_prefix('#') {
             comments.push(comment.trim().to_owned());
         } else {
-            let words = words(source, at..end)?;
+            let words = tokenize(source, at..end)?;
             if let Some(first) = words.first() {
-                let rest = joined(&source[first.span.end..end]);
+                let rest = join_continuation_lines(&source[first.span.end..end]);
                 let last = words.last().map_or(end, |word| word.span.end);
                 found.push(Statement {
                     rest,
@@ -125,7 +125,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
 }
 
 /// Returns the end of the logical line that starts at `from`. A comment line is never continued.
-fn logical_end(source: &str, from: usize) -> usize {
+fn logical_line_end(source: &str, from: usize) -> usize {
     let mut at = from;
     let comment = source[from..]
         .trim_start_matches([' ', '\t'])
@@ -141,7 +141,7 @@ fn logical_end(source: &str, from: usize) -> usize {
 }
 
 /// Joins continuation lines, removing the trailing backslashes.
-fn joined(text: &str) -> String {
+fn join_continuation_lines(text: &str) -> String {
     let lines: Vec<&str> = text
         .lines()
         .map(|line| match line.trim_end().strip_suffix('\\') {
@@ -152,17 +152,17 @@ fn joined(text: &str) -> String {
     lines.join("\n").trim().to_owned()
 }
 
-fn words(source: &str, range: Range<usize>) -> Result<Vec<Word>, SyntaxError> {
+fn tokenize(source: &str, range: Range<usize>) -> Result<Vec<StatementToken>, SyntaxError> {
     let raw = source[range.clone()].trim_start().starts_with("xml");
-    let mut found: Vec<Word> = Vec::new();
-    let mut open: Option<Word> = None;
+    let mut found: Vec<StatementToken> = Vec::new();
+    let mut open: Option<StatementToken> = None;
     let mut quote: Option<(char, usize)> = None;
     let mut chars = source[range.clone()]
         .char_indices()
         .map(|(i, c)| (range.start + i, c))
         .peekable();
     while let Some((at, c)) = chars.next() {
-        if c == '\\' && continues(source, at + 1, range.end) {
+        if c == '\\' && is_line_continuation(source, at + 1, range.end) {
             while chars.next_if(|(_, c)| *c != '\n').is_some() {}
             chars.next();
             if quote.is_none() {
@@ -193,7 +193,7 @@ fn words(source: &str, range: Range<usize>) -> Result<Vec<Word>, SyntaxError> {
             }
             continue;
         }
-        let word = open.get_or_insert_with(|| Word {
+        let word = open.get_or_insert_with(|| StatementToken {
             text: String::new(),
             span: at..at,
             quoted: false,
@@ -224,12 +224,12 @@ fn words(source: &str, range: Range<usize>) -> Result<Vec<Word>, SyntaxError> {
 }
 
 /// Whether the character matches the XML 1.0 `Char` production.
-fn fits_in_xml(c: char) -> bool {
+fn is_xml_char(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='\u{FFFD}' | '\u{10000}'..)
 }
 
 /// Whether a backslash before `at` ends its line.
-fn continues(source: &str, at: usize, end: usize) -> bool {
+fn is_line_continuation(source: &str, at: usize, end: usize) -> bool {
     let rest = &source[at..end.max(at)];
     let blank = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();
     at + blank >= end || source.as_bytes()[at + blank] == b'\n'

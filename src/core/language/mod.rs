@@ -14,15 +14,25 @@ mod parse;
 mod print;
 pub mod secret;
 
-pub use document::{Document, Followed, Mode};
+pub use document::{Document, Mode, RedirectedConstraint};
 pub use equivalence::differences;
 pub use error::{SyntaxError, meant};
-pub use lex::{Statement, Word, statements};
+pub use lex::{Statement, StatementToken, statements};
 pub use parse::{
-    KEYWORDS, Object, Place, SECTIONS, is_id, parse_all, parse_statement, split_score,
+    KEYWORDS, Object, ObjectSection, SECTIONS, is_id, parse_all, parse_statement, split_score,
 };
 pub use print::{print_object, value_text};
-pub use secret::{Secrets, WORDS as SECRET_WORDS};
+pub use secret::{SecretMasker, WORDS as SECRET_WORDS};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ObjectSection as Place;
+#[doc(hidden)]
+pub use self::RedirectedConstraint as Followed;
+#[doc(hidden)]
+pub use self::SecretMasker as Secrets;
+#[doc(hidden)]
+pub use self::StatementToken as Word;
 
 #[cfg(test)]
 mod tests;

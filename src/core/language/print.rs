@@ -8,45 +8,45 @@ use std::collections::BTreeSet;
 use crate::xml::{Element, write};
 
 use super::{
-    equivalence::same,
+    equivalence::is_equivalent,
     ids,
-    parse::{MEMBER, Place, parse_all},
+    parse::{MEMBER_REF_TAG, ObjectSection, parse_all},
 };
 use parts::{
-    agent_text, attributes, expression, is_member, own_id, pair, resources, role, rules_first,
-    sets_text,
+    append_attributes, append_resources, format_acl_role, format_agent, format_expression,
+    format_leading_id, format_pair, format_resource_sets, is_member, rules_first,
 };
 
-const BREAK: &str = " \\\n\t";
+const LINE_CONTINUATION: &str = " \\\n\t";
 
 /// Prints one object. Ids of child elements appear only if they are referenced.
 pub fn print_object(
-    place: Place,
+    place: ObjectSection,
     element: &Element,
     referenced: &BTreeSet<String>,
     nodes: &[String],
 ) -> String {
     let printer = Printer { referenced, nodes };
     let text = match place {
-        Place::OpDefaults => printer.options("op_defaults", element),
+        ObjectSection::OpDefaults => printer.options("op_defaults", element),
         _ => printer.object(element),
     };
-    let comments = comments(element);
+    let comments = format_comments(element);
     let faithful = text
         .as_ref()
-        .is_some_and(|text| reads_back(&format!("{comments}{text}"), element, referenced, nodes));
+        .is_some_and(|text| round_trips(&format!("{comments}{text}"), element, referenced, nodes));
     match text {
         Some(text) if faithful => format!("{comments}{text}"),
         _ => match place {
-            Place::RscDefaults | Place::OpDefaults => {
-                xml(&Element::new(place.section()).with_child(element.clone()))
+            ObjectSection::RscDefaults | ObjectSection::OpDefaults => {
+                format_raw_xml(&Element::new(place.section()).with_child(element.clone()))
             }
-            _ => xml(element),
+            _ => format_raw_xml(element),
         },
     }
 }
 
-fn comments(element: &Element) -> String {
+fn format_comments(element: &Element) -> String {
     let comments = element.nodes().iter().filter_map(|node| node.as_comment());
     comments
         .map(|text| match text.trim() {
@@ -61,7 +61,7 @@ fn comments(element: &Element) -> String {
 }
 
 /// Whether the text parses back to an equivalent element.
-fn reads_back(
+fn round_trips(
     text: &str,
     element: &Element,
     referenced: &BTreeSet<String>,
@@ -74,22 +74,22 @@ fn reads_back(
         return false;
     };
     if element.is("fencing-topology") {
-        object.element = super::document::levels_for_all(&object.element, nodes);
+        object.element = super::document::expand_untargeted_levels(&object.element, nodes);
     }
-    ids::fill(&mut object.element, &mut BTreeSet::new());
+    ids::generate_ids(&mut object.element, &mut BTreeSet::new());
     let mut read = object.element;
     if element.is("node") && !read.has("id") && element.id() == element.get("uname") {
         read.set("id", element.id().unwrap_or_default());
     }
-    let mut element = comments_first(element);
+    let mut element = move_comments_first(element);
     if element.get("type") == Some("normal") && element.is("node") {
         element.unset("type");
     }
-    same(&read, &element, referenced)
+    is_equivalent(&read, &element, referenced)
 }
 
 /// Moves comments to the front, as printing and parsing an object does.
-fn comments_first(element: &Element) -> Element {
+fn move_comments_first(element: &Element) -> Element {
     let mut element = element.clone();
     if element
         .nodes()
@@ -105,13 +105,13 @@ fn comments_first(element: &Element) -> Element {
 
 /// Prints an `xml` statement. Members of a collective become references, because they are shown
 /// separately.
-fn xml(element: &Element) -> String {
+fn format_raw_xml(element: &Element) -> String {
     let mut element = element.clone();
     for child in element
         .children_mut()
         .filter(|child| super::document::is_resource(child.tag()))
     {
-        *child = Element::new(MEMBER).with("id", child.id().unwrap_or_default());
+        *child = Element::new(MEMBER_REF_TAG).with("id", child.id().unwrap_or_default());
     }
     let text = write::pretty(&element);
     let lines: Vec<&str> = text.trim_end().lines().collect();
@@ -124,11 +124,11 @@ pub fn value_text(value: &str) -> String {
     if !value.is_empty() && value.chars().all(plain) {
         value.to_owned()
     } else {
-        quoted(value)
+        quote_value(value)
     }
 }
 
-fn quoted(value: &str) -> String {
+fn quote_value(value: &str) -> String {
     let mut out = String::from("\"");
     let mut chars = value.chars().peekable();
     while let Some(c) = chars.next() {
@@ -142,13 +142,17 @@ fn quoted(value: &str) -> String {
 }
 
 /// Formats a word for a context, such as a rule, where only whitespace separates words.
-fn word(text: &str) -> String {
+fn format_token(text: &str) -> String {
     let needs = text.is_empty()
         || text.contains(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\'));
-    if needs { quoted(text) } else { text.to_owned() }
+    if needs {
+        quote_value(text)
+    } else {
+        text.to_owned()
+    }
 }
 
-fn score_text(score: &str) -> String {
+fn format_score(score: &str) -> String {
     score.replace("INFINITY", "inf")
 }
 
@@ -177,10 +181,15 @@ impl Printer<'_> {
             "cluster_property_set" => self.options("property", element)?,
             "meta_attributes" => self.options("rsc_defaults", element)?,
             "fencing-topology" => self.topology(element)?,
-            "acl_role" => role(element)?,
+            "acl_role" => format_acl_role(element)?,
             "acl_target" | "acl_group" => {
                 let roles: Vec<&str> = element.children().filter_map(Element::id).collect();
-                format!("{} {}{BREAK}{}", element.tag(), word(id?), roles.join(" "))
+                format!(
+                    "{} {}{LINE_CONTINUATION}{}",
+                    element.tag(),
+                    format_token(id?),
+                    roles.join(" ")
+                )
             }
             "alert" => self.alert(element)?,
             _ => return None,
@@ -192,12 +201,15 @@ impl Printer<'_> {
         let kind = element.get("type").filter(|kind| *kind != "normal");
         let mut out = String::from("node ");
         if let Some(id) = element.id().filter(|id| *id != name) {
-            out.push_str(&own_id(id));
+            out.push_str(&format_leading_id(id));
         }
         out.push_str(name);
         out.push_str(&kind.map(|kind| format!(":{kind}")).unwrap_or_default());
         if let Some(text) = element.get("description") {
-            out.push_str(&format!("{BREAK}description={}", value_text(text)));
+            out.push_str(&format!(
+                "{LINE_CONTINUATION}description={}",
+                value_text(text)
+            ));
         }
         let odd = !super::parse::is_id(name);
         for child in element.children() {
@@ -213,10 +225,10 @@ impl Printer<'_> {
     fn primitive(&self, element: &Element, keyword: &str) -> Option<String> {
         let agent = match element.get("template") {
             Some(template) => format!("@{template}"),
-            None => agent_text(element)?,
+            None => format_agent(element)?,
         };
         let mut out = format!("{keyword} {} {agent}", element.id()?);
-        self.parts(element, &mut out, "params")?;
+        self.sets_and_operations(element, &mut out, "params")?;
         Some(out)
     }
 
@@ -231,14 +243,17 @@ impl Printer<'_> {
             out.push(' ');
             out.push_str(member.id()?);
         }
-        self.parts(element, &mut out, "params")?;
+        self.sets_and_operations(element, &mut out, "params")?;
         Some(out)
     }
 
     /// Description, attribute sets and operations, one per line.
-    fn parts(&self, element: &Element, out: &mut String, params: &str) -> Option<()> {
+    fn sets_and_operations(&self, element: &Element, out: &mut String, params: &str) -> Option<()> {
         if let Some(text) = element.get("description") {
-            out.push_str(&format!("{BREAK}description={}", value_text(text)));
+            out.push_str(&format!(
+                "{LINE_CONTINUATION}description={}",
+                value_text(text)
+            ));
         }
         for child in element.children() {
             match child.tag() {
@@ -255,12 +270,14 @@ impl Printer<'_> {
 
     fn operations(&self, element: &Element, out: &mut String) -> Option<()> {
         if let Some(reference) = element.get("id-ref") {
-            out.push_str(&format!("{BREAK}operations $id-ref={reference}"));
+            out.push_str(&format!(
+                "{LINE_CONTINUATION}operations $id-ref={reference}"
+            ));
         } else if let Some(id) = element.id() {
-            out.push_str(&format!("{BREAK}operations $id={id}"));
+            out.push_str(&format!("{LINE_CONTINUATION}operations $id={id}"));
         }
         for op in element.children() {
-            out.push_str(&format!("{BREAK}op {}", op.get("name")?));
+            out.push_str(&format!("{LINE_CONTINUATION}op {}", op.get("name")?));
             if let Some(id) = op.id().filter(|id| self.referenced.contains(*id)) {
                 out.push_str(&format!(" $id={id}"));
             }
@@ -289,7 +306,7 @@ impl Printer<'_> {
     /// Prints a set, always with its id if `shown` is true. crmsh derives ids from names, even from
     /// a node name that is not a valid id.
     fn set_with(&self, set: &Element, keyword: &str, shown: bool, out: &mut String) -> Option<()> {
-        out.push_str(&format!("{BREAK}{keyword}"));
+        out.push_str(&format!("{LINE_CONTINUATION}{keyword}"));
         if let Some(reference) = set.get("id-ref") {
             out.push_str(&format!(" $id-ref={reference}"));
             return Some(());
@@ -299,7 +316,7 @@ impl Printer<'_> {
             out.push_str(&format!(" $id={}", value_text(id)));
         }
         if let Some(score) = set.get("score") {
-            out.push_str(&format!(" {}:", score_text(score)));
+            out.push_str(&format!(" {}:", format_score(score)));
         }
         for child in rules_first(set) {
             out.push(' ');
@@ -314,7 +331,7 @@ impl Printer<'_> {
 
     /// Prints a pair, with its id if another pair references it.
     fn pair(&self, element: &Element) -> Option<String> {
-        let text = pair(element)?;
+        let text = format_pair(element)?;
         match element.id().filter(|id| self.referenced.contains(*id)) {
             Some(id) => Some(format!("${id}:{text}")),
             None => Some(text),
@@ -327,9 +344,9 @@ impl Printer<'_> {
         if set.has("score") {
             return None;
         }
-        let mut out = format!("{keyword} {}", own_id(set.id()?).trim_end());
+        let mut out = format!("{keyword} {}", format_leading_id(set.id()?).trim_end());
         for child in rules_first(set) {
-            out.push_str(BREAK);
+            out.push_str(LINE_CONTINUATION);
             out.push_str(&match child.tag() {
                 "rule" => self.rule(child)?,
                 "nvpair" => self.pair(child)?,
@@ -353,11 +370,11 @@ impl Printer<'_> {
         }
         match (rule.get("score"), rule.get("score-attribute")) {
             (Some("INFINITY"), None) => {}
-            (Some(score), None) => out.push_str(&format!("{}: ", score_text(score))),
+            (Some(score), None) => out.push_str(&format!("{}: ", format_score(score))),
             (None, Some(attribute)) => out.push_str(&format!("{attribute}: ")),
             _ => return None,
         }
-        let expressions: Option<Vec<String>> = rule.children().map(expression).collect();
+        let expressions: Option<Vec<String>> = rule.children().map(format_expression).collect();
         let operator = rule.get("boolean-op").unwrap_or("and");
         out.push_str(&expressions?.join(&format!(" {operator} ")));
         Some(out)
@@ -373,7 +390,9 @@ impl Printer<'_> {
         ) {
             (Some(rsc), None, true) => out.push_str(rsc),
             (None, Some(pattern), true) => out.push_str(&format!("/{pattern}/")),
-            (None, None, false) => out.push_str(&format!("{{ {} }}", sets_text(&sets, "role")?)),
+            (None, None, false) => {
+                out.push_str(&format!("{{ {} }}", format_resource_sets(&sets, "role")?))
+            }
             _ => return None,
         }
         for name in ["role", "resource-discovery"] {
@@ -382,10 +401,10 @@ impl Printer<'_> {
             }
         }
         if let (Some(score), Some(node)) = (element.get("score"), element.get("node")) {
-            out.push_str(&format!(" {}: {}", score_text(score), word(node)));
+            out.push_str(&format!(" {}: {}", format_score(score), format_token(node)));
         }
         for rule in element.children_named("rule") {
-            out.push_str(BREAK);
+            out.push_str(LINE_CONTINUATION);
             out.push_str(&self.rule(rule)?);
         }
         Some(out)
@@ -395,10 +414,10 @@ impl Printer<'_> {
         let mut out = format!(
             "colocation {} {}:",
             element.id()?,
-            score_text(element.get("score")?)
+            format_score(element.get("score")?)
         );
         let two = [("rsc", "rsc-role"), ("with-rsc", "with-rsc-role")];
-        resources(element, &two, "role", &mut out)?;
+        append_resources(element, &two, "role", &mut out)?;
         if let Some(attribute) = element.get("node-attribute") {
             out.push_str(&format!(" node-attribute={}", value_text(attribute)));
         }
@@ -411,7 +430,7 @@ impl Printer<'_> {
             out.push_str(&format!(" {kind}:"));
         }
         let two = [("first", "first-action"), ("then", "then-action")];
-        resources(element, &two, "action", &mut out)?;
+        append_resources(element, &two, "action", &mut out)?;
         if let Some(symmetrical) = element.get("symmetrical") {
             out.push_str(&format!(" symmetrical={symmetrical}"));
         }
@@ -420,7 +439,7 @@ impl Printer<'_> {
 
     fn ticket(&self, element: &Element) -> Option<String> {
         let mut out = format!("rsc_ticket {} {}:", element.id()?, element.get("ticket")?);
-        resources(element, &[("rsc", "rsc-role")], "role", &mut out)?;
+        append_resources(element, &[("rsc", "rsc-role")], "role", &mut out)?;
         if let Some(policy) = element.get("loss-policy") {
             out.push_str(&format!(" loss-policy={policy}"));
         }
@@ -430,7 +449,10 @@ impl Printer<'_> {
     fn bundle(&self, element: &Element) -> Option<String> {
         let mut out = format!("bundle {}", element.id()?);
         if let Some(text) = element.get("description") {
-            out.push_str(&format!("{BREAK}description={}", value_text(text)));
+            out.push_str(&format!(
+                "{LINE_CONTINUATION}description={}",
+                value_text(text)
+            ));
         }
         // Print the container type first; crmsh needs it to recognize a bundle.
         let mut children: Vec<&Element> = element.children().collect();
@@ -444,15 +466,17 @@ impl Printer<'_> {
         for child in children {
             match child.tag() {
                 "docker" | "podman" | "rkt" | "network" | "storage" => {
-                    out.push_str(&format!("{BREAK}{}", child.tag()));
-                    attributes(child, &mut out);
+                    out.push_str(&format!("{LINE_CONTINUATION}{}", child.tag()));
+                    append_attributes(child, &mut out);
                     for mapping in child.children() {
                         out.push_str(&format!(" {}", mapping.tag()));
-                        attributes(mapping, &mut out);
+                        append_attributes(mapping, &mut out);
                     }
                 }
                 "meta_attributes" => self.set(child, "meta", &mut out)?,
-                _ if is_member(child) => out.push_str(&format!("{BREAK}primitive {}", child.id()?)),
+                _ if is_member(child) => {
+                    out.push_str(&format!("{LINE_CONTINUATION}primitive {}", child.id()?))
+                }
                 _ => return None,
             }
         }
@@ -465,7 +489,7 @@ impl Printer<'_> {
             let target = if let Some(node) = level.get("target") {
                 format!("{node}:")
             } else if let Some(pattern) = level.get("target-pattern") {
-                format!("pattern:{}", word(pattern))
+                format!("pattern:{}", format_token(pattern))
             } else {
                 let name = level.get("target-attribute")?;
                 format!("attr:{name}={}", value_text(level.get("target-value")?))
@@ -498,13 +522,23 @@ impl Printer<'_> {
             .iter()
             .map(|(target, devices)| format!("{target} {}", devices.join(" ")))
             .collect();
-        Some(format!("fencing_topology{BREAK}{}", lines.join(BREAK)))
+        Some(format!(
+            "fencing_topology{LINE_CONTINUATION}{}",
+            lines.join(LINE_CONTINUATION)
+        ))
     }
 
     fn alert(&self, element: &Element) -> Option<String> {
-        let mut out = format!("alert {} {}", element.id()?, quoted(element.get("path")?));
+        let mut out = format!(
+            "alert {} {}",
+            element.id()?,
+            quote_value(element.get("path")?)
+        );
         if let Some(text) = element.get("description") {
-            out.push_str(&format!("{BREAK}description={}", value_text(text)));
+            out.push_str(&format!(
+                "{LINE_CONTINUATION}description={}",
+                value_text(text)
+            ));
         }
         let recipients = element.children().position(|child| child.is("recipient"));
         for (at, child) in element.children().enumerate() {
@@ -512,7 +546,7 @@ impl Printer<'_> {
                 "instance_attributes" => self.set(child, "attributes", &mut out)?,
                 "meta_attributes" => self.set(child, "meta", &mut out)?,
                 "select" => {
-                    out.push_str(&format!("{BREAK}select"));
+                    out.push_str(&format!("{LINE_CONTINUATION}select"));
                     for kind in child.children() {
                         out.push_str(&format!(" {}", kind.tag().strip_prefix("select_")?));
                         if kind.has_children() {
@@ -542,11 +576,11 @@ impl Printer<'_> {
                             .children()
                             .skip(at + 1)
                             .any(|next| !next.is("recipient"));
-                    let parts = parts.replace(BREAK, " ");
+                    let parts = parts.replace(LINE_CONTINUATION, " ");
                     out.push_str(&if followed {
-                        format!("{BREAK}to {{ {value}{parts} }}")
+                        format!("{LINE_CONTINUATION}to {{ {value}{parts} }}")
                     } else {
-                        format!("{BREAK}to {value}{parts}")
+                        format!("{LINE_CONTINUATION}to {value}{parts}")
                     });
                 }
                 _ => return None,

@@ -14,15 +14,16 @@ pub const MASK: &str = "******";
 /// Name fragments whose values are always secret.
 pub const WORDS: &str = "passw|secret|token|community|auth_pass";
 
-static SECRET: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!("(?i){WORDS}")).ok());
+static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(&format!("(?i){WORDS}")).ok());
 
 /// Selects the values to mask: those with a secret name, and those matching additional patterns.
 #[derive(Debug, Default)]
-pub struct Secrets {
+pub struct SecretMasker {
     more: Vec<Pattern>,
 }
 
-impl Secrets {
+impl SecretMasker {
     /// Also masks names that match this glob pattern.
     pub fn and(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
@@ -36,7 +37,9 @@ impl Secrets {
             case_sensitive: false,
             ..MatchOptions::default()
         };
-        SECRET.as_ref().is_none_or(|secret| secret.is_match(name))
+        SECRET_NAME_REGEX
+            .as_ref()
+            .is_none_or(|secret| secret.is_match(name))
             || self
                 .more
                 .iter()
@@ -103,7 +106,7 @@ pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), Str
                 .find_id(id)
                 .filter(|pair| pair.get("name") == Some(&name))
                 .and_then(|pair| pair.get("value")),
-            (Some(former), None) => only_value(former, &name),
+            (Some(former), None) => unique_value(former, &name),
         };
         let Some(value) = value else {
             return Err(name);
@@ -115,9 +118,9 @@ pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), Str
 }
 
 /// Returns the value with this name, if it is unambiguous.
-fn only_value<'e>(element: &'e Element, name: &str) -> Option<&'e str> {
+fn unique_value<'e>(element: &'e Element, name: &str) -> Option<&'e str> {
     let mut found = Vec::new();
-    collect(element, name, &mut found);
+    collect_values(element, name, &mut found);
     found.dedup();
     match found.as_slice() {
         [value] => Some(value),
@@ -125,14 +128,18 @@ fn only_value<'e>(element: &'e Element, name: &str) -> Option<&'e str> {
     }
 }
 
-fn collect<'e>(element: &'e Element, name: &str, found: &mut Vec<&'e str>) {
+fn collect_values<'e>(element: &'e Element, name: &str, found: &mut Vec<&'e str>) {
     if element.get("name") == Some(name) {
         found.extend(element.get("value"));
     }
     for child in element.children() {
-        collect(child, name, found);
+        collect_values(child, name, found);
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::SecretMasker as Secrets;
 
 #[cfg(test)]
 mod tests {
@@ -150,7 +157,7 @@ mod tests {
     #[test]
     fn mask_and_unmask_round_trip() {
         let fence = read(FENCE);
-        let mut secrets = Secrets::default();
+        let mut secrets = SecretMasker::default();
         assert!(secrets.are("auth_pass") && !secrets.are("passive"));
         let masked = secrets.masked(&fence);
         let text = write::compact(&masked);
@@ -184,7 +191,7 @@ mod tests {
         let patch = crate::cib::patch::diff(&whole(old), &whole(new)).to_element();
         let (open, masked) = (
             write::compact(&patch),
-            write::compact(&Secrets::default().masked(&patch)),
+            write::compact(&SecretMasker::default().masked(&patch)),
         );
         for secret in ["correct-horse", "battery"] {
             assert!(open.contains(secret), "{open}");
@@ -194,7 +201,7 @@ mod tests {
 
     #[test]
     fn mask_without_previous_value_is_rejected_by_name() {
-        let mut new = Secrets::default().masked(&read(FENCE));
+        let mut new = SecretMasker::default().masked(&read(FENCE));
         assert_eq!(unmask(&mut new, None), Err("passwd".to_owned()));
         let other = read("<primitive id=\"f\"/>");
         assert_eq!(unmask(&mut new, Some(&other)), Err("passwd".to_owned()));

@@ -341,9 +341,9 @@ proptest! {
     #[test]
     fn printed_primitives_round_trip(element in primitive()) {
         let referenced = std::collections::BTreeSet::new();
-        let printed = print_object(Place::Resource, &element, &referenced, &[]);
+        let printed = print_object(ObjectSection::Resource, &element, &referenced, &[]);
         let read = parse_all(&printed).expect("what we print is readable").remove(0);
-        prop_assert!(super::equivalence::same(&read.element, &element, &referenced), "{printed}");
+        prop_assert!(super::equivalence::is_equivalent(&read.element, &element, &referenced), "{printed}");
     }
 
     #[test]
@@ -391,7 +391,7 @@ fn constraints_are_redirected_to_a_new_collective() {
         document
             .put_all(objects, Mode::Create)
             .expect("all names exist");
-        let shown = document.show(|place, _| place == Place::Constraint);
+        let shown = document.show(|place, _| place == ObjectSection::Constraint);
         let followed = document.followed().into_iter();
         let told: Vec<String> = followed
             .map(|it| {

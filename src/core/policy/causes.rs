@@ -232,12 +232,12 @@ pub struct ActionCause {
     /// The reason shown in the summary.
     pub reason: Option<Str>,
     /// Causes other than orderings.
-    pub causes: Vec<(Effect, Cause)>,
+    pub causes: Vec<(CauseEffect, Cause)>,
 }
 
 /// The effect of a cause on an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Effect {
+pub enum CauseEffect {
     /// The action is required.
     Required,
     /// The action is unrunnable.
@@ -246,7 +246,7 @@ pub enum Effect {
 
 /// Describes an action by resource, node, task and interval.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Whom {
+pub struct ActionDescriptor {
     /// Its resource, if it has one.
     pub rsc: Option<RscIdx>,
     /// Its node, if it has one.
@@ -263,7 +263,7 @@ pub struct Consequence {
     /// The affected action.
     pub action: ActionId,
     /// The effect on the action.
-    pub effect: Effect,
+    pub effect: CauseEffect,
     /// The action that caused the effect.
     pub by: ActionId,
     /// The constraint involved; `None` for an implicit ordering.
@@ -381,3 +381,9 @@ impl ScoreLine {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ActionDescriptor as Whom;
+#[doc(hidden)]
+pub use self::CauseEffect as Effect;

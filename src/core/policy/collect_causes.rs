@@ -1,17 +1,19 @@
 //! Combines the causes recorded by the scheduler steps: for each action, those that made it
 //! required or unrunnable and still apply to the final plan.
 
-use super::actions::plan::{ActIdx, Flags, Key, Plan, Task};
-use super::causes::{ActionCause, Cause, Causes, Consequence, Contribution, Effect, Whom};
+use super::actions::plan::{ActIdx, ActionFlags, ActionKey, Plan, Task};
+use super::causes::{
+    ActionCause, ActionDescriptor, Cause, CauseEffect, Causes, Consequence, Contribution,
+};
 use super::facts::Facts;
 use crate::graph::ActionId;
 use crate::terms::Score;
 
 /// Collects all causes for actions and nodes.
-pub(super) fn collect(causes: &mut Causes, facts: &Facts, plan: &Plan) {
-    causes.nodes = nodes(facts);
-    causes.actions = actions(facts, plan);
-    causes.consequences = consequences(plan);
+pub(super) fn collect_all(causes: &mut Causes, facts: &Facts, plan: &Plan) {
+    causes.nodes = node_causes(facts);
+    causes.actions = action_causes(facts, plan);
+    causes.consequences = collect_consequences(plan);
     let partless = plan.partless.iter().map(|(rsc, with, origin)| {
         let id = plan.origins.get(origin.0 as usize);
         Contribution {
@@ -28,18 +30,18 @@ pub(super) fn collect(causes: &mut Causes, facts: &Facts, plan: &Plan) {
 }
 
 /// Converts an arena index to a graph action id, which starts at 1.
-fn number(idx: ActIdx) -> ActionId {
+fn to_action_id(idx: ActIdx) -> ActionId {
     ActionId(idx.0 + 1)
 }
 
 /// Describes the plan's action with this id.
-pub(super) fn whom(plan: &Plan, action: ActionId) -> Option<Whom> {
+pub(super) fn describe_action(plan: &Plan, action: ActionId) -> Option<ActionDescriptor> {
     let at = action.0.checked_sub(1)?;
     if at as usize >= plan.len() {
         return None;
     }
     let it = plan.get(ActIdx(at));
-    Some(Whom {
+    Some(ActionDescriptor {
         rsc: it.rsc,
         node: it.node,
         task: plan.graph_task(it.cancels.unwrap_or(it.task)).clone(),
@@ -47,7 +49,7 @@ pub(super) fn whom(plan: &Plan, action: ActionId) -> Option<Whom> {
     })
 }
 
-fn nodes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
+fn node_causes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
     let mut found = Vec::new();
     for (node, fact) in facts.nodes.enumerate() {
         if fact.base_score == Score::ZERO {
@@ -66,43 +68,46 @@ fn nodes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
 }
 
 /// Returns the causes of all actions that are required or have a reason or cause.
-fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
+fn action_causes(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
     // Notes are in creation order; sort them by action so that one pass suffices.
     let mut notes: Vec<usize> = (0..plan.notes.len()).collect();
     notes.sort_by_key(|at| plan.notes[*at].action);
     let mut notes = notes.into_iter().map(|at| &plan.notes[at]).peekable();
     let mut led = vec![false; plan.len()];
     for because in &plan.because {
-        led[because.action.0 as usize] |= because.lost == Flags::OPTIONAL;
+        led[because.action.0 as usize] |= because.lost == ActionFlags::OPTIONAL;
     }
     let mut found = Vec::new();
     for idx in plan.oldest_first() {
         let it = plan.get(idx);
         let (required, runnable) = (it.required(), it.runnable());
-        let mut causes: Vec<(Effect, Cause)> = Vec::new();
+        let mut causes: Vec<(CauseEffect, Cause)> = Vec::new();
         while let Some(note) = notes.next_if(|note| note.action == idx) {
             let holds = match note.effect {
-                Effect::Required => required,
-                Effect::Blocked => !runnable,
+                CauseEffect::Required => required,
+                CauseEffect::Blocked => !runnable,
             };
-            let known =
-                |(effect, cause): &(Effect, Cause)| *effect == note.effect && *cause == note.cause;
+            let known = |(effect, cause): &(CauseEffect, Cause)| {
+                *effect == note.effect && *cause == note.cause
+            };
             if holds && !causes.iter().any(known) {
                 causes.push((note.effect, note.cause.clone()));
             }
         }
         // Drop the generic "unclean" cause if a more specific one is known.
-        let vague = |(_, cause): &(Effect, Cause)| *cause == Cause::NodeState("node is unclean");
+        let vague =
+            |(_, cause): &(CauseEffect, Cause)| *cause == Cause::NodeState("node is unclean");
         if causes.len() > 1 {
             causes.retain(|it| !vague(it));
         }
-        let explained = led[idx.0 as usize] || causes.iter().any(|it| it.0 == Effect::Required);
+        let explained =
+            led[idx.0 as usize] || causes.iter().any(|it| it.0 == CauseEffect::Required);
         if required && !explained {
-            causes.push((Effect::Required, implied(facts, plan, idx)));
+            causes.push((CauseEffect::Required, implied_cause(facts, plan, idx)));
         }
         if required || it.reason.is_some() || !causes.is_empty() {
             found.push(ActionCause {
-                action: number(idx),
+                action: to_action_id(idx),
                 required,
                 runnable,
                 reason: it.reason.clone(),
@@ -114,10 +119,10 @@ fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
 }
 
 /// Derives a cause for a required action that has none recorded, usually from its resource.
-fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
+fn implied_cause(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
     let it = plan.get(idx);
     match (it.rsc, it.key) {
-        (Some(rsc), Key::Notify(..)) => Cause::Meta {
+        (Some(rsc), ActionKey::Notify(..)) => Cause::Meta {
             rsc: facts.top_of(rsc),
             name: "notify",
         },
@@ -144,20 +149,20 @@ fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
 }
 
 /// Returns the effects of actions on one another, each once.
-fn consequences(plan: &Plan) -> Vec<Consequence> {
+fn collect_consequences(plan: &Plan) -> Vec<Consequence> {
     let mut found: Vec<Consequence> = Vec::new();
     for because in &plan.because {
         let it = plan.get(because.action);
         let effect = match because.lost {
-            Flags::OPTIONAL if it.required() => Effect::Required,
-            Flags::RUNNABLE if !it.runnable() => Effect::Blocked,
+            ActionFlags::OPTIONAL if it.required() => CauseEffect::Required,
+            ActionFlags::RUNNABLE if !it.runnable() => CauseEffect::Blocked,
             _ => continue,
         };
         let id = plan.origins.get(because.origin.0 as usize);
         found.push(Consequence {
-            action: number(because.action),
+            action: to_action_id(because.action),
             effect,
-            by: number(because.by),
+            by: to_action_id(because.by),
             constraint: id.filter(|id| !id.is_empty()).cloned(),
         });
     }

@@ -26,7 +26,7 @@ pub struct FenceDevice {
 /// anywhere. // rules/cluster §16.1
 #[must_use]
 pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevice> {
-    let Some(cib) = about_devices(&upgrade::understood(cib)) else {
+    let Some(cib) = reduce_to_devices(&upgrade::understood(cib)) else {
         return Vec::new();
     };
     let facts = facts::read(&cib, input);
@@ -43,19 +43,20 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
         .indexes()
         .filter(|rsc| facts.rscs[*rsc].is_primitive() && facts.rscs[*rsc].flags.fence_device)
         .filter(|rsc| is_first_instance(&facts, *rsc))
-        .filter(|rsc| lineage(&facts, *rsc).all(|at| !disabled(&facts, at)))
+        .filter(|rsc| self_and_ancestors(&facts, *rsc).all(|at| !is_disabled(&facts, at)))
         .filter(|rsc| {
-            let not_banned = |at| score(&facts, &wanted, at, node).is_none_or(|s| s >= Score::ZERO);
-            lineage(&facts, *rsc).all(not_banned)
-                && score(&facts, &wanted, *rsc, node).is_some_and(|s| s >= Score::ZERO)
+            let not_banned =
+                |at| location_score(&facts, &wanted, at, node).is_none_or(|s| s >= Score::ZERO);
+            self_and_ancestors(&facts, *rsc).all(not_banned)
+                && location_score(&facts, &wanted, *rsc, node).is_some_and(|s| s >= Score::ZERO)
         });
-    usable.map(|rsc| device(&facts, rsc, node)).collect()
+    usable.map(|rsc| build_device(&facts, rsc, node)).collect()
 }
 
 /// Returns the CIB without other resources and without operation history, or `None` if there is no
 /// fence device. Every node runs this after each configuration change, so it must stay cheap with
 /// many resources.
-fn about_devices(cib: &Element) -> Option<Element> {
+fn reduce_to_devices(cib: &Element) -> Option<Element> {
     let is_device =
         |e: &Element| e.is("primitive") && (e.get("class") == Some("stonith") || e.has("template"));
     let resources = cib.descend(&["configuration", "resources"])?;
@@ -79,7 +80,7 @@ fn about_devices(cib: &Element) -> Option<Element> {
     Some(few)
 }
 
-fn device(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> FenceDevice {
+fn build_device(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> FenceDevice {
     let it = &facts.rscs[rsc];
     let params = facts.params(rsc, Some(node));
     let id = it.id.as_str();
@@ -95,7 +96,7 @@ fn device(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> FenceDevice {
 }
 
 /// Iterates over the resource and its ancestors, nearest first.
-fn lineage(facts: &Facts, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
+fn self_and_ancestors(facts: &Facts, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
     std::iter::successors(Some(rsc), |at| facts.rscs[*at].parent)
 }
 
@@ -104,13 +105,13 @@ fn is_first_instance(facts: &Facts, rsc: RscIdx) -> bool {
     id.split_once(':').is_none_or(|(_, number)| number == "0")
 }
 
-fn disabled(facts: &Facts, rsc: RscIdx) -> bool {
+fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[rsc].target_role == Some(Role::Stopped)
 }
 
 /// Returns the node's score from location constraints, or `None` if the resource is opt-in and no
 /// constraint allows the node.
-fn score(
+fn location_score(
     facts: &Facts,
     wanted: &constraints::Constraints,
     rsc: RscIdx,

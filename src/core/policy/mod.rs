@@ -35,16 +35,24 @@ mod task;
 
 pub use devices::{FenceDevice, fence_devices};
 pub use facts::rules::{DateVerdict, judge_date};
-pub use facts::{AUTHKEY, Kept};
+pub use facts::{AUTHKEY, SchedulerCache};
 pub use index::{ColIdx, IdxVec, NodeIdx, RscIdx};
 pub use input::Input;
 pub use nodeset::NodeSet;
-pub use nodetable::{Discovery, Entry, NodeTable};
+pub use nodetable::{AllowedNode, Discovery, NodeTable};
 pub use nvtable::NvTable;
 pub use schedule::{Outcome, decide, schedule, schedule_again};
-pub use sets::SetsAt;
-pub use task::{Task, Tasks};
+pub use sets::SetEvaluator;
+pub use task::{Task, TaskTable};
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::AllowedNode as Entry;
+#[doc(hidden)]
+pub use self::SchedulerCache as Kept;
+#[doc(hidden)]
+pub use self::SetEvaluator as SetsAt;
+#[doc(hidden)]
+pub use self::TaskTable as Tasks;
 #[doc(hidden)]
 pub use causes as report;

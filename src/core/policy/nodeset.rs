@@ -15,7 +15,7 @@ impl NodeSet {
 
     /// Adds a node.
     pub fn insert(&mut self, node: NodeIdx) {
-        let (word, bit) = Self::place(node);
+        let (word, bit) = Self::bit_position(node);
         let word = match word.checked_sub(1) {
             None => &mut self.first,
             Some(at) => {
@@ -40,7 +40,7 @@ impl NodeSet {
     /// Whether the set contains the node.
     #[must_use]
     pub fn contains(&self, node: NodeIdx) -> bool {
-        let (word, bit) = Self::place(node);
+        let (word, bit) = Self::bit_position(node);
         let word = match word.checked_sub(1) {
             None => self.first,
             Some(at) => self.more.get(at).copied().unwrap_or(0),
@@ -62,7 +62,7 @@ impl NodeSet {
             .filter(|node| self.contains(*node))
     }
 
-    fn place(node: NodeIdx) -> (usize, u64) {
+    fn bit_position(node: NodeIdx) -> (usize, u64) {
         let at = node.to_usize();
         (at / Self::BITS, 1 << (at % Self::BITS))
     }

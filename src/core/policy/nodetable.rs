@@ -21,7 +21,7 @@ pub enum Discovery {
 
 /// One entry of A(r).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry {
+pub struct AllowedNode {
     /// The resource's score on this node.
     pub score: Score,
     /// Whether the resource is probed on this node.
@@ -34,7 +34,7 @@ pub struct Entry {
 /// is observable.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeTable {
-    slots: Vec<Option<Entry>>,
+    slots: Vec<Option<AllowedNode>>,
 }
 
 impl NodeTable {
@@ -46,12 +46,12 @@ impl NodeTable {
 
     /// Returns the node's entry, if it has one.
     #[must_use]
-    pub fn get(&self, node: NodeIdx) -> Option<&Entry> {
+    pub fn get(&self, node: NodeIdx) -> Option<&AllowedNode> {
         self.slots.get(node.to_usize()).and_then(Option::as_ref)
     }
 
     /// Returns the node's entry mutably.
-    pub fn get_mut(&mut self, node: NodeIdx) -> Option<&mut Entry> {
+    pub fn get_mut(&mut self, node: NodeIdx) -> Option<&mut AllowedNode> {
         self.slots.get_mut(node.to_usize()).and_then(Option::as_mut)
     }
 
@@ -68,19 +68,24 @@ impl NodeTable {
     }
 
     /// Sets the whole entry.
-    pub fn insert(&mut self, node: NodeIdx, entry: Entry) {
+    pub fn insert(&mut self, node: NodeIdx, entry: AllowedNode) {
         *self.slot(node) = Some(entry);
     }
 
     /// Removes the node's entry.
-    pub fn remove(&mut self, node: NodeIdx) -> Option<Entry> {
+    pub fn remove(&mut self, node: NodeIdx) -> Option<AllowedNode> {
         self.slots.get_mut(node.to_usize()).and_then(Option::take)
     }
 
     /// Returns the node's entry, creating it with `score` and `discovery` if missing
     /// (rules/placement §2.3 "copy of the node").
-    pub fn or_insert(&mut self, node: NodeIdx, score: Score, discovery: Discovery) -> &mut Entry {
-        self.slot(node).get_or_insert(Entry {
+    pub fn or_insert(
+        &mut self,
+        node: NodeIdx,
+        score: Score,
+        discovery: Discovery,
+    ) -> &mut AllowedNode {
+        self.slot(node).get_or_insert(AllowedNode {
             score,
             discovery,
             count: 0,
@@ -88,7 +93,7 @@ impl NodeTable {
     }
 
     /// Iterates over the entries in node index order.
-    pub fn iter(&self) -> impl Iterator<Item = (NodeIdx, &Entry)> {
+    pub fn iter(&self) -> impl Iterator<Item = (NodeIdx, &AllowedNode)> {
         self.slots
             .iter()
             .enumerate()
@@ -96,7 +101,7 @@ impl NodeTable {
     }
 
     /// Iterates mutably over the entries in node index order.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeIdx, &mut Entry)> {
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeIdx, &mut AllowedNode)> {
         self.slots
             .iter_mut()
             .enumerate()
@@ -120,7 +125,7 @@ impl NodeTable {
         self.slots.clear();
     }
 
-    fn slot(&mut self, node: NodeIdx) -> &mut Option<Entry> {
+    fn slot(&mut self, node: NodeIdx) -> &mut Option<AllowedNode> {
         let at = node.to_usize();
         if self.slots.len() <= at {
             self.slots.resize(at + 1, None);
@@ -128,3 +133,7 @@ impl NodeTable {
         &mut self.slots[at]
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AllowedNode as Entry;

@@ -42,8 +42,8 @@ impl NvTable {
     /// Sets a value, replacing any existing one.
     pub fn set(&mut self, name: impl AsRef<str> + Into<Str>, value: impl Into<Str>) {
         match self.find(name.as_ref()) {
-            Ok(at) => self.changing()[at].1 = value.into(),
-            Err(at) => self.changing().insert(at, (name.into(), value.into())),
+            Ok(at) => self.pairs_mut()[at].1 = value.into(),
+            Err(at) => self.pairs_mut().insert(at, (name.into(), value.into())),
         }
     }
 
@@ -62,7 +62,7 @@ impl NvTable {
         match self.find(name.as_ref()) {
             Ok(_) => false,
             Err(at) => {
-                self.changing().insert(at, (name.into(), value.into()));
+                self.pairs_mut().insert(at, (name.into(), value.into()));
                 true
             }
         }
@@ -70,7 +70,7 @@ impl NvTable {
 
     /// Removes a name and returns its value.
     pub fn remove(&mut self, name: &str) -> Option<Str> {
-        self.find(name).ok().map(|at| self.changing().remove(at).1)
+        self.find(name).ok().map(|at| self.pairs_mut().remove(at).1)
     }
 
     /// Adds the pairs of `other` whose names are missing from this table.
@@ -81,7 +81,7 @@ impl NvTable {
         }
         for (name, value) in other.pairs() {
             if let Err(at) = self.find(name) {
-                self.changing()
+                self.pairs_mut()
                     .insert(at, (Arc::clone(name), Arc::clone(value)));
             }
         }
@@ -97,7 +97,7 @@ impl NvTable {
     /// Keeps only the pairs that satisfy the predicate.
     pub fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
         if self.pairs().iter().any(|(name, value)| !keep(name, value)) {
-            self.changing().retain(|(name, value)| keep(name, value));
+            self.pairs_mut().retain(|(name, value)| keep(name, value));
         }
     }
 
@@ -137,7 +137,7 @@ impl NvTable {
     }
 
     /// Returns the pairs mutably, copying them first if they are shared.
-    fn changing(&mut self) -> &mut Vec<(Str, Str)> {
+    fn pairs_mut(&mut self) -> &mut Vec<(Str, Str)> {
         Arc::make_mut(self.entries.get_or_insert_default())
     }
 

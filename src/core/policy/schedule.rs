@@ -1,13 +1,13 @@
 //! Runs the six scheduler steps and combines their results.
 
 use super::actions::plan::Plan;
-use super::causes::{Causes, ScoreLine, Warning, Whom};
+use super::causes::{ActionDescriptor, Causes, ScoreLine, Warning};
 use super::emit::{self, SummaryLine};
-use super::facts::{self, Facts, Kept};
+use super::facts::{self, Facts, SchedulerCache};
 use super::input::Input;
 use super::{NodeIdx, RscIdx, actions, assign, collect_causes, constraints, ordering};
 use crate::cib::upgrade;
-use crate::graph::{ActionId, Drawing, Graph};
+use crate::graph::{ActionId, DotGraph, Graph};
 use crate::xml::Element;
 
 /// The result of a scheduler run.
@@ -34,13 +34,13 @@ pub struct Outcome {
 impl Outcome {
     /// Describes the plan's action with this id, or returns `None` if there is none.
     #[must_use]
-    pub fn whom(&self, action: ActionId) -> Option<Whom> {
-        collect_causes::whom(&self.plan, action)
+    pub fn whom(&self, action: ActionId) -> Option<ActionDescriptor> {
+        collect_causes::describe_action(&self.plan, action)
     }
 
     /// Returns a drawing of the plan. `all` includes optional actions; `numbers` adds action ids.
     #[must_use]
-    pub fn drawing(&self, all: bool, numbers: bool) -> Drawing {
+    pub fn drawing(&self, all: bool, numbers: bool) -> DotGraph {
         emit::drawing(&self.facts, &self.plan, &self.graph, all, numbers)
     }
 }
@@ -54,7 +54,7 @@ pub fn schedule(cib: &Element, input: &Input) -> Outcome {
 
 /// Like `schedule`, but faster: reuses the previous run's cache for the unchanged parts of the CIB.
 #[must_use]
-pub fn schedule_again(cib: &Element, input: &Input, kept: &mut Kept) -> Outcome {
+pub fn schedule_again(cib: &Element, input: &Input, kept: &mut SchedulerCache) -> Outcome {
     decide(facts::read_again(cib, input, kept), cib, input)
 }
 
@@ -73,13 +73,13 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
         text,
         invalid: false,
     };
-    warnings.extend(emit::leave_out(&facts, &mut plan, &mut graph).map(valid));
+    warnings.extend(emit::remove_unreachable(&facts, &mut plan, &mut graph).map(valid));
     if plan.unsettled {
         let text = "orderings contradict each other and scheduling did not converge; remove one of the \
              orderings that form a loop";
         warnings.push(valid(text.to_owned()));
     }
-    warnings.extend(emit::circle(&plan, &graph).map(valid));
+    warnings.extend(emit::describe_cycle(&plan, &graph).map(valid));
     let placed = facts
         .rscs
         .indexes()
@@ -92,7 +92,7 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
         ..Causes::default()
     };
     if input.causes {
-        collect_causes::collect(&mut causes, &facts, &plan);
+        collect_causes::collect_all(&mut causes, &facts, &plan);
     }
     Outcome {
         graph,

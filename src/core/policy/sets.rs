@@ -2,7 +2,7 @@
 //! scheduler's rules and precedence, for one set or for all sets of an element.
 
 use super::NvTable;
-use super::facts::document::{Document, Recheck};
+use super::facts::document::{IndexedConfig, RecheckTime};
 use super::facts::nvset;
 use super::facts::rules::{self, RuleInput};
 use crate::terms::{DateTime, HealthScores};
@@ -10,17 +10,17 @@ use crate::xml::Element;
 
 /// Evaluates a configuration's attribute sets at a fixed time.
 #[derive(Debug)]
-pub struct SetsAt {
-    document: Document,
+pub struct SetEvaluator {
+    document: IndexedConfig,
     now: DateTime,
 }
 
-impl SetsAt {
+impl SetEvaluator {
     /// Creates an evaluator that resolves references to sets and rules within `configuration`.
     #[must_use]
     pub fn new(configuration: Option<&Element>, now_s: i64, utc_offset_s: i32) -> Self {
         Self {
-            document: Document::new(configuration),
+            document: IndexedConfig::new(configuration),
             now: DateTime::from_epoch(now_s).at_offset(utc_offset_s),
         }
     }
@@ -29,10 +29,11 @@ impl SetsAt {
     /// satisfied. // rules/input §4
     #[must_use]
     pub fn values(&self, parent: &Element, tag: &str) -> NvTable {
-        let blocks = nvset::collect(parent, tag, &self.document, HealthScores::default(), None);
-        let (input, recheck) = (RuleInput::at(self.now), Recheck::default());
+        let blocks =
+            nvset::collect_blocks(parent, tag, &self.document, HealthScores::default(), None);
+        let (input, recheck) = (RuleInput::at(self.now), RecheckTime::default());
         let mut table = NvTable::new();
-        nvset::apply(&blocks, &input, &self.document, &recheck, &mut table);
+        nvset::apply_blocks(&blocks, &input, &self.document, &recheck, &mut table);
         table
     }
 
@@ -42,7 +43,7 @@ impl SetsAt {
     pub fn first(&self, parent: &Element, tag: &str) -> Vec<(String, String)> {
         let sets = parent.children().filter(|child| child.tag() == tag);
         let mut sets = sets.filter_map(|set| self.document.resolve(set));
-        let Some(set) = sets.find(|set| self.counts(set)) else {
+        let Some(set) = sets.find(|set| self.applies(set)) else {
             return Vec::new();
         };
         let pairs = set.children().filter(|pair| pair.tag() == "nvpair");
@@ -57,11 +58,11 @@ impl SetsAt {
         pairs.collect()
     }
 
-    fn counts(&self, set: &Element) -> bool {
+    fn applies(&self, set: &Element) -> bool {
         let rule = set.children().find(|child| child.tag() == "rule");
         rule.is_none_or(|rule| {
-            let (input, recheck) = (RuleInput::at(self.now), Recheck::default());
-            rules::passes(rule, &input, &self.document, &recheck)
+            let (input, recheck) = (RuleInput::at(self.now), RecheckTime::default());
+            rules::evaluate_rule(rule, &input, &self.document, &recheck)
         })
     }
 }

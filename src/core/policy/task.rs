@@ -92,13 +92,13 @@ impl Task {
 
 /// The table of all interned tasks.
 #[derive(Clone, Debug)]
-pub struct Tasks {
+pub struct TaskTable {
     all: Vec<graph::Task>,
     /// The task names, shared by many tables.
     names: Vec<Arc<str>>,
 }
 
-impl Default for Tasks {
+impl Default for TaskTable {
     fn default() -> Self {
         let names = Task::FIXED.iter().map(|task| Arc::from(task.as_str()));
         Self {
@@ -108,7 +108,7 @@ impl Default for Tasks {
     }
 }
 
-impl Tasks {
+impl TaskTable {
     /// Interns the task with this name, as a resource operation or an ordering point depending on
     /// `kind`.
     pub fn named(&mut self, kind: ActionKind, text: &str) -> Task {

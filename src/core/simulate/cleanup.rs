@@ -3,24 +3,28 @@
 //! crm_simulate skips it, so a single transition matches the recordings (rules/simulation §10.1,
 //! §10.4). A simulation that continued from there would schedule the same action forever.
 
-use super::working_cib::{Draft, Error, History, merge_duplicates};
+use super::working_cib::{Error, HistoryRecord, WorkingCib, merge_duplicates};
 use crate::graph::{Action, RscRef};
 use crate::terms::RscId;
 use crate::xml::{Element, digest};
 
 /// A node's name and id.
-type At<'a> = (&'a str, Option<&'a str>);
+type NodeNameAndId<'a> = (&'a str, Option<&'a str>);
 
-impl Draft {
+impl WorkingCib {
     /// Clears the status of a guest node that was lost with its host.
-    pub(super) fn forget_guest(&mut self, at: At<'_>) -> Result<(), Error> {
+    pub(super) fn clear_guest_status(&mut self, at: NodeNameAndId<'_>) -> Result<(), Error> {
         let state = self.node_state(at.0, at.1)?;
         state.retain_children(|child| !child.is("lrm") && !child.is("transient_attributes"));
         Ok(())
     }
 
     /// Deletes a resource's history on a node.
-    pub(super) fn forget_history(&mut self, at: At<'_>, rsc: &RscRef) -> Result<(), Error> {
+    pub(super) fn delete_history(
+        &mut self,
+        at: NodeNameAndId<'_>,
+        rsc: &RscRef,
+    ) -> Result<(), Error> {
         for entries in entry_lists(self.node_state(at.0, at.1)?) {
             entries.retain_children(|entry| !is_entry_of(entry, rsc));
         }
@@ -28,9 +32,9 @@ impl Draft {
     }
 
     /// Deletes the history of a cancelled recurring operation.
-    pub(super) fn forget_operation(
+    pub(super) fn delete_operation(
         &mut self,
-        at: At<'_>,
+        at: NodeNameAndId<'_>,
         rsc: &RscRef,
         cancel: &Action,
     ) -> Result<(), Error> {
@@ -48,7 +52,11 @@ impl Draft {
     }
 
     /// Clears a resource's fail counts and recorded failures on a node.
-    pub(super) fn forget_failures(&mut self, at: At<'_>, rsc: &RscRef) -> Result<(), Error> {
+    pub(super) fn clear_failures(
+        &mut self,
+        at: NodeNameAndId<'_>,
+        rsc: &RscRef,
+    ) -> Result<(), Error> {
         let names = [Some(&rsc.id), rsc.long_id.as_ref()];
         let is_name = |name: &str| {
             let mut known = names.iter().flatten().map(|id| id.as_str());
@@ -78,7 +86,11 @@ impl Draft {
 
 /// Removes older results of the same operation, whatever their ids, since a node keeps only the
 /// latest. The last failure is kept separately.
-pub(super) fn forget_older(entry: &mut Element, result: &History<'_>, ids: &[String]) {
+pub(super) fn remove_older_results(
+    entry: &mut Element,
+    result: &HistoryRecord<'_>,
+    ids: &[String],
+) {
     entry.retain_children(|row| {
         let id = row.id().unwrap_or_default();
         let interval = row.get("interval").and_then(|text| text.parse().ok());
@@ -91,7 +103,7 @@ pub(super) fn forget_older(entry: &mut Element, result: &History<'_>, ids: &[Str
 /// Recomputes the restart and secure digests from the operation's parameters, as a node does.
 /// crm_simulate updates only the main digest, so a resource restarted for a parameter change would
 /// be restarted again.
-pub(super) fn renew_digests(row: &mut Element, result: &History<'_>) {
+pub(super) fn recompute_digests(row: &mut Element, result: &HistoryRecord<'_>) {
     let given = result.parameters.as_deref().unwrap_or_default();
     let parts = [
         ("op-restart-digest", "op-force-restart", true),
@@ -114,7 +126,7 @@ pub(super) fn renew_digests(row: &mut Element, result: &History<'_>) {
 
 /// Merges duplicate history entries of a resource into one, since a node has a single history per
 /// resource.
-pub(super) fn unite(resources: &mut Element, id: &str) {
+pub(super) fn merge_duplicate_entries(resources: &mut Element, id: &str) {
     let same = resources.children().filter(|entry| entry.id() == Some(id));
     if same.count() < 2 {
         return;
@@ -150,7 +162,7 @@ mod tests {
     use super::*;
     use crate::graph::{ActionId, ActionKind, Graph, NodeRef, Synapse, Task};
     use crate::policy::facts::Facts;
-    use crate::simulate::{Known, execute};
+    use crate::simulate::{KnownResources, execute};
     use crate::xml::{Limits, parse};
 
     const STATUS: &str = r#"<cib><configuration/><status><node_state id="1" uname="n1" in_ccm="true">
@@ -186,9 +198,16 @@ mod tests {
             action,
             inputs: Vec::new(),
         });
-        let mut draft = Draft::new(&parse(STATUS, &Limits::default()).expect("well-formed"), 0);
+        let mut draft =
+            WorkingCib::new(&parse(STATUS, &Limits::default()).expect("well-formed"), 0);
         draft.forgets = forgets;
-        execute(&graph, &mut draft, &Known::of(&Facts::default()), &[]).expect("one state");
+        execute(
+            &graph,
+            &mut draft,
+            &KnownResources::of(&Facts::default()),
+            &[],
+        )
+        .expect("one state");
         let state = draft.cib().descendants().find(|e| e.is("node_state"));
         let inner = state.into_iter().flat_map(Element::descendants).skip(1);
         let told = ["nvpair", "lrm_resource", "lrm_rsc_op"];
@@ -230,9 +249,9 @@ mod tests {
         let twice = "<lrm_resource id=\"db\"><lrm_rsc_op id=\"x\"/></lrm_resource>";
         let text = format!("<lrm_resources>{twice}{twice}</lrm_resources>");
         let mut resources = parse(&text, &Limits::default()).expect("well-formed");
-        unite(&mut resources, "other");
+        merge_duplicate_entries(&mut resources, "other");
         assert_eq!(resources.children().count(), 2);
-        unite(&mut resources, "db");
+        merge_duplicate_entries(&mut resources, "db");
         assert_eq!(resources.children().count(), 1);
     }
 

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use super::inject::{Modification, OpSpec, count_failure, goes_by};
-use super::working_cib::{Draft, Error, History};
+use super::inject::{Modification, OpSpec, has_name, increment_failcount};
+use super::working_cib::{Error, HistoryRecord, WorkingCib};
 use crate::graph::{Action, ActionId, ActionKind, Graph, RscRef, Task};
 use crate::policy::facts::Facts;
 use crate::terms::{OpKey, RscId, Score, Verb};
 
 /// Minimum priority of the actions that still run after a failure.
-const EVEN_AFTER_FAILURE: i32 = 1_000_000;
+const MIN_PRIORITY_AFTER_FAILURE: i32 = 1_000_000;
 
 /// One step of a simulated transition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub enum Step {
 
 /// How a transition ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum TransitionEnd {
     /// Every action completed or was skipped because of a failure.
     Complete,
     /// Some actions wait for inputs that never complete.
@@ -74,26 +74,26 @@ pub enum Ending {
 
 /// The result of executing a graph.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Executed {
+pub struct ExecutionResult {
     /// The executed steps, in order.
     pub steps: Vec<Step>,
     /// How the transition ended.
-    pub ending: Ending,
+    pub ending: TransitionEnd,
 }
 
 /// The resource names known in the status that the graph was computed from.
 #[derive(Debug)]
-pub struct Known<'f> {
+pub struct KnownResources<'f> {
     names: BTreeSet<&'f str>,
 }
 
-impl<'f> Known<'f> {
+impl<'f> KnownResources<'f> {
     /// Collects all resource ids in the configuration and in the history.
     pub fn of(facts: &'f Facts) -> Self {
         let ids = facts.rscs.iter().map(|rsc| rsc.id.as_str());
         let history = facts.rscs.iter().filter_map(|rsc| rsc.history_id.as_ref());
-        debug_assert!(facts.rscs.iter().all(|rsc| goes_by(rsc, &rsc.id)));
-        Known {
+        debug_assert!(facts.rscs.iter().all(|rsc| has_name(rsc, &rsc.id)));
+        KnownResources {
             names: ids.chain(history.map(RscId::as_str)).collect(),
         }
     }
@@ -101,12 +101,12 @@ impl<'f> Known<'f> {
     /// Returns the name to display and to look up in the history.
     fn name<'a>(&self, rsc: &'a RscRef) -> &'a RscId {
         match &rsc.long_id {
-            Some(long) if !self.has(&rsc.id) && self.has(long) => long,
+            Some(long) if !self.contains(&rsc.id) && self.contains(long) => long,
             _ => &rsc.id,
         }
     }
 
-    fn has(&self, id: &RscId) -> bool {
+    fn contains(&self, id: &RscId) -> bool {
         self.names.contains(id.as_str())
     }
 }
@@ -114,11 +114,11 @@ impl<'f> Known<'f> {
 /// Executes the graph on the draft.
 pub fn execute(
     graph: &Graph,
-    draft: &mut Draft,
-    known: &Known<'_>,
+    draft: &mut WorkingCib,
+    known: &KnownResources<'_>,
     failures: &[(String, OpSpec)],
-) -> Result<Executed, Error> {
-    let mut run = Run {
+) -> Result<ExecutionResult, Error> {
+    let mut run = GraphRunner {
         graph,
         draft,
         known,
@@ -157,9 +157,9 @@ pub fn execute(
             }
             done[at] = true;
             fired = true;
-            let succeeded = run.perform(&synapse.action)?;
+            let succeeded = run.execute_action(&synapse.action)?;
             for &follower in &followers[at] {
-                if succeeded || graph.synapses[follower].priority >= EVEN_AFTER_FAILURE {
+                if succeeded || graph.synapses[follower].priority >= MIN_PRIORITY_AFTER_FAILURE {
                     missing[follower] -= 1;
                 }
             }
@@ -170,36 +170,36 @@ pub fn execute(
     }
     let stuck = !skipped && run.abort == 0 && done.iter().any(|done| !done);
     let ending = if stuck {
-        Ending::Terminated
+        TransitionEnd::Terminated
     } else {
-        Ending::Complete
+        TransitionEnd::Complete
     };
-    Ok(Executed {
+    Ok(ExecutionResult {
         steps: run.steps,
         ending,
     })
 }
 
-struct Run<'r> {
+struct GraphRunner<'r> {
     graph: &'r Graph,
-    draft: &'r mut Draft,
-    known: &'r Known<'r>,
+    draft: &'r mut WorkingCib,
+    known: &'r KnownResources<'r>,
     failures: &'r [(String, OpSpec)],
     steps: Vec<Step>,
     /// Actions below this priority are no longer started.
     abort: i32,
 }
 
-impl Run<'_> {
+impl GraphRunner<'_> {
     /// Executes one action. Returns false if it failed.
-    fn perform(&mut self, action: &Action) -> Result<bool, Error> {
+    fn execute_action(&mut self, action: &Action) -> Result<bool, Error> {
         let node = action.node.as_ref().map(|node| node.name.to_string());
         match action.kind {
             ActionKind::Pseudo => {
                 let guest = action.node.as_ref().filter(|_| action.task == Task::Fence);
                 if let Some(guest) = guest.filter(|_| self.draft.forgets) {
                     let at = (guest.name.as_str(), Some(&*guest.uuid));
-                    self.draft.forget_guest(at)?;
+                    self.draft.clear_guest_status(at)?;
                 }
                 self.steps.push(Step::Pseudo {
                     key: action.key.clone(),
@@ -223,7 +223,7 @@ impl Run<'_> {
                     }
                     None => {
                         if self.draft.forgets {
-                            self.forget(action)?;
+                            self.remove_status_entries(action)?;
                         }
                         let rsc = action.rsc.as_ref().map(|rsc| rsc.id.to_string());
                         self.steps.push(Step::Cluster {
@@ -237,14 +237,14 @@ impl Run<'_> {
             }
             ActionKind::Resource => match (&action.rsc, &action.node) {
                 (Some(rsc), Some(_)) if action.task.as_str() != "probe_again" => {
-                    self.operate(action, rsc)
+                    self.execute_resource_action(action, rsc)
                 }
                 _ => Ok(true),
             },
         }
     }
 
-    fn operate(&mut self, action: &Action, rsc: &RscRef) -> Result<bool, Error> {
+    fn execute_resource_action(&mut self, action: &Action, rsc: &RscRef) -> Result<bool, Error> {
         let (Some(node), Some(op)) = (&action.node, action.op()) else {
             return Ok(true);
         };
@@ -262,7 +262,7 @@ impl Run<'_> {
             node: node.name.to_string(),
         });
         if self.draft.forgets && matches!(verb, Verb::Delete | Verb::Cancel) {
-            self.forget(action)?;
+            self.remove_status_entries(action)?;
             return Ok(true);
         }
         if without_history {
@@ -276,17 +276,17 @@ impl Run<'_> {
         };
         let at = (node.name.as_str(), Some(uuid));
         let target_rc = action.target_rc();
-        let failure = self.wanted_failure(action, name, rsc);
+        let failure = self.injected_failure(action, name, rsc);
         if let Some((called, rc)) = failure {
             self.steps.push(Step::Failed { id: action.id, rc });
-            self.abort = EVEN_AFTER_FAILURE;
+            self.abort = MIN_PRIORITY_AFTER_FAILURE;
             let fatal = match verb {
                 Verb::Start => self.graph.failed_start_offset >= Score::INFINITY,
                 Verb::Stop => self.graph.failed_stop_offset >= Score::INFINITY,
                 _ => false,
             };
             let key = OpKey::new(called.clone(), verb.clone(), action.interval_ms());
-            let counted = count_failure(self.draft, at, &key, fatal)?;
+            let counted = increment_failcount(self.draft, at, &key, fatal)?;
             self.steps.extend(counted.map(Step::Counted));
         }
         let notify = action
@@ -298,7 +298,7 @@ impl Run<'_> {
         let is_migration = matches!(verb, Verb::MigrateTo | Verb::MigrateFrom);
         self.draft.record(
             at,
-            &History {
+            &HistoryRecord {
                 entry: name.as_str(),
                 rsc: rsc.id.as_str(),
                 known_as: rsc.long_id.as_ref().map(RscId::as_str),
@@ -314,14 +314,14 @@ impl Run<'_> {
                 },
                 notify: notify.filter(|_| verb == Verb::Notify),
                 migration: migration.filter(|_| is_migration),
-                parameters: Some(digested(action)),
+                parameters: Some(digest_parameters(action)),
             },
         )?;
         Ok(failure.is_none())
     }
 
     /// Removes the status entries that this action deletes.
-    fn forget(&mut self, action: &Action) -> Result<(), Error> {
+    fn remove_status_entries(&mut self, action: &Action) -> Result<(), Error> {
         let Some(node) = &action.node else {
             return Ok(());
         };
@@ -329,19 +329,19 @@ impl Run<'_> {
         match (&action.task, &action.rsc) {
             (Task::Shutdown, _) => self.draft.take_down(at.0, at.1),
             (Task::Forget | Task::Resource(Verb::Delete), Some(rsc)) => {
-                self.draft.forget_history(at, rsc)
+                self.draft.delete_history(at, rsc)
             }
             (Task::Resource(Verb::Cancel), Some(rsc)) => {
-                self.draft.forget_operation(at, rsc, action)
+                self.draft.delete_operation(at, rsc, action)
             }
-            (Task::ClearFailures, Some(rsc)) => self.draft.forget_failures(at, rsc),
+            (Task::ClearFailures, Some(rsc)) => self.draft.clear_failures(at, rsc),
             (Task::Resource(_) | Task::Fence | Task::Point(_), Some(_)) | (_, None) => Ok(()),
         }
     }
 
     /// Returns the resource name and exit status of the failure requested for this action, if any.
     /// A clone instance has two names; the failure is counted under the one that the request used.
-    fn wanted_failure<'a>(
+    fn injected_failure<'a>(
         &self,
         action: &Action,
         name: &'a RscId,
@@ -362,7 +362,7 @@ impl Run<'_> {
 }
 
 /// The parameters whose digest is recorded with a result. (rules/cluster §4)
-fn digested(action: &Action) -> Vec<(&str, &str)> {
+fn digest_parameters(action: &Action) -> Vec<(&str, &str)> {
     const NOT_COUNTED: [&str; 6] = [
         "id",
         "crm_feature_set",
@@ -415,17 +415,17 @@ mod tests {
         graph
     }
 
-    fn run(graph: &Graph, failures: &[&str]) -> (Vec<String>, Ending) {
+    fn run(graph: &Graph, failures: &[&str]) -> (Vec<String>, TransitionEnd) {
         let text = r#"<cib><configuration/><status><node_state id="1" uname="n1"/></status></cib>"#;
         let cib = parse(text, &Limits::default()).expect("well-formed");
-        let mut draft = Draft::new(&cib, 0);
+        let mut draft = WorkingCib::new(&cib, 0);
         let facts = Facts::default();
         let failures: Vec<(String, OpSpec)> = failures
             .iter()
             .map(|text| ((*text).to_owned(), text.parse().expect("a spec")))
             .collect();
-        let executed =
-            execute(graph, &mut draft, &Known::of(&facts), &failures).expect("one state per node");
+        let executed = execute(graph, &mut draft, &KnownResources::of(&facts), &failures)
+            .expect("one state per node");
         let text = executed
             .steps
             .iter()
@@ -443,20 +443,20 @@ mod tests {
             .filter_map(|step| step.split_whitespace().nth(3))
             .collect();
         assert_eq!(words, ["stop", "start", "monitor"]);
-        assert_eq!(ending, Ending::Complete);
+        assert_eq!(ending, TransitionEnd::Complete);
     }
 
     #[test]
     fn missing_input_terminates_the_transition() {
         let graph = graph(&[(1, "start", &[9])]);
-        assert_eq!(run(&graph, &[]).1, Ending::Terminated);
+        assert_eq!(run(&graph, &[]).1, TransitionEnd::Terminated);
     }
 
     #[test]
     fn failure_skips_dependents_and_updates_the_fail_count() {
         let graph = graph(&[(1, "start", &[]), (2, "monitor", &[1])]);
         let (steps, ending) = run(&graph, &["db_start_0@n1=1"]);
-        assert_eq!(ending, Ending::Complete);
+        assert_eq!(ending, TransitionEnd::Complete);
         assert_eq!(steps.len(), 4, "{steps:?}");
         assert_eq!(steps[1], "Pretending action 1 failed with rc=1");
         assert_eq!(
@@ -480,8 +480,9 @@ mod tests {
         for name in crate::graph::tests_support::case_names(&cases) {
             let parsed = |kind| parse(read(kind, &name), &Limits::default()).expect("well-formed");
             let graph = crate::graph::read(&parsed("exp")).expect("a graph");
-            let mut draft = Draft::new(&parsed("xml"), 0);
-            let run = execute(&graph, &mut draft, &Known::of(&facts), &[]).expect("one state");
+            let mut draft = WorkingCib::new(&parsed("xml"), 0);
+            let run =
+                execute(&graph, &mut draft, &KnownResources::of(&facts), &[]).expect("one state");
             // Resource names require the facts and are not compared here.
             let without_name = |line: &str| -> Vec<String> {
                 let words = line.trim().trim_start_matches("* ").split_whitespace();
@@ -505,7 +506,7 @@ mod tests {
                 .take_while(|line| line.starts_with(' '))
                 .map(without_name)
                 .collect();
-            if ours != theirs || run.ending != Ending::Complete {
+            if ours != theirs || run.ending != TransitionEnd::Complete {
                 wrong.push(name);
             }
         }

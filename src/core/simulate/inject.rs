@@ -5,7 +5,7 @@ use std::fmt;
 
 use thiserror::Error;
 
-use super::working_cib::{Draft, Error, History};
+use super::working_cib::{Error, HistoryRecord, WorkingCib};
 use crate::policy::facts::{Facts, Rsc};
 use crate::terms::{OpKey, RscId, Verb};
 
@@ -65,16 +65,16 @@ pub struct OpSpec {
 /// Error for text that is not a valid [`OpSpec`].
 #[derive(Debug, Clone, Error, PartialEq, Eq)]
 #[error("Invalid operation spec: {text}.  Only found {fields} fields")]
-pub struct BadSpec {
+pub struct InvalidOpSpec {
     text: String,
     fields: usize,
 }
 
 impl std::str::FromStr for OpSpec {
-    type Err = BadSpec;
+    type Err = InvalidOpSpec;
 
-    fn from_str(text: &str) -> Result<Self, BadSpec> {
-        let bad = |fields| BadSpec {
+    fn from_str(text: &str) -> Result<Self, InvalidOpSpec> {
+        let bad = |fields| InvalidOpSpec {
             text: text.to_owned(),
             fields,
         };
@@ -157,7 +157,7 @@ impl fmt::Display for Modification {
 /// Applies the injections. Returns the modifications made, and messages for standard error about
 /// invalid input.
 pub fn inject(
-    draft: &mut Draft,
+    draft: &mut WorkingCib,
     wanted: &Injections,
     facts: &Facts,
 ) -> Result<(Vec<Modification>, Vec<String>), Error> {
@@ -209,7 +209,7 @@ pub fn inject(
 }
 
 fn inject_result(
-    draft: &mut Draft,
+    draft: &mut WorkingCib,
     text: &str,
     spec: &OpSpec,
     facts: &Facts,
@@ -222,7 +222,7 @@ fn inject_result(
         task,
         interval_ms,
     } = &spec.key;
-    let Some(found) = facts.rscs.iter().find(|it| goes_by(it, rsc)) else {
+    let Some(found) = facts.rscs.iter().find(|it| has_name(it, rsc)) else {
         errors.push(format!("Invalid resource name: {rsc}"));
         return Ok(());
     };
@@ -244,7 +244,7 @@ fn inject_result(
             Verb::Start => facts.options.start_failure_is_fatal,
             _ => false,
         };
-        made.extend(count_failure(draft, node, &spec.key, fatal)?);
+        made.extend(increment_failcount(draft, node, &spec.key, fatal)?);
     }
     let agent = (
         &*found.agent.class,
@@ -253,7 +253,7 @@ fn inject_result(
     );
     draft.record(
         node,
-        &History {
+        &HistoryRecord {
             entry: rsc.as_str(),
             rsc: rsc.as_str(),
             known_as: None,
@@ -275,13 +275,13 @@ fn inject_result(
 }
 
 /// Whether the resource has this name in the configuration or in the history.
-pub(super) fn goes_by(rsc: &Rsc, name: &RscId) -> bool {
+pub(super) fn has_name(rsc: &Rsc, name: &RscId) -> bool {
     rsc.id == *name || rsc.history_id.as_ref() == Some(name)
 }
 
 /// Increases an operation's fail count: to INFINITY if the failure is fatal, otherwise by one.
-pub(super) fn count_failure(
-    draft: &mut Draft,
+pub(super) fn increment_failcount(
+    draft: &mut WorkingCib,
     node: (&str, Option<&str>),
     key: &OpKey,
     fatal: bool,

@@ -9,7 +9,21 @@ mod inject;
 mod render;
 mod working_cib;
 
-pub use execution::{Ending, Executed, Known, Step, execute};
-pub use inject::{BadSpec, Injections, Modification, OpSpec, inject};
+pub use execution::{ExecutionResult, KnownResources, Step, TransitionEnd, execute};
+pub use inject::{Injections, InvalidOpSpec, Modification, OpSpec, inject};
 pub use render::step_text;
-pub use working_cib::{Draft, Error, History};
+pub use working_cib::{Error, HistoryRecord, WorkingCib};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ExecutionResult as Executed;
+#[doc(hidden)]
+pub use self::HistoryRecord as History;
+#[doc(hidden)]
+pub use self::InvalidOpSpec as BadSpec;
+#[doc(hidden)]
+pub use self::KnownResources as Known;
+#[doc(hidden)]
+pub use self::TransitionEnd as Ending;
+#[doc(hidden)]
+pub use self::WorkingCib as Draft;

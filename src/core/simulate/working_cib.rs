@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-use super::cleanup::{forget_older, renew_digests, unite};
+use super::cleanup::{merge_duplicate_entries, recompute_digests, remove_older_results};
 use crate::terms::{FEATURE_SET, Verb};
 use crate::xml::{Element, digest, id_of};
 
 /// A working copy of the CIB.
 #[derive(Debug, Clone)]
-pub struct Draft {
+pub struct WorkingCib {
     cib: Element,
     /// Whether a referenced node is added to the configuration if it is missing.
     pub adds_nodes: bool,
@@ -22,16 +22,16 @@ pub struct Draft {
     now_s: i64,
     /// History indexes, keyed by the position of the `node_state`. Dropped and rebuilt whenever
     /// that state is handed out for modification.
-    entries: BTreeMap<usize, Entries>,
+    entries: BTreeMap<usize, HistoryIndex>,
 }
 
 /// Index of a node's history, which may hold thousands of entries: for each id, its first position
 /// and number of occurrences.
 #[derive(Debug, Clone, Default)]
-struct Entries(BTreeMap<String, (usize, usize)>);
+struct HistoryIndex(BTreeMap<String, (usize, usize)>);
 
-impl Entries {
-    fn of(resources: &Element) -> Self {
+impl HistoryIndex {
+    fn new(resources: &Element) -> Self {
         let mut entries = Self::default();
         for (at, node) in resources.nodes().iter().enumerate() {
             let entry = node.as_element().filter(|entry| entry.is("lrm_resource"));
@@ -72,7 +72,7 @@ pub enum Error {
 
 /// A result to be written into a node's operation history.
 #[derive(Debug, Clone)]
-pub struct History<'a> {
+pub struct HistoryRecord<'a> {
     /// Id of the `lrm_resource` to look for first.
     pub entry: &'a str,
     /// Id of the resource, used in keys and for a new `lrm_resource`.
@@ -100,10 +100,10 @@ pub struct History<'a> {
     pub parameters: Option<Vec<(&'a str, &'a str)>>,
 }
 
-impl Draft {
+impl WorkingCib {
     /// Creates a working copy of the CIB. Results are timestamped `now_s`.
     pub fn new(cib: &Element, now_s: i64) -> Self {
-        Draft {
+        WorkingCib {
             cib: cib.clone(),
             adds_nodes: false,
             forgets: false,
@@ -161,7 +161,7 @@ impl Draft {
         self.cib.child_or_new("status")
     }
 
-    fn count_update(&mut self) {
+    fn increment_num_updates(&mut self) {
         let updates = self
             .cib
             .get("num_updates")
@@ -172,19 +172,19 @@ impl Draft {
 
     /// Returns a node's `node_state`, creating it if missing. (rules/simulation §10.5)
     pub fn node_state(&mut self, name: &str, uuid: Option<&str>) -> Result<&mut Element, Error> {
-        let at = self.state_of(name, uuid)?;
+        let at = self.node_state_index(name, uuid)?;
         self.entries.remove(&at);
-        Ok(self.state_at(at))
+        Ok(self.node_state_at(at))
     }
 
-    fn state_at(&mut self, at: usize) -> &mut Element {
+    fn node_state_at(&mut self, at: usize) -> &mut Element {
         self.status().nodes_mut()[at]
             .as_element_mut()
             .expect("the indexed position holds a node_state element")
     }
 
     /// Returns the position of a node's `node_state`, creating it if missing.
-    fn state_of(&mut self, name: &str, uuid: Option<&str>) -> Result<usize, Error> {
+    fn node_state_index(&mut self, name: &str, uuid: Option<&str>) -> Result<usize, Error> {
         let configured = self.configured_id(name);
         let uuid = uuid
             .map(str::to_owned)
@@ -193,7 +193,7 @@ impl Draft {
         if self.adds_nodes {
             self.add_node(name);
         }
-        self.count_update();
+        self.increment_num_updates();
         let status = self.status();
         let states = status.nodes().iter().enumerate().filter_map(|(at, node)| {
             let state = node.as_element().filter(|e| e.is("node_state"))?;
@@ -222,7 +222,7 @@ impl Draft {
             }
             _ => return Err(Error::SeveralStates(name.to_owned())),
         };
-        let state = self.state_at(at);
+        let state = self.node_state_at(at);
         if state.get("uname") != Some(name) {
             state.set("uname", name);
         }
@@ -268,7 +268,7 @@ impl Draft {
 
     /// Sets an attribute of a ticket.
     pub fn set_ticket(&mut self, ticket: &str, name: &str, value: &str) {
-        self.count_update();
+        self.increment_num_updates();
         let tickets = self.status().child_or_new("tickets");
         child_with_id(tickets, "ticket_state", ticket).set(name, value);
     }
@@ -309,25 +309,25 @@ impl Draft {
     pub fn record(
         &mut self,
         node: (&str, Option<&str>),
-        history: &History<'_>,
+        history: &HistoryRecord<'_>,
     ) -> Result<(), Error> {
         let (now_s, forgets) = (self.now_s, self.forgets);
-        let at = self.state_of(node.0, node.1)?;
+        let at = self.node_state_index(node.0, node.1)?;
         let known = self.entries.remove(&at);
-        let state = self.state_at(at);
+        let state = self.node_state_at(at);
         let id = state.id().unwrap_or(node.0).to_owned();
         let lrm = match state.child("lrm") {
             Some(_) => state.child_or_new("lrm"),
             None => child_with_id(state, "lrm", &id),
         };
         let resources = lrm.child_or_new("lrm_resources");
-        let mut entries = known.unwrap_or_else(|| Entries::of(resources));
+        let mut entries = known.unwrap_or_else(|| HistoryIndex::new(resources));
         if forgets {
             let names = [Some(history.entry), Some(history.rsc), history.known_as];
             for id in names.into_iter().flatten() {
                 if entries.count(id) > 1 {
-                    unite(resources, id);
-                    entries = Entries::of(resources);
+                    merge_duplicate_entries(resources, id);
+                    entries = HistoryIndex::new(resources);
                 }
             }
         }
@@ -364,13 +364,13 @@ impl Draft {
         let call = last.unwrap_or(0).max(0) + 1;
         let ids = history.entry_ids();
         if forgets {
-            forget_older(rsc, &history, &ids);
+            remove_older_results(rsc, &history, &ids);
         }
         for id in ids {
             let op = child_with_id(rsc, "lrm_rsc_op", &id);
-            history.fill(op, call, node.0, now_s);
+            history.write_attributes(op, call, node.0, now_s);
             if forgets {
-                renew_digests(op, &history);
+                recompute_digests(op, &history);
             }
         }
         self.entries.insert(at, entries);
@@ -378,7 +378,7 @@ impl Draft {
     }
 }
 
-impl History<'_> {
+impl HistoryRecord<'_> {
     /// Returns the task to record. A non-recurring `reload` is recorded as the start that it
     /// replaces.
     pub(super) fn recorded_task(&self) -> &Verb {
@@ -409,7 +409,7 @@ impl History<'_> {
         }
     }
 
-    fn fill(&self, op: &mut Element, call: i64, node: &str, now_s: i64) {
+    fn write_attributes(&self, op: &mut Element, call: i64, node: &str, now_s: i64) {
         let rc = if self.notify.is_some() { 0 } else { self.rc };
         let nobody = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
         let transition = format!("{call}:-1:{}:{nobody}", self.target_rc);
@@ -473,16 +473,16 @@ mod tests {
     use super::*;
     use crate::xml::{Limits, parse};
 
-    fn draft(text: &str) -> Draft {
-        Draft::new(&parse(text, &Limits::default()).expect("well-formed"), 1000)
+    fn draft(text: &str) -> WorkingCib {
+        WorkingCib::new(&parse(text, &Limits::default()).expect("well-formed"), 1000)
     }
 
     const ONE_NODE: &str = r#"<cib num_updates="4"><configuration><nodes><node id="1" uname="n1"/></nodes></configuration>
         <status><node_state id="1" uname="n1" crmd="online"><lrm id="1"><lrm_resources><lrm_resource id="db" class="ocf" type="Dummy">
         <lrm_rsc_op id="db_last_0" call-id="7" extra="kept"/></lrm_resource></lrm_resources></lrm></node_state></status></cib>"#;
 
-    fn result(task: &Verb, rc: i32) -> History<'_> {
-        History {
+    fn result(task: &Verb, rc: i32) -> HistoryRecord<'_> {
+        HistoryRecord {
             entry: "db",
             rsc: "db",
             known_as: None,
@@ -503,7 +503,7 @@ mod tests {
         let text = ONE_NODE.replace("\"db\"", "\"db:3\"");
         let entries = |known_as| {
             let mut draft = draft(&text);
-            let result = History {
+            let result = HistoryRecord {
                 known_as,
                 ..result(&Verb::Stop, 0)
             };

@@ -170,18 +170,23 @@ impl DateTime {
     /// `2026-325 00:03:17Z`: year and day of the year.
     pub fn ordinal(self) -> String {
         let t = self.fields();
-        format!("{:04}-{:03} {}", t.year, t.yearday, self.clock())
+        format!(
+            "{:04}-{:03} {}",
+            t.year,
+            t.yearday,
+            self.format_time_of_day()
+        )
     }
 
     /// `2026-W47-6 00:03:17Z`: year of the week, week and weekday.
     pub fn week_date(self) -> String {
         let t = self.fields();
-        let clock = self.clock();
+        let clock = self.format_time_of_day();
         format!("{:04}-W{:02}-{} {clock}", t.weekyear, t.week, t.weekday)
     }
 
     /// The time of day with its offset.
-    fn clock(self) -> String {
+    fn format_time_of_day(self) -> String {
         let t = self.fields();
         let time = format!("{:02}:{:02}:{:02}", t.hour, t.minute, t.second);
         match self.offset_s {
@@ -199,7 +204,7 @@ impl fmt::Display for DateTime {
     /// `2026-11-21 00:03:17Z`, or with `+02:00` for another offset.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let t = self.fields();
-        let clock = self.clock();
+        let clock = self.format_time_of_day();
         write!(f, "{:04}-{:02}-{:02} {clock}", t.year, t.month, t.day)
     }
 }
@@ -308,7 +313,7 @@ fn parse_date_time(text: &str, now: DateTime) -> Option<DateTime> {
     if text.starts_with('T') || text.as_bytes().get(2) == Some(&b':') {
         let local = now.epoch_s.checked_add(i64::from(now.offset_s))?;
         let today = local.div_euclid(86_400);
-        return at_time(today, text.strip_prefix('T').unwrap_or(text), now.offset_s);
+        return parse_time_on_day(today, text.strip_prefix('T').unwrap_or(text), now.offset_s);
     }
     let end = text
         .bytes()
@@ -316,7 +321,7 @@ fn parse_date_time(text: &str, now: DateTime) -> Option<DateTime> {
         .count();
     let days = parse_date(&text[..end])?;
     match text[end..].chars().next() {
-        Some('T' | ' ') => at_time(days, text[end + 1..].trim_start(), now.offset_s),
+        Some('T' | ' ') => parse_time_on_day(days, text[end + 1..].trim_start(), now.offset_s),
         _ => Some(DateTime {
             epoch_s: days.checked_mul(86_400)?,
             offset_s: 0,
@@ -366,12 +371,12 @@ fn parse_date(text: &str) -> Option<i64> {
 }
 
 /// Combines a day with a time given as `H:M:S` or `HHMMSS`, optionally followed by an offset.
-fn at_time(days: i64, text: &str, local_offset_s: i32) -> Option<DateTime> {
+fn parse_time_on_day(days: i64, text: &str, local_offset_s: i32) -> Option<DateTime> {
     let end = text
         .bytes()
         .take_while(|b| b.is_ascii_digit() || *b == b':')
         .count();
-    let seconds = parse_clock(&text[..end])?;
+    let seconds = parse_time_of_day(&text[..end])?;
     let offset_s = match text[end..].trim_start() {
         "" => local_offset_s,
         "Z" | "z" => 0,
@@ -384,7 +389,7 @@ fn at_time(days: i64, text: &str, local_offset_s: i32) -> Option<DateTime> {
     })
 }
 
-fn parse_clock(text: &str) -> Option<i64> {
+fn parse_time_of_day(text: &str) -> Option<i64> {
     let parts: Vec<&str> = if text.contains(':') {
         text.split(':').collect()
     } else {

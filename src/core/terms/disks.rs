@@ -6,16 +6,16 @@ use std::str::FromStr;
 use uuid::Uuid;
 
 /// Maximum number of disks that a node watches.
-const MOST: usize = 3;
+const MAX_DISKS: usize = 3;
 
 /// The disks on which a node watches its slot, by header UUID, because a path may name a different
 /// disk on each node. Empty if the node watches none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Disks([Uuid; MOST]);
+pub struct Disks([Uuid; MAX_DISKS]);
 
 impl Disks {
     /// The empty set.
-    pub const NONE: Self = Self([Uuid::nil(); MOST]);
+    pub const NONE: Self = Self([Uuid::nil(); MAX_DISKS]);
 
     /// Creates the set. `None` stands for a disk that the node has never been able to read.
     pub fn new(all: impl IntoIterator<Item = Option<Uuid>>) -> Self {

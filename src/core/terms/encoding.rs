@@ -8,7 +8,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 /// A decoded file. Any XML declaration of another encoding is rewritten to UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Written<'a> {
+pub struct DecodedFile<'a> {
     /// The text, without a byte order mark.
     pub text: Cow<'a, str>,
     /// The first line with invalid UTF-8, if the file declared no encoding and was read as Latin-1.
@@ -17,7 +17,7 @@ pub struct Written<'a> {
 
 /// Error for input that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Illegible {
+pub enum DecodeError {
     /// The input is binary.
     #[error("line {0}: this is not text")]
     Binary(usize),
@@ -30,47 +30,50 @@ pub enum Illegible {
 }
 
 /// Decodes a file's content.
-pub fn read(bytes: &[u8]) -> Result<Written<'_>, Illegible> {
-    let known = |text| Written {
+pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, DecodeError> {
+    let known = |text| DecodedFile {
         text,
         guessed_from_line: None,
     };
     if let Some((encoding, mark)) = Encoding::for_bom(bytes) {
-        return decoded(encoding, &bytes[mark..]).map(known);
+        return decode_with(encoding, &bytes[mark..]).map(known);
     }
     // All supported files start with an ASCII character.
     match bytes {
-        [0, a, 0, b, ..] if *a > 0 && *b > 0 => return decoded(UTF_16BE, bytes).map(known),
-        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => return decoded(UTF_16LE, bytes).map(known),
+        [0, a, 0, b, ..] if *a > 0 && *b > 0 => return decode_with(UTF_16BE, bytes).map(known),
+        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => return decode_with(UTF_16LE, bytes).map(known),
         _ => {}
     }
-    if let Some(label) = declared(bytes) {
+    if let Some(label) = declared_encoding(bytes) {
         let encoding = Encoding::for_label(label.as_bytes())
-            .ok_or_else(|| Illegible::Unknown(label.to_owned()))?;
+            .ok_or_else(|| DecodeError::Unknown(label.to_owned()))?;
         // If the declaration was readable byte by byte, the file is not UTF-16.
         if ![UTF_8, UTF_16LE, UTF_16BE].contains(&encoding) {
-            return decoded(encoding, bytes).map(known);
+            return decode_with(encoding, bytes).map(known);
         }
     }
     let Err(error) = std::str::from_utf8(bytes) else {
-        return decoded(UTF_8, bytes).map(known);
+        return decode_with(UTF_8, bytes).map(known);
     };
     let line = 1 + memchr::memchr_iter(b'\n', &bytes[..error.valid_up_to()]).count();
     if memchr::memchr(0, bytes).is_some() {
-        return Err(Illegible::Binary(line));
+        return Err(DecodeError::Binary(line));
     }
-    Ok(Written {
-        text: decoded(WINDOWS_1252, bytes)?,
+    Ok(DecodedFile {
+        text: decode_with(WINDOWS_1252, bytes)?,
         guessed_from_line: Some(line),
     })
 }
 
-fn decoded<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, str>, Illegible> {
+fn decode_with<'a>(
+    encoding: &'static Encoding,
+    bytes: &'a [u8],
+) -> Result<Cow<'a, str>, DecodeError> {
     let text = encoding
         .decode_without_bom_handling_and_without_replacement(bytes)
-        .ok_or(Illegible::Wrong(encoding.name()))?;
+        .ok_or(DecodeError::Wrong(encoding.name()))?;
     // Rewrite the declaration so that a later reader does not convert the text again.
-    let other = declared(text.as_bytes())
+    let other = declared_encoding(text.as_bytes())
         .filter(|label| Encoding::for_label(label.as_bytes()) != Some(UTF_8));
     let Some(place) =
         other.and_then(|label| Some(text.find(label)?..text.find(label)? + label.len()))
@@ -83,7 +86,7 @@ fn decoded<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, s
 }
 
 /// The encoding that an XML declaration names.
-fn declared(bytes: &[u8]) -> Option<&str> {
+fn declared_encoding(bytes: &[u8]) -> Option<&str> {
     let rest = bytes.strip_prefix(b"<?xml")?;
     let end = memchr::memmem::find(&rest[..rest.len().min(256)], b"?>")?;
     let declaration = std::str::from_utf8(&rest[..end]).ok()?;
@@ -92,6 +95,12 @@ fn declared(bytes: &[u8]) -> Option<&str> {
     let quote = value.chars().next().filter(|c| "\"'".contains(*c))?;
     value[1..].split(quote).next()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::DecodeError as Illegible;
+#[doc(hidden)]
+pub use self::DecodedFile as Written;
 
 #[cfg(test)]
 mod tests {
@@ -129,12 +138,15 @@ mod tests {
         assert_eq!(first, "<?xml version='1.0' encoding='UTF-8'?><a b='ü'/>");
         assert_eq!(read(first.as_bytes()).expect("text").text, first);
         let unknown = b"<?xml version='1.0' encoding='klingon'?><a/>";
-        assert_eq!(read(unknown), Err(Illegible::Unknown("klingon".to_owned())));
+        assert_eq!(
+            read(unknown),
+            Err(DecodeError::Unknown("klingon".to_owned()))
+        );
     }
 
     #[test]
     fn binary_input_is_rejected() {
-        assert_eq!(read(b"ab\n\xff\x00\x01cd"), Err(Illegible::Binary(2)));
-        assert_eq!(read(b"\xef\xbb\xbf\xff"), Err(Illegible::Wrong("UTF-8")));
+        assert_eq!(read(b"ab\n\xff\x00\x01cd"), Err(DecodeError::Binary(2)));
+        assert_eq!(read(b"\xef\xbb\xbf\xff"), Err(DecodeError::Wrong("UTF-8")));
     }
 }

@@ -7,7 +7,7 @@ use super::Disks;
 
 /// What a node declares it will do when its run lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pledge {
+pub struct LeaseExpiryPolicy {
     /// Whether the node stops its resources. False while its `no-quorum-policy` allows it to
     /// continue.
     pub lets_go: bool,

@@ -26,7 +26,7 @@ pub use disks::Disks;
 pub use exit::{CrmExit, ExecStatus, OcfExit};
 pub use fence::FenceAction;
 pub use ids::{InvalidKey, NodeId, NodeName, OpKey, RscId, Term, TransitionKey, TransitionMagic};
-pub use lease_expiry_policy::Pledge;
+pub use lease_expiry_policy::LeaseExpiryPolicy;
 pub use role::Role;
 pub use score::{HealthScores, Score};
 pub use text::Str;
@@ -35,3 +35,7 @@ pub(crate) use verb::words;
 
 /// The supported feature set (`crm_feature_set`), that of Pacemaker 3.0.
 pub const FEATURE_SET: &str = "3.20.5";
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::LeaseExpiryPolicy as Pledge;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text;
 
-const LIMIT: i32 = 1_000_000;
+const INFINITY_VALUE: i32 = 1_000_000;
 
 /// A preference between minus infinity ("never") and infinity ("must"). // rules/input §1.3
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
@@ -19,15 +19,15 @@ pub struct Score(i32);
 
 impl Score {
     /// A mandatory preference.
-    pub const INFINITY: Score = Score(LIMIT);
+    pub const INFINITY: Score = Score(INFINITY_VALUE);
     /// A prohibition.
-    pub const MINUS_INFINITY: Score = Score(-LIMIT);
+    pub const MINUS_INFINITY: Score = Score(-INFINITY_VALUE);
     /// No preference.
     pub const ZERO: Score = Score(0);
 
     /// Creates a score, clamped to the infinities.
     pub fn new(value: i64) -> Self {
-        let limit = i64::from(LIMIT);
+        let limit = i64::from(INFINITY_VALUE);
         Self(i32::try_from(value.clamp(-limit, limit)).expect("a clamped score fits"))
     }
 
@@ -38,12 +38,12 @@ impl Score {
 
     /// Whether it is INFINITY.
     pub fn is_infinite(self) -> bool {
-        self.0 >= LIMIT
+        self.0 >= INFINITY_VALUE
     }
 
     /// Whether it is -INFINITY.
     pub fn is_minus_infinite(self) -> bool {
-        self.0 <= -LIMIT
+        self.0 <= -INFINITY_VALUE
     }
 
     /// Parses `INFINITY`, `+INFINITY`, `-INFINITY`, or an integer followed by any text. Returns
@@ -112,8 +112,8 @@ impl From<Score> for i64 {
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            LIMIT => f.pad("INFINITY"),
-            v if v == -LIMIT => f.pad("-INFINITY"),
+            INFINITY_VALUE => f.pad("INFINITY"),
+            v if v == -INFINITY_VALUE => f.pad("-INFINITY"),
             v => fmt::Display::fmt(&v, f),
         }
     }

@@ -12,13 +12,13 @@ pub const MAX_MS: u64 = u32::MAX as u64;
     "`{text}` is not a time span: write a number followed by ms, s, min or h, or an ISO 8601 \
      duration"
 )]
-pub struct InvalidSpan {
+pub struct InvalidTimeSpan {
     text: String,
 }
 
 /// Parses a time span into milliseconds. The default unit is seconds. // rules/input §1.4
-pub fn parse_ms(text: &str) -> Result<u64, InvalidSpan> {
-    let invalid = || InvalidSpan { text: text.into() };
+pub fn parse_ms(text: &str) -> Result<u64, InvalidTimeSpan> {
+    let invalid = || InvalidTimeSpan { text: text.into() };
     let trimmed = text.trim_start();
     if trimmed.starts_with('P') {
         let seconds = Duration::parse(trimmed)
@@ -86,6 +86,10 @@ pub fn readable(ms: u64) -> String {
     }
     out
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::InvalidTimeSpan as InvalidSpan;
 
 #[cfg(test)]
 mod tests {

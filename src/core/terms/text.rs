@@ -27,7 +27,7 @@ pub fn is_true(text: Option<&str>) -> bool {
 
 /// The result of scanning an integer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Scanned<'a> {
+pub struct ScannedInteger<'a> {
     /// The number, clamped to 64 bits.
     pub value: i64,
     /// Whether the number was clamped.
@@ -37,7 +37,7 @@ pub struct Scanned<'a> {
 }
 
 /// Decimal number at the start of the text; white space and a sign may precede, anything may follow. // rules/input §1.2
-pub fn scan_integer(text: &str) -> Option<Scanned<'_>> {
+pub fn scan_integer(text: &str) -> Option<ScannedInteger<'_>> {
     let trimmed = text.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b');
     let (negative, digits) = match trimmed.as_bytes().first() {
         Some(b'-') => (true, &trimmed[1..]),
@@ -67,7 +67,7 @@ pub fn scan_integer(text: &str) -> Option<Scanned<'_>> {
             }
         }
     }
-    Some(Scanned {
+    Some(ScannedInteger {
         value,
         clipped,
         rest: &digits[end..],
@@ -158,6 +158,10 @@ fn compare_digits(a: &[u8], b: &[u8]) -> Ordering {
         .then_with(|| left.cmp(right))
         .then_with(|| a.len().cmp(&b.len()))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ScannedInteger as Scanned;
 
 #[cfg(test)]
 mod tests {

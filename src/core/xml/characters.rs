@@ -22,7 +22,7 @@ pub fn forbidden(text: &str) -> Option<(usize, char)> {
 }
 
 /// Replaces each forbidden character with U+FFFD.
-pub(super) fn holdable(text: &str) -> Cow<'_, str> {
+pub(super) fn replace_forbidden(text: &str) -> Cow<'_, str> {
     if forbidden(text).is_none() {
         return Cow::Borrowed(text);
     }

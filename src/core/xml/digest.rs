@@ -8,7 +8,7 @@ use md5::{Digest, Md5};
 use super::{Element, write};
 
 /// Update metadata, which the content digest excludes.
-const BOOKKEEPING: [&str; 5] = [
+const UPDATE_METADATA: [&str; 5] = [
     "crm-debug-origin",
     "cib-last-written",
     "update-origin",
@@ -18,15 +18,15 @@ const BOOKKEEPING: [&str; 5] = [
 
 /// Returns the digest of a CIB's content, as used in patches and replace requests.
 pub fn v2(element: &Element) -> String {
-    let mut sink = Sink(Md5::new());
-    write::write_compact(element, &mut sink, &|name| !BOOKKEEPING.contains(&name))
+    let mut sink = Md5Writer(Md5::new());
+    write::write_compact(element, &mut sink, &|name| !UPDATE_METADATA.contains(&name))
         .expect("hashing cannot fail");
     sink.hex()
 }
 
 /// The digest of a CIB file (`cib.xml.sig`).
 pub fn on_disk(element: &Element) -> String {
-    framed(element)
+    legacy_digest(element)
 }
 
 /// Returns the digest of an operation's parameters. The caller selects them; their order does not
@@ -38,28 +38,28 @@ pub fn operation<'a>(parameters: impl IntoIterator<Item = (&'a str, &'a str)>) -
     for (name, value) in sorted {
         element.set(name, value);
     }
-    framed(&element)
+    legacy_digest(&element)
 }
 
 /// The digest of any bytes.
 pub fn bytes(bytes: &[u8]) -> String {
-    let mut sink = Sink(Md5::new());
+    let mut sink = Md5Writer(Md5::new());
     sink.0.update(bytes);
     sink.hex()
 }
 
 /// Hashes the legacy form: a space, the element and a newline.
-fn framed(element: &Element) -> String {
-    let mut sink = Sink(Md5::new());
+fn legacy_digest(element: &Element) -> String {
+    let mut sink = Md5Writer(Md5::new());
     sink.0.update(b" ");
     write::write_compact(element, &mut sink, &|_| true).expect("hashing cannot fail");
     sink.0.update(b"\n");
     sink.hex()
 }
 
-struct Sink(Md5);
+struct Md5Writer(Md5);
 
-impl Sink {
+impl Md5Writer {
     fn hex(self) -> String {
         let mut out = String::with_capacity(32);
         for byte in self.0.finalize() {
@@ -69,7 +69,7 @@ impl Sink {
     }
 }
 
-impl Write for Sink {
+impl Write for Md5Writer {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0.update(text.as_bytes());
         Ok(())

@@ -10,7 +10,7 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    characters::holdable,
+    characters::replace_forbidden,
     read::{self, Limits},
     shape::Shape,
     write,
@@ -67,7 +67,9 @@ impl Node {
     /// Creates a comment. XML forbids `--` inside a comment and `-` at its end, so a space is
     /// inserted after such hyphens.
     pub fn comment(text: &str) -> Self {
-        let mut text = holdable(text).replace("--", "- -").replace("--", "- -");
+        let mut text = replace_forbidden(text)
+            .replace("--", "- -")
+            .replace("--", "- -");
         if text.ends_with('-') {
             text.push(' ');
         }
@@ -76,7 +78,7 @@ impl Node {
 
     /// Creates a text node. Forbidden characters become U+FFFD.
     pub fn text(text: &str) -> Self {
-        Node::Text(Arc::new(holdable(text).into_owned()))
+        Node::Text(Arc::new(replace_forbidden(text).into_owned()))
     }
 }
 
@@ -283,7 +285,7 @@ impl Element {
 
     /// Sets an attribute, appending it if it is new. Forbidden characters become U+FFFD.
     pub fn set(&mut self, name: &str, value: &str) {
-        let value = &*holdable(value);
+        let value = &*replace_forbidden(value);
         match self.0.shape.position(name) {
             Some(index) => {
                 if Values(&self.0.values).nth(index) != Some(value) {
@@ -300,7 +302,7 @@ impl Element {
                 values.push_str(&inner.values);
                 push_value(&mut values, value);
                 inner.values = values.into();
-                inner.shape = inner.shape.plus(name);
+                inner.shape = inner.shape.with_attribute(name);
             }
         }
     }
@@ -318,7 +320,7 @@ impl Element {
             }
         }
         inner.values = values.into();
-        inner.shape = inner.shape.minus(index);
+        inner.shape = inner.shape.without_attribute(index);
         true
     }
 
@@ -499,7 +501,7 @@ impl<'a> Iterator for Descendants<'a> {
 /// buffer remains valid UTF-8.
 struct Values<'a>(&'a str);
 
-const MORE: u8 = 0x40;
+const CONTINUATION_BIT: u8 = 0x40;
 
 impl<'a> Iterator for Values<'a> {
     type Item = &'a str;
@@ -509,10 +511,10 @@ impl<'a> Iterator for Values<'a> {
         let (mut length, mut shift, mut at) = (0usize, 0, 0);
         loop {
             let byte = *bytes.get(at)?;
-            length |= usize::from(byte & (MORE - 1)) << shift;
+            length |= usize::from(byte & (CONTINUATION_BIT - 1)) << shift;
             shift += 6;
             at += 1;
-            if byte & MORE == 0 {
+            if byte & CONTINUATION_BIT == 0 {
                 break;
             }
         }
@@ -527,7 +529,11 @@ pub(super) fn push_value(values: &mut String, value: &str) {
     loop {
         let low = u8::try_from(length & 0x3f).expect("six bits fit a byte");
         length >>= 6;
-        values.push(char::from(if length > 0 { low | MORE } else { low }));
+        values.push(char::from(if length > 0 {
+            low | CONTINUATION_BIT
+        } else {
+            low
+        }));
         if length == 0 {
             break;
         }

@@ -4,7 +4,7 @@
 /// Whether the text is a valid XML id.
 #[must_use]
 pub fn is_id(text: &str) -> bool {
-    text.chars().enumerate().all(|(at, c)| fits(at, c)) && !text.is_empty()
+    text.chars().enumerate().all(|(at, c)| is_id_char(at, c)) && !text.is_empty()
 }
 
 /// Converts text to an id. An invalid first character becomes `_`, and any other invalid character
@@ -12,14 +12,14 @@ pub fn is_id(text: &str) -> bool {
 #[must_use]
 pub fn id_of(text: &str) -> String {
     let replace = |(at, c): (usize, char)| match at {
-        _ if fits(at, c) => c,
+        _ if is_id_char(at, c) => c,
         0 => '_',
         _ => '.',
     };
     text.chars().enumerate().map(replace).collect()
 }
 
-fn fits(at: usize, c: char) -> bool {
+fn is_id_char(at: usize, c: char) -> bool {
     match at {
         0 => c.is_alphabetic() || c == '_',
         _ => c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '\u{b7}'),

@@ -6,13 +6,13 @@ use quick_xml::{
     events::{BytesStart, Event},
 };
 
-use crate::terms::encoding::{self, Illegible};
+use crate::terms::encoding::{self, DecodeError};
 
 use super::{
     Element, Node,
-    characters::{forbidden, holdable, is_allowed},
+    characters::{forbidden, is_allowed, replace_forbidden},
     element::push_value,
-    shape::{Shape, Shapes},
+    shape::{Shape, ShapeTrie},
 };
 
 /// Parser limits and options.
@@ -153,9 +153,9 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
     }
     let read = encoding::read(bytes).map_err(|illegible| {
         let (line, problem) = match illegible {
-            Illegible::Binary(line) => (line, Problem::Encoding),
-            Illegible::Wrong(name) => (1, Problem::OtherEncoding(name.to_owned())),
-            Illegible::Unknown(name) => (1, Problem::UnknownEncoding(name)),
+            DecodeError::Binary(line) => (line, Problem::Encoding),
+            DecodeError::Wrong(name) => (1, Problem::OtherEncoding(name.to_owned())),
+            DecodeError::Unknown(name) => (1, Problem::UnknownEncoding(name)),
         };
         ReadError {
             line: u32::try_from(line).unwrap_or(u32::MAX),
@@ -171,7 +171,7 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
     }
     let text = &*read.text;
     if limits.mend_characters {
-        return Parser::new(&holdable(text), limits).run();
+        return Parser::new(&replace_forbidden(text), limits).run();
     }
     Parser::new(text, limits).run()
 }
@@ -179,8 +179,8 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
 struct Parser<'a> {
     text: &'a str,
     limits: &'a Limits,
-    shapes: Shapes,
-    open: Vec<Open>,
+    shapes: ShapeTrie,
+    open: Vec<OpenElement>,
     root: Option<Element>,
     elements: usize,
     /// The last offset whose line number was computed, and that line.
@@ -190,7 +190,7 @@ struct Parser<'a> {
 }
 
 /// An element whose end tag has not been seen yet.
-struct Open {
+struct OpenElement {
     shape: std::sync::Arc<Shape>,
     values: Box<str>,
     nodes: Vec<Node>,
@@ -198,14 +198,14 @@ struct Open {
 }
 
 /// A problem and its byte offset.
-type At = (usize, Problem);
+type ProblemAt = (usize, Problem);
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, limits: &'a Limits) -> Self {
         Self {
             text,
             limits,
-            shapes: Shapes::default(),
+            shapes: ShapeTrie::default(),
             open: Vec::new(),
             root: None,
             elements: 0,
@@ -231,7 +231,7 @@ impl<'a> Parser<'a> {
                     return Err(locate(self.text, at, Problem::Syntax(error.to_string())));
                 }
             };
-            match self.event(event, start) {
+            match self.handle_event(event, start) {
                 Ok(true) => break,
                 Ok(false) => {}
                 Err((at, problem)) => return Err(locate(self.text, at, problem)),
@@ -242,15 +242,15 @@ impl<'a> Parser<'a> {
     }
 
     /// Handles one event that starts at this offset. Returns true at the end of input.
-    fn event(&mut self, event: Event<'_>, start: usize) -> Result<bool, At> {
+    fn handle_event(&mut self, event: Event<'_>, start: usize) -> Result<bool, ProblemAt> {
         match event {
             Event::Start(tag) => {
-                let open = self.begin(&tag, start)?;
+                let open = self.open_element(&tag, start)?;
                 self.open.push(open);
             }
             Event::Empty(tag) => {
-                let open = self.begin(&tag, start)?;
-                self.finish(open);
+                let open = self.open_element(&tag, start)?;
+                self.close_element(open);
             }
             Event::End(tag) => {
                 let found = tag.name().as_ref().trim_end().to_owned();
@@ -261,15 +261,15 @@ impl<'a> Parser<'a> {
                     let expected = open.shape.tag.to_string();
                     return Err((start, Problem::Mismatched { expected, found }));
                 }
-                self.finish(open);
+                self.close_element(open);
             }
-            Event::Text(text) => self.text(&text, start)?,
-            Event::CData(text) => self.keep_text(&text, start)?,
+            Event::Text(text) => self.handle_text(&text, start)?,
+            Event::CData(text) => self.push_text(&text, start)?,
             Event::GeneralRef(reference) => {
                 self.scratch.clear();
                 let mut decoded = std::mem::take(&mut self.scratch);
                 decode_reference(&reference, &mut decoded).map_err(|problem| (start, problem))?;
-                let kept = self.keep_text(&decoded, start);
+                let kept = self.push_text(&decoded, start);
                 self.scratch = decoded;
                 kept?;
             }
@@ -305,7 +305,11 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    fn begin(&mut self, tag: &BytesStart<'_>, start: usize) -> Result<Open, At> {
+    fn open_element(
+        &mut self,
+        tag: &BytesStart<'_>,
+        start: usize,
+    ) -> Result<OpenElement, ProblemAt> {
         if self.open.is_empty() && self.root.is_some() {
             return Err((start, Problem::SecondRoot));
         }
@@ -361,7 +365,7 @@ impl<'a> Parser<'a> {
         }
         let shape = self.shapes.shape(place);
         let line = self.line_at(start);
-        Ok(Open {
+        Ok(OpenElement {
             shape,
             values: self.values.as_str().into(),
             nodes: Vec::new(),
@@ -369,7 +373,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    fn finish(&mut self, mut open: Open) {
+    fn close_element(&mut self, mut open: OpenElement) {
         open.nodes.shrink_to_fit();
         let element = Element::assemble(open.shape, open.values, open.nodes, open.line);
         match self.open.last_mut() {
@@ -378,17 +382,17 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn text(&mut self, raw: &str, start: usize) -> Result<(), At> {
+    fn handle_text(&mut self, raw: &str, start: usize) -> Result<(), ProblemAt> {
         if raw.bytes().all(|b| b.is_ascii_whitespace()) {
             return Ok(());
         }
         if let Some(at) = raw.find('&') {
             return Err((start + at, Problem::BareAmpersand));
         }
-        self.keep_text(raw, start)
+        self.push_text(raw, start)
     }
 
-    fn keep_text(&mut self, text: &str, start: usize) -> Result<(), At> {
+    fn push_text(&mut self, text: &str, start: usize) -> Result<(), ProblemAt> {
         check_characters(text).map_err(|(at, problem)| (start + at, problem))?;
         let Some(open) = self.open.last_mut() else {
             return Err((start, Problem::OutsideText));
@@ -455,7 +459,7 @@ fn is_plain(raw: &str) -> bool {
     })
 }
 
-fn decode_value(raw: &str, name: &str, out: &mut String) -> Result<(), At> {
+fn decode_value(raw: &str, name: &str, out: &mut String) -> Result<(), ProblemAt> {
     let mut rest = raw;
     loop {
         let special = rest.find(['&', '<', '\t', '\n', '\r']);
@@ -496,7 +500,7 @@ fn decode_reference(name: &str, out: &mut String) -> Result<(), Problem> {
             _ => None,
         };
         let character = code.and_then(char::from_u32).filter(|c| is_allowed(*c));
-        out.push(character.ok_or_else(|| Problem::CharacterReference(shorten(name)))?);
+        out.push(character.ok_or_else(|| Problem::CharacterReference(truncate_name(name)))?);
         return Ok(());
     }
     out.push(match name {
@@ -505,13 +509,13 @@ fn decode_reference(name: &str, out: &mut String) -> Result<(), Problem> {
         "gt" => '>',
         "quot" => '"',
         "apos" => '\'',
-        _ if check_name(name).is_ok() => return Err(Problem::Entity(shorten(name))),
+        _ if check_name(name).is_ok() => return Err(Problem::Entity(truncate_name(name))),
         _ => return Err(Problem::BareAmpersand),
     });
     Ok(())
 }
 
-fn check_characters(text: &str) -> Result<(), At> {
+fn check_characters(text: &str) -> Result<(), ProblemAt> {
     match forbidden(text) {
         Some((at, c)) => Err((at, Problem::Character(u32::from(c)))),
         None => Ok(()),
@@ -532,12 +536,12 @@ fn check_name(name: &str) -> Result<(), Problem> {
     if first && others && name.len() <= 1024 {
         Ok(())
     } else {
-        Err(Problem::Name(shorten(name)))
+        Err(Problem::Name(truncate_name(name)))
     }
 }
 
 /// Truncates an untrusted name for use in a message.
-fn shorten(text: &str) -> String {
+fn truncate_name(text: &str) -> String {
     match text.char_indices().nth(40) {
         Some((at, _)) => format!("{}...", &text[..at]),
         None => text.into(),

@@ -24,7 +24,7 @@ impl Shape {
     }
 
     /// Returns the shape with an attribute name appended.
-    pub(super) fn plus(&self, name: &str) -> Arc<Self> {
+    pub(super) fn with_attribute(&self, name: &str) -> Arc<Self> {
         let names = self
             .names
             .iter()
@@ -38,7 +38,7 @@ impl Shape {
     }
 
     /// Returns the shape without the name at this index.
-    pub(super) fn minus(&self, index: usize) -> Arc<Self> {
+    pub(super) fn without_attribute(&self, index: usize) -> Arc<Self> {
         let mut names = self.names.to_vec();
         names.remove(index);
         Arc::new(Self {
@@ -63,13 +63,13 @@ impl Shape {
 /// A trie of the shapes seen while parsing a document. Edges are names, so finding an element's
 /// shape costs one short search per attribute.
 #[derive(Default)]
-pub(super) struct Shapes {
+pub(super) struct ShapeTrie {
     names: BTreeMap<Box<str>, Arc<str>>,
     roots: BTreeMap<Arc<str>, usize>,
-    steps: Vec<Step>,
+    steps: Vec<TrieNode>,
 }
 
-struct Step {
+struct TrieNode {
     name: Arc<str>,
     before: Option<usize>,
     next: BTreeMap<Arc<str>, usize>,
@@ -80,45 +80,45 @@ struct Step {
 
 /// A trie node: a tag and the attribute names seen so far.
 #[derive(Clone, Copy)]
-pub(super) struct Place(usize);
+pub(super) struct TriePosition(usize);
 
-impl Shapes {
+impl ShapeTrie {
     /// Returns the trie root for this tag, if there is one.
-    pub(super) fn tag(&self, tag: &str) -> Option<Place> {
-        self.roots.get(tag).copied().map(Place)
+    pub(super) fn tag(&self, tag: &str) -> Option<TriePosition> {
+        self.roots.get(tag).copied().map(TriePosition)
     }
 
     /// Adds a tag that is not known yet.
-    pub(super) fn add_tag(&mut self, tag: &str) -> Place {
-        let name = self.name(tag);
+    pub(super) fn add_tag(&mut self, tag: &str) -> TriePosition {
+        let name = self.intern(tag);
         let at = self.push(name.clone(), None);
         self.roots.insert(name, at);
-        Place(at)
+        TriePosition(at)
     }
 
     /// Follows the edge for this name, if it exists.
-    pub(super) fn attribute(&mut self, place: Place, name: &str) -> Option<Place> {
+    pub(super) fn attribute(&mut self, place: TriePosition, name: &str) -> Option<TriePosition> {
         let step = &self.steps[place.0];
         if let Some(at) = step.recent.filter(|at| *self.steps[*at].name == *name) {
-            return Some(Place(at));
+            return Some(TriePosition(at));
         }
         let at = *step.next.get(name)?;
         self.steps[place.0].recent = Some(at);
-        Some(Place(at))
+        Some(TriePosition(at))
     }
 
     /// Adds an edge for a new name.
-    pub(super) fn add_attribute(&mut self, place: Place, name: &str) -> Place {
-        let name = self.name(name);
+    pub(super) fn add_attribute(&mut self, place: TriePosition, name: &str) -> TriePosition {
+        let name = self.intern(name);
         let at = self.push(name.clone(), Some(place.0));
         let step = &mut self.steps[place.0];
         step.next.insert(name, at);
         step.recent = Some(at);
-        Place(at)
+        TriePosition(at)
     }
 
     /// Whether the name occurs on the path to this node.
-    pub(super) fn has(&self, place: Place, name: &str) -> bool {
+    pub(super) fn has(&self, place: TriePosition, name: &str) -> bool {
         let mut at = place.0;
         while let Some(before) = self.steps[at].before {
             if *self.steps[at].name == *name {
@@ -129,7 +129,7 @@ impl Shapes {
         false
     }
 
-    pub(super) fn shape(&mut self, place: Place) -> Arc<Shape> {
+    pub(super) fn shape(&mut self, place: TriePosition) -> Arc<Shape> {
         if let Some(shape) = &self.steps[place.0].shape {
             return shape.clone();
         }
@@ -148,7 +148,7 @@ impl Shapes {
         shape
     }
 
-    fn name(&mut self, text: &str) -> Arc<str> {
+    fn intern(&mut self, text: &str) -> Arc<str> {
         if let Some(name) = self.names.get(text) {
             return name.clone();
         }
@@ -158,7 +158,7 @@ impl Shapes {
     }
 
     fn push(&mut self, name: Arc<str>, before: Option<usize>) -> usize {
-        self.steps.push(Step {
+        self.steps.push(TrieNode {
             name,
             before,
             next: BTreeMap::new(),

@@ -72,17 +72,17 @@ impl XPath {
         }
         let document = eval::Document::new(root);
         let failed = |failure| match failure {
-            eval::Failure::OutOfFuel => XPathError::TooExpensive {
+            eval::EvalError::OutOfFuel => XPathError::TooExpensive {
                 text: self.text.clone(),
             },
-            eval::Failure::NotNodes => XPathError::NotElements {
+            eval::EvalError::NotNodes => XPathError::NotElements {
                 text: self.text.clone(),
             },
         };
         let nodes = document.evaluate(&self.expr).map_err(failed)?;
         Ok(nodes
             .into_iter()
-            .map(|node| document.describe(node))
+            .map(|node| document.build_match(node))
             .collect())
     }
 

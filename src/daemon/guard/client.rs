@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Dog, Lease, StopCall, Word, socket_of};
+use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_of};
 use crate::clock::Mono;
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
 use crate::terms::{RscId, Verb};
 
 /// Timeout for a message to the guard. After it the daemon treats the guard as absent.
-const PATIENCE: Duration = Duration::from_millis(100);
+const MESSAGE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Sends state updates to the guard. A newly connected guard first receives the full state.
 #[derive(Debug)]
-pub struct Feeder {
+pub struct GuardClient {
     /// The process that the guard kills when it misses its deadline.
     pid: i32,
     socket: PathBuf,
@@ -33,14 +33,14 @@ pub struct Feeder {
     left: bool,
 }
 
-impl Feeder {
+impl GuardClient {
     /// Creates a client, for this process, of the guard that listens in this directory.
     pub fn new(dir: &Path) -> Self {
-        Self::of(std::process::id().cast_signed(), dir)
+        Self::for_process(std::process::id().cast_signed(), dir)
     }
 
     /// Creates a client for another process; 0 means no process.
-    pub(super) fn of(pid: i32, dir: &Path) -> Self {
+    pub(super) fn for_process(pid: i32, dir: &Path) -> Self {
         Self {
             pid,
             socket: socket_of(dir),
@@ -62,27 +62,31 @@ impl Feeder {
             return false;
         };
         let limited = stream
-            .set_write_timeout(Some(PATIENCE))
-            .and_then(|()| stream.set_read_timeout(Some(PATIENCE)));
+            .set_write_timeout(Some(MESSAGE_TIMEOUT))
+            .and_then(|()| stream.set_read_timeout(Some(MESSAGE_TIMEOUT)));
         if limited.is_err() {
             return false;
         }
         self.stream = Some(stream);
-        let all: Vec<Word> = std::iter::once(Word::Hello(self.pid))
-            .chain(self.lease.map(Word::Lease))
+        let all: Vec<GuardMessage> = std::iter::once(GuardMessage::Hello(self.pid))
+            .chain(self.lease.map(GuardMessage::Lease))
             .chain(
                 self.plan
                     .iter()
-                    .map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone()))),
+                    .map(|(rsc, step)| GuardMessage::Step(rsc.clone(), Some(step.clone()))),
             )
             .chain(
                 self.promoted
                     .iter()
-                    .map(|rsc| Word::Promoted(rsc.clone(), true)),
+                    .map(|rsc| GuardMessage::Promoted(rsc.clone(), true)),
             )
-            .chain(self.resources.iter().map(|(rsc, stop)| word(rsc, stop)))
+            .chain(
+                self.resources
+                    .iter()
+                    .map(|(rsc, stop)| resource_message(rsc, stop)),
+            )
             .collect();
-        all.iter().all(|word| self.say(word).is_ok())
+        all.iter().all(|word| self.send_message(word).is_ok())
     }
 
     /// Returns the guard's PID, if connected.
@@ -104,7 +108,7 @@ impl Feeder {
         if !self.connect() {
             return Err(std::io::Error::other("no guard is listening"));
         }
-        self.say(&Word::Lease(lease))
+        self.send_message(&GuardMessage::Lease(lease))
     }
 
     /// Registers the stop call of a resource that may now be running, or unregisters the resource.
@@ -113,19 +117,20 @@ impl Feeder {
         let is_promoted = stop.is_some_and(|call| call.task == Verb::Demote);
         let was_promoted = self.promoted.remove(rsc);
         self.promoted.extend(is_promoted.then(|| rsc.clone()));
-        let role = (is_promoted || was_promoted).then(|| Word::Promoted(rsc.clone(), is_promoted));
+        let role =
+            (is_promoted || was_promoted).then(|| GuardMessage::Promoted(rsc.clone(), is_promoted));
         let stop = stop.map(StopCall::from);
-        let word = word(rsc, &stop);
+        let word = resource_message(rsc, &stop);
         self.resources.insert(rsc.clone(), stop);
         self.connect()
             && role
                 .iter()
                 .chain([&word])
-                .all(|word| self.say(word).is_ok())
+                .all(|word| self.send_message(word).is_ok())
     }
 
     /// Sends the steps that differ from the previous plan. A new connection gets all of them.
-    pub(crate) fn plan(&mut self, plan: Arc<StopPlan>) {
+    pub(crate) fn send_stop_plan(&mut self, plan: Arc<StopPlan>) {
         let before = std::mem::replace(&mut self.plan, Arc::clone(&plan));
         if self.stream.is_none() || Arc::ptr_eq(&before, &plan) {
             return;
@@ -133,10 +138,11 @@ impl Feeder {
         let changed = plan
             .iter()
             .filter(|(rsc, step)| before.get(*rsc) != Some(*step));
-        let changed = changed.map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone())));
+        let changed =
+            changed.map(|(rsc, step)| GuardMessage::Step(rsc.clone(), Some(step.clone())));
         let removed = before.keys().filter(|rsc| !plan.contains_key(*rsc));
-        let mut words = changed.chain(removed.map(|rsc| Word::Step(rsc.clone(), None)));
-        let _ = words.try_for_each(|word| self.say(&word));
+        let mut words = changed.chain(removed.map(|rsc| GuardMessage::Step(rsc.clone(), None)));
+        let _ = words.try_for_each(|word| self.send_message(&word));
     }
 
     /// Whether the guard runs another binary than this daemon, as it does after an upgrade.
@@ -152,19 +158,19 @@ impl Feeder {
     }
 
     /// Makes the guard exit so that a new one can take its place.
-    pub(crate) fn dismiss(&mut self) {
-        let _ = self.say(&Word::Bye);
+    pub(crate) fn request_exit(&mut self) {
+        let _ = self.send_message(&GuardMessage::Bye);
         self.stream = None;
     }
 
     /// Returns the guard's watchdog status, or `None` if there is no watchdog or no guard that
     /// supports watchdogs. Uses a separate connection, so that an older guard that rejects the
     /// request does not close the main one.
-    pub fn watchdog(&self) -> Option<Dog> {
+    pub fn watchdog(&self) -> Option<WatchdogStatus> {
         let mut stream = UnixStream::connect(&self.socket).ok()?;
-        stream.set_write_timeout(Some(PATIENCE)).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).ok()?;
-        let mut line = serde_json::to_vec(&Word::Health).ok()?;
+        stream.set_write_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
+        stream.set_read_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
+        let mut line = serde_json::to_vec(&GuardMessage::Health).ok()?;
         line.push(b'\n');
         stream.write_all(&line).ok()?;
         let mut answer = String::new();
@@ -175,7 +181,7 @@ impl Feeder {
     /// Notifies the guard that all resources have stopped and it is no longer needed.
     pub fn bye(&mut self) {
         if self.connect() {
-            let _ = self.say(&Word::Bye);
+            let _ = self.send_message(&GuardMessage::Bye);
         }
         self.left = true;
     }
@@ -183,19 +189,19 @@ impl Feeder {
     /// Requests that the guard reset this machine, if it has a watchdog.
     pub fn reset(&mut self) {
         if self.connect() {
-            let _ = self.say(&Word::Reset);
+            let _ = self.send_message(&GuardMessage::Reset);
         }
     }
 
     /// Sends a message and waits for its acknowledgement, if it has one.
-    fn say(&mut self, word: &Word) -> std::io::Result<()> {
+    fn send_message(&mut self, word: &GuardMessage) -> std::io::Result<()> {
         let mut line = serde_json::to_vec(word).map_err(std::io::Error::other)?;
         line.push(b'\n');
         let Some(stream) = &mut self.stream else {
             return Err(std::io::Error::other("no guard is listening"));
         };
         let said = stream.write_all(&line).and_then(|()| {
-            if word.is_answered() {
+            if word.expects_ack() {
                 stream.read_exact(&mut [0])
             } else {
                 Ok(())
@@ -210,12 +216,12 @@ impl Feeder {
 
 /// The lease thread's own connection to the guard. It never blocks.
 #[derive(Debug)]
-pub(crate) struct Renewals {
+pub(crate) struct RenewalSender {
     socket: PathBuf,
     connection: Option<socket2::Socket>,
 }
 
-impl Renewals {
+impl RenewalSender {
     pub(crate) fn new(dir: &Path) -> Self {
         Self {
             socket: socket_of(dir),
@@ -225,7 +231,7 @@ impl Renewals {
 
     /// Passes a renewal on. One that is lost here arrives with the next tick of the daemon's loop.
     pub(crate) fn send(&mut self, until: Mono, heard: Mono) {
-        let Ok(mut line) = serde_json::to_vec(&Word::Renewed(until.0, heard.0)) else {
+        let Ok(mut line) = serde_json::to_vec(&GuardMessage::Renewed(until.0, heard.0)) else {
             return;
         };
         line.push(b'\n');
@@ -241,9 +247,9 @@ impl Renewals {
     }
 }
 
-fn word(rsc: &RscId, stop: &Option<StopCall>) -> Word {
+fn resource_message(rsc: &RscId, stop: &Option<StopCall>) -> GuardMessage {
     match stop {
-        Some(stop) => Word::MayRun(stop.clone()),
-        None => Word::Gone(rsc.clone()),
+        Some(stop) => GuardMessage::MayRun(stop.clone()),
+        None => GuardMessage::Gone(rsc.clone()),
     }
 }

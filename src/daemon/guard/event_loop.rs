@@ -12,14 +12,14 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, flock};
 
 use super::journal::Journal;
-use super::watch::{Task, Verdict, Watch};
-use super::watchdog::{Dog, Wanted, Watchdog};
-use super::{StopCall, Word, lock_of};
+use super::watch::{GuardDecision, GuardState, StopTask};
+use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
+use super::{GuardMessage, StopCall, lock_path};
 use crate::clock::Mono;
 
 /// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
 /// parameters.
-const LINE: usize = 1 << 20;
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
 /// Runs `systole guard`: listens on `socket` until the daemon signs off or the guard has to
 /// intervene. `stop` kills running agents, stops all resources, and returns whether that definitely
@@ -33,7 +33,7 @@ const LINE: usize = 1 << 20;
 /// Fails if the lock or the socket cannot be created.
 pub fn run(
     socket: &Path,
-    watchdog: Option<&Wanted>,
+    watchdog: Option<&WatchdogSettings>,
     stop: impl Fn(&[StopCall]) -> bool,
 ) -> std::io::Result<()> {
     serve(socket, watchdog, None, |job| {
@@ -44,8 +44,8 @@ pub fn run(
 
 /// What the guard has to carry out.
 #[derive(Debug)]
-pub(super) struct Job {
-    pub(super) tasks: Vec<Task>,
+pub(super) struct GuardJob {
+    pub(super) tasks: Vec<StopTask>,
     /// The daemon has been killed, and its agents are to be killed, too.
     pub(super) replaces_daemon: bool,
 }
@@ -53,19 +53,19 @@ pub(super) struct Job {
 /// [`run`] with the stop plan, and with a journal in this directory.
 pub(super) fn serve(
     socket: &Path,
-    watchdog: Option<&Wanted>,
+    watchdog: Option<&WatchdogSettings>,
     journal: Option<&Path>,
-    stop: impl Fn(Job) -> bool,
+    stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
     // The guard has the daemon's process name, so a SIGHUP sent to the daemon by name arrives here
     // too.
     signal_hook::flag::register(signal_hook::consts::SIGHUP, Arc::default())?;
-    let lock = std::fs::File::create(lock_of(socket))?;
+    let lock = std::fs::File::create(lock_path(socket))?;
     flock(&lock, FlockOperation::LockExclusive)?;
     let _ = std::fs::remove_file(socket);
     let listener = UnixListener::bind(socket)?;
     listener.set_nonblocking(true)?;
-    let mut watch = Watch::new(Mono::now());
+    let mut watch = GuardState::new(Mono::now());
     let mut journal = journal.and_then(|dir| {
         let opened = Journal::open(dir, &mut watch, Mono::now());
         opened
@@ -78,32 +78,34 @@ pub(super) fn serve(
             .ok()
     });
     if watchdog.is_some() {
-        stay_in_memory();
+        lock_memory();
     }
     let mut watchdog = watchdog.map(|wanted| Watchdog::arm(wanted, Mono::now()));
-    let mut daemons: Vec<Daemon> = Vec::new();
+    let mut daemons: Vec<DaemonConnection> = Vec::new();
     let stopped = loop {
         let now = Mono::now();
         if let Some(watchdog) = &mut watchdog {
-            watchdog.look(now);
+            watchdog.process_disk_polls(now);
         }
-        let bell = watchdog.as_ref().and_then(Watchdog::bell);
-        match watch.look(now) {
-            Verdict::Wait(until) => {
-                let hungry = watchdog.as_ref().and_then(Watchdog::hungry_at);
+        let bell = watchdog.as_ref().and_then(Watchdog::wakeup_fd);
+        match watch.decide(now) {
+            GuardDecision::Wait(until) => {
+                let hungry = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
                 let hungry = hungry.filter(|_| may_feed(&watch, watchdog.as_ref(), now));
                 let until = hungry.map_or(until, |hungry| until.min(hungry));
-                wait(&listener, &daemons, bell, until.since(now).max(1));
+                wait_for_input(&listener, &daemons, bell, until.since(now).max(1));
             }
-            Verdict::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_endless) => break true,
-            Verdict::Leave => {
-                let hungry = watchdog.as_ref().and_then(Watchdog::hungry_at);
+            GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
+                break true;
+            }
+            GuardDecision::Leave => {
+                let hungry = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
                 let until = hungry.unwrap_or(now.plus(1_000));
-                wait(&listener, &daemons, bell, until.since(now).max(1));
+                wait_for_input(&listener, &daemons, bell, until.since(now).max(1));
             }
-            verdict @ (Verdict::Act | Verdict::RemoveAddresses) => {
+            verdict @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
                 // A message that has just arrived may change the verdict.
-                if hear(
+                if process_messages(
                     &mut daemons,
                     &mut watch,
                     watchdog.as_mut(),
@@ -111,20 +113,20 @@ pub(super) fn serve(
                 ) {
                     break true;
                 }
-                if watch.look(Mono::now()) != verdict {
+                if watch.decide(Mono::now()) != verdict {
                     continue;
                 }
-                if verdict == Verdict::RemoveAddresses {
-                    stop(Job {
-                        tasks: watch.take_addresses(),
+                if verdict == GuardDecision::RemoveAddresses {
+                    stop(GuardJob {
+                        tasks: watch.take_address_tasks(),
                         replaces_daemon: false,
                     });
                     continue;
                 }
                 // A new daemon must wait for the next guard. Unlinking the socket could block on a frozen file system.
                 drop((listener, daemons));
-                kill(watch.pid);
-                break stop(Job {
+                kill_daemon(watch.pid);
+                break stop(GuardJob {
                     tasks: watch.tasks(Mono::now()),
                     replaces_daemon: true,
                 });
@@ -133,59 +135,59 @@ pub(super) fn serve(
         let now = Mono::now();
         let is_fed = may_feed(&watch, watchdog.as_ref(), now);
         if let Some(watchdog) = watchdog.as_mut().filter(|_| is_fed) {
-            watchdog.feed_if_hungry(now);
+            watchdog.feed_if_due(now);
         }
         while let Ok((stream, _)) = listener.accept() {
             if stream.set_nonblocking(true).is_ok() {
-                daemons.push(Daemon {
+                daemons.push(DaemonConnection {
                     stream,
                     unread: Vec::new(),
                     open: true,
                 });
             }
         }
-        if hear(
+        if process_messages(
             &mut daemons,
             &mut watch,
             watchdog.as_mut(),
             journal.as_mut(),
         ) {
             match &mut watchdog {
-                Some(watchdog) if watchdog.is_endless() => watchdog.dismiss(),
+                Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
                 _ => break true,
             }
             // The next daemon reuses this guard.
-            watch = Watch::new(Mono::now());
+            watch = GuardState::new(Mono::now());
             journal.iter_mut().for_each(Journal::remove);
         }
     };
     journal.iter_mut().for_each(Journal::remove);
-    finish(watchdog, stopped)?;
+    disarm_or_hang(watchdog, stopped)?;
     let _ = std::fs::remove_file(socket);
     Ok(())
 }
 
 /// Whether both the lease state and the shared disks allow a watchdog keepalive.
-fn may_feed(watch: &Watch, watchdog: Option<&Watchdog>, now: Mono) -> bool {
-    watch.may_feed(now) && watchdog.is_some_and(|it| it.may_go_on(now, watch.heard))
+fn may_feed(watch: &GuardState, watchdog: Option<&Watchdog>, now: Mono) -> bool {
+    watch.may_feed(now) && watchdog.is_some_and(|it| it.may_keep_running(now, watch.heard))
 }
 
 /// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that no more
 /// keepalives are sent: neither by this guard nor by a successor, which waits for this one to exit.
-fn finish(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
+fn disarm_or_hang(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     let Some(mut watchdog) = watchdog else {
         return Ok(());
     };
     // A poison pill may have arrived while resources were being stopped.
-    watchdog.look(Mono::now());
-    if !watchdog.ends() && (stopped || watchdog.hungry_at().is_none()) {
-        watchdog.close();
+    watchdog.process_disk_polls(Mono::now());
+    if !watchdog.is_self_fencing() && (stopped || watchdog.next_keepalive_at().is_none()) {
+        watchdog.disarm();
         return Ok(());
     }
-    let Dog {
+    let WatchdogStatus {
         device, timeout_ms, ..
-    } = watchdog.state(Mono::now());
-    if !watchdog.ends() {
+    } = watchdog.status(Mono::now());
+    if !watchdog.is_self_fencing() {
         tracing::error!(
             "failed to stop all resources: watchdog {device} resets this machine within \
              {timeout_ms} ms"
@@ -199,11 +201,11 @@ fn finish(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
 
 /// Locks the binary and its libraries in memory, so that keepalives never wait for a disk. Memory
 /// that is only reserved (a gigabyte, for the allocator) is not faulted in.
-fn stay_in_memory() {
+fn lock_memory() {
     use rustix::mm::{MlockAllFlags, mlockall};
     let locked = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT);
     let locked = locked.map_err(std::io::Error::from);
-    if let Err(e) = locked.and_then(|()| read_in()) {
+    if let Err(e) = locked.and_then(|()| prefault_pages()) {
         tracing::info!(
             "failed to lock the guard in memory, so it may block on disk I/O: {e}; run the daemon \
              as root, or raise its LimitMEMLOCK"
@@ -212,7 +214,7 @@ fn stay_in_memory() {
 }
 
 /// Touches every file-backed page. An unreadable mapping does not stop the others from being read.
-fn read_in() -> std::io::Result<()> {
+fn prefault_pages() -> std::io::Result<()> {
     const PAGE: usize = 4096;
     let mut all = Ok(());
     let memory = std::fs::File::open("/proc/self/mem")?;
@@ -237,14 +239,19 @@ fn read_in() -> std::io::Result<()> {
 }
 
 /// A connection to the current or a previous daemon.
-struct Daemon {
+struct DaemonConnection {
     stream: UnixStream,
     unread: Vec<u8>,
     open: bool,
 }
 
 /// Blocks until a message or a poison pill arrives, or for at most `ms`.
-fn wait(listener: &UnixListener, daemons: &[Daemon], bell: Option<BorrowedFd<'_>>, ms: u64) {
+fn wait_for_input(
+    listener: &UnixListener,
+    daemons: &[DaemonConnection],
+    bell: Option<BorrowedFd<'_>>,
+    ms: u64,
+) {
     let sources = std::iter::once(listener.as_fd()).chain(bell);
     let sources = sources.chain(daemons.iter().map(|d| d.stream.as_fd()));
     let mut fds: Vec<PollFd<'_>> = sources
@@ -259,9 +266,9 @@ fn wait(listener: &UnixListener, daemons: &[Daemon], bell: Option<BorrowedFd<'_>
 }
 
 /// Processes pending messages from daemons. Returns true if one has signed off cleanly.
-fn hear(
-    daemons: &mut Vec<Daemon>,
-    watch: &mut Watch,
+fn process_messages(
+    daemons: &mut Vec<DaemonConnection>,
+    watch: &mut GuardState,
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
 ) -> bool {
@@ -277,13 +284,14 @@ fn hear(
                 Some(word) => (true, word),
                 None => (false, &line[..]),
             };
-            match serde_json::from_slice::<Word>(word) {
+            match serde_json::from_slice::<GuardMessage>(word) {
                 Ok(word) => {
-                    if let (Word::Reset, Some(watchdog)) = (&word, watchdog.as_deref_mut()) {
+                    if let (GuardMessage::Reset, Some(watchdog)) = (&word, watchdog.as_deref_mut())
+                    {
                         watchdog.reset(Mono::now());
                     }
-                    let answer = answer_to(&word, watchdog.as_deref_mut());
-                    bye |= watch.hear(Mono::now(), word.clone());
+                    let answer = build_reply(&word, watchdog.as_deref_mut());
+                    bye |= watch.handle_message(Mono::now(), word.clone());
                     if let Some(journal) = &mut journal {
                         journal.record(&word, watch);
                     }
@@ -306,20 +314,20 @@ fn hear(
     bye
 }
 
-fn answer_to(word: &Word, watchdog: Option<&mut Watchdog>) -> Vec<u8> {
+fn build_reply(word: &GuardMessage, watchdog: Option<&mut Watchdog>) -> Vec<u8> {
     let mut answer = match word {
-        Word::Health => {
-            let dog = watchdog.map(|watchdog| watchdog.state(Mono::now()));
+        GuardMessage::Health => {
+            let dog = watchdog.map(|watchdog| watchdog.status(Mono::now()));
             serde_json::to_vec(&dog).unwrap_or_default()
         }
-        word if word.is_answered() => Vec::new(),
+        word if word.expects_ack() => Vec::new(),
         _ => return Vec::new(),
     };
     answer.push(b'\n');
     answer
 }
 
-impl Daemon {
+impl DaemonConnection {
     fn read(&mut self) {
         let mut chunk = [0; 4096];
         while self.open {
@@ -330,7 +338,7 @@ impl Daemon {
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
                 Err(_) => self.open = false,
             }
-            if self.unread.len() > LINE {
+            if self.unread.len() > MAX_MESSAGE_BYTES {
                 tracing::warn!("the guard closed a daemon's connection: message too long");
                 self.open = false;
                 self.unread.clear();
@@ -339,7 +347,7 @@ impl Daemon {
     }
 }
 
-fn kill(pid: Option<i32>) {
+fn kill_daemon(pid: Option<i32>) {
     if let Some(pid) = pid.and_then(rustix::process::Pid::from_raw) {
         let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
     }
@@ -350,7 +358,7 @@ mod tests {
     use std::sync::Mutex;
     use std::time::Duration;
 
-    use super::super::{Feeder, Lease};
+    use super::super::{GuardClient, Lease};
     use super::*;
     use crate::executor::Invocation;
     use crate::terms::AgentName;
@@ -410,7 +418,7 @@ mod tests {
     #[test]
     fn stops_resources_registered_just_before_the_daemon_froze() {
         let stopped = guarded(|dir| {
-            let mut feeder = Feeder::of(0, dir);
+            let mut feeder = GuardClient::for_process(0, dir);
             until("the guard's answer", || feeder.connect());
             feeder
                 .lease(lease(Mono::now().plus(50).0))
@@ -428,7 +436,7 @@ mod tests {
     #[test]
     fn new_guard_receives_the_full_state() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let mut feeder = Feeder::of(0, dir.path());
+        let mut feeder = GuardClient::for_process(0, dir.path());
         assert!(
             !feeder.resource(&"vip".into(), Some(&stop_of("vip"))),
             "nobody is there yet"
@@ -479,22 +487,22 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let device = dir.path().join("dog");
         std::fs::write(device.with_extension("nowayout"), "").expect("ours");
-        let wanted = Wanted {
+        let wanted = WatchdogSettings {
             device: device.clone(),
             timeout_ms: 400,
-            ..Wanted::default()
+            ..WatchdogSettings::default()
         };
         let socket = super::super::socket_of(dir.path());
         // This guard never exits.
         std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
-        let mut feeder = Feeder::of(0, dir.path());
+        let mut feeder = GuardClient::for_process(0, dir.path());
         until("the guard's answer", || feeder.connect());
         feeder.bye();
         let fed = || std::fs::read_to_string(&device).expect("it is there");
         let left = fed();
         until("food", || fed() != left);
         assert!(!fed().contains("closed"));
-        let mut next = Feeder::of(0, dir.path());
+        let mut next = GuardClient::for_process(0, dir.path());
         until("an answer for the next daemon", || next.connect());
     }
 
@@ -503,10 +511,10 @@ mod tests {
     #[test]
     fn missing_guard_is_not_an_error_after_sign_off() {
         let stopped = guarded(|dir| {
-            let mut feeder = Feeder::of(0, dir);
+            let mut feeder = GuardClient::for_process(0, dir);
             until("the guard's answer", || feeder.connect());
             feeder.bye();
-            until("the guard's end", || !super::super::is_there(dir));
+            until("the guard's end", || !super::super::is_alive(dir));
             feeder.lease(lease(1)).expect("nobody is missed");
             assert!(!feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
         });
@@ -517,7 +525,7 @@ mod tests {
     fn unread_socket_does_not_count_as_a_guard() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let _ended = UnixListener::bind(super::super::socket_of(dir.path())).expect("ours");
-        let mut feeder = Feeder::of(0, dir.path());
+        let mut feeder = GuardClient::for_process(0, dir.path());
         assert!(!feeder.connect(), "nobody has answered");
         assert!(!feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
     }
@@ -528,7 +536,7 @@ mod tests {
         let socket = super::super::socket_of(dir.path());
         let order = Mutex::new(Vec::new());
         let note = |what: &'static str| order.lock().unwrap().push(what);
-        let is_there = || super::super::is_there(dir.path());
+        let is_there = || super::super::is_alive(dir.path());
         assert!(!is_there(), "none was started yet");
         std::thread::scope(|scope| {
             let first = scope.spawn(|| {
@@ -538,7 +546,7 @@ mod tests {
                     true
                 })
             });
-            let mut feeder = Feeder::of(0, dir.path());
+            let mut feeder = GuardClient::for_process(0, dir.path());
             until("the first guard's answer", || feeder.connect());
             feeder.lease(lease(1)).expect("it listens");
             feeder.resource(&"vip".into(), Some(&stop_of("vip")));
@@ -552,7 +560,7 @@ mod tests {
                     true
                 })
             });
-            let mut anew = Feeder::of(0, dir.path());
+            let mut anew = GuardClient::for_process(0, dir.path());
             until("the second guard's answer", || anew.connect());
             note("connected");
             anew.bye();
@@ -579,14 +587,14 @@ mod tests {
     fn watchdog_gets_keepalives_during_the_lease_and_is_disarmed_on_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
-        let wanted = Wanted {
+        let wanted = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 1_000,
-            ..Wanted::default()
+            ..WatchdogSettings::default()
         };
         std::thread::scope(|scope| {
             let guard = scope.spawn(|| run(&socket, Some(&wanted), |_| true));
-            let mut feeder = Feeder::of(0, dir.path());
+            let mut feeder = GuardClient::for_process(0, dir.path());
             until("the guard's answer", || feeder.connect());
             let dog = feeder.watchdog().expect("this node has one");
             assert_eq!((dog.timeout_ms, dog.why), (1_000, None));
@@ -610,14 +618,14 @@ mod tests {
     fn watchdog_resets_the_node_if_a_stop_fails() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
-        let wanted = Wanted {
+        let wanted = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 500,
-            ..Wanted::default()
+            ..WatchdogSettings::default()
         };
         let (there, dog) = (socket.clone(), wanted.device.clone());
         std::thread::spawn(move || run(&there, Some(&wanted), |_| false));
-        let mut feeder = Feeder::of(0, dir.path());
+        let mut feeder = GuardClient::for_process(0, dir.path());
         until("the guard's answer", || feeder.connect());
         feeder
             .lease(lease(Mono::now().plus(300).0))
@@ -627,7 +635,7 @@ mod tests {
         until("the reset", || is_reset(&dog));
         // A new guard would send keepalives again, but it must wait for the first, which never
         // exits.
-        let mut anew = Feeder::of(0, dir.path());
+        let mut anew = GuardClient::for_process(0, dir.path());
         assert!(!anew.connect());
         assert!(is_reset(&dog));
     }

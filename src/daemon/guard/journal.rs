@@ -11,13 +11,13 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::watch::Watch;
-use super::{Lease, Word};
+use super::watch::GuardState;
+use super::{GuardMessage, Lease};
 use crate::clock::Mono;
 use crate::runtime;
 
 /// The journal is rewritten when it has this many lines more than twice what is needed.
-const SLACK: usize = 256;
+const REWRITE_SLACK_LINES: usize = 256;
 /// Length of the line in `lease`.
 const LEASE_BYTES: usize = 160;
 
@@ -42,7 +42,7 @@ fn create(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-fn line(word: &Word) -> Vec<u8> {
+fn encode_line(word: &GuardMessage) -> Vec<u8> {
     let mut line = serde_json::to_vec(word).unwrap_or_default();
     line.push(b'\n');
     line
@@ -66,7 +66,7 @@ impl Journal {
     }
 
     /// Restores into `watch` what the previous guard left. Only the holder of the guard's lock may call this.
-    pub(super) fn open(dir: &Path, watch: &mut Watch, now: Mono) -> io::Result<Self> {
+    pub(super) fn open(dir: &Path, watch: &mut GuardState, now: Mono) -> io::Result<Self> {
         if let Some(words) = Self::read(dir) {
             let text = fs::read_to_string(Self::lease_file(dir)).unwrap_or_default();
             let lease = text
@@ -76,12 +76,12 @@ impl Journal {
             let words = words
                 .lines()
                 .filter_map(|line| serde_json::from_str(line).ok());
-            for word in words.chain(lease.map(Word::Lease)) {
+            for word in words.chain(lease.map(GuardMessage::Lease)) {
                 // Replay with timestamp 0: no daemon is known to be alive.
-                watch.hear(Mono(0), word);
+                watch.handle_message(Mono(0), word);
             }
-            if watch.stops().is_empty() {
-                watch.hear(now, Word::Health);
+            if watch.stop_calls().is_empty() {
+                watch.handle_message(now, GuardMessage::Health);
             }
         }
         let mut journal = Self {
@@ -96,13 +96,17 @@ impl Journal {
     }
 
     /// Records a message that `watch` has just processed.
-    pub(super) fn record(&mut self, word: &Word, watch: &Watch) {
+    pub(super) fn record(&mut self, word: &GuardMessage, watch: &GuardState) {
         let written = match word {
-            Word::Lease(_) | Word::Renewed(..) => self.write_lease(watch),
-            Word::MayRun(_) | Word::Gone(_) | Word::Promoted(..) | Word::Step(..) => {
-                self.append(word, watch)
-            }
-            Word::Hello(_) | Word::Health | Word::Reset | Word::Bye => Ok(()),
+            GuardMessage::Lease(_) | GuardMessage::Renewed(..) => self.write_lease(watch),
+            GuardMessage::MayRun(_)
+            | GuardMessage::Gone(_)
+            | GuardMessage::Promoted(..)
+            | GuardMessage::Step(..) => self.append(word, watch),
+            GuardMessage::Hello(_)
+            | GuardMessage::Health
+            | GuardMessage::Reset
+            | GuardMessage::Bye => Ok(()),
         };
         if let Err(e) = written
             && self.journal.take().is_some()
@@ -120,32 +124,32 @@ impl Journal {
         let _ = fs::remove_file(self.dir.join("journal"));
     }
 
-    fn append(&mut self, word: &Word, watch: &Watch) -> io::Result<()> {
+    fn append(&mut self, word: &GuardMessage, watch: &GuardState) -> io::Result<()> {
         match &mut self.journal {
             Some(journal) if self.lines_left > 0 => {
                 self.lines_left -= 1;
-                journal.write_all(&line(word))
+                journal.write_all(&encode_line(word))
             }
             _ => self.rewrite(watch),
         }
     }
 
-    fn rewrite(&mut self, watch: &Watch) -> io::Result<()> {
-        let words = watch.as_words();
+    fn rewrite(&mut self, watch: &GuardState) -> io::Result<()> {
+        let words = watch.to_messages();
         let mut text = format!("{}\n", runtime::boot_id()).into_bytes();
-        text.extend(words.iter().flat_map(line));
+        text.extend(words.iter().flat_map(encode_line));
         let new = self.dir.join("journal.new");
         let mut file = create(&new)?;
         file.set_len(0)?;
         file.write_all(&text)?;
         fs::rename(new, self.dir.join("journal"))?;
         self.journal = Some(file);
-        self.lines_left = words.len() + SLACK;
+        self.lines_left = words.len() + REWRITE_SLACK_LINES;
         Ok(())
     }
 
-    fn write_lease(&self, watch: &Watch) -> io::Result<()> {
-        let due = watch.addresses_due().unwrap_or_default().0;
+    fn write_lease(&self, watch: &GuardState) -> io::Result<()> {
+        let due = watch.next_removal_deadline().unwrap_or_default().0;
         let line = format!("{due} {}", serde_json::to_string(&watch.current_lease())?);
         self.lease
             .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)

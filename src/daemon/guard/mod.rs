@@ -1,6 +1,6 @@
 //! The guard stops the resources of a dead or frozen daemon before another node may take them over.
 //!
-//! Inputs: messages ([`Word`]) from its daemon: when the run lease expires, which resources may be
+//! Inputs: messages ([`GuardMessage`]) from its daemon: when the run lease expires, which resources may be
 //! running, and how to stop them.
 //! Outputs: in the worst case, kills the daemon and its agents and stops all resources.
 //! Side effects: its socket, lock and marker files in the node directory; this node's processes;
@@ -45,19 +45,19 @@ use crate::node::stop_plan::StopStep;
 use crate::terms::{AgentName, RscId};
 
 pub use crate::node::Lease;
-pub use client::Feeder;
-pub(super) use client::Renewals;
+pub use client::GuardClient;
+pub(super) use client::RenewalSender;
 pub use event_loop::run;
 pub(super) use journal::Journal;
-pub use sbd_poller::Slots;
+pub use sbd_poller::SbdSlots;
 pub use sbd_state::SharedDisk;
 #[cfg(any(debug_assertions, feature = "simulation"))]
-pub(super) use watch::{Verdict, Watch};
-pub use watchdog::{Dog, Look, Wanted};
+pub(super) use watch::{GuardDecision, GuardState};
+pub use watchdog::{CachedWatchdogStatus, WatchdogSettings, WatchdogStatus};
 
 /// A message from the daemon to its guard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Word {
+pub enum GuardMessage {
     /// The daemon's first message, with its PID. Acknowledged with one byte.
     Hello(i32),
     /// The current lease; sent several times per lease period.
@@ -70,11 +70,11 @@ pub enum Word {
     /// The lease was renewed: its expiry, and when a majority last heard from the node. This does
     /// not prove that the rest of the daemon works.
     Renewed(u64, u64),
-    /// Whether a resource may be promoted; sent before its [`Word::MayRun`].
+    /// Whether a resource may be promoted; sent before its [`GuardMessage::MayRun`].
     Promoted(RscId, bool),
     /// A resource's step of the stop plan, or that it has none any more.
     Step(RscId, Option<StopStep>),
-    /// Requests the watchdog status. The response is one line: a [`Dog`], or `null` if the node has
+    /// Requests the watchdog status. The response is one line: a [`WatchdogStatus`], or `null` if the node has
     /// no watchdog.
     Health,
     /// The cluster assumes that the watchdog has reset this machine, so reset it now.
@@ -83,9 +83,9 @@ pub enum Word {
     Bye,
 }
 
-impl Word {
+impl GuardMessage {
     /// Whether the daemon waits for an acknowledgement.
-    fn is_answered(&self) -> bool {
+    fn expects_ack(&self) -> bool {
         matches!(self, Self::Hello(_) | Self::MayRun(_))
     }
 }
@@ -121,12 +121,26 @@ pub fn socket_of(dir: &Path) -> PathBuf {
 
 /// Whether a guard is alive for this data directory: listening, stopping resources, or waiting for
 /// the machine to be reset.
-pub(super) fn is_there(dir: &Path) -> bool {
-    let lock = std::fs::File::open(lock_of(&socket_of(dir)));
+pub(super) fn is_alive(dir: &Path) -> bool {
+    let lock = std::fs::File::open(lock_path(&socket_of(dir)));
     lock.is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared).is_err())
 }
 
 /// Returns the path of the lock that the active guard holds for its lifetime.
-fn lock_of(socket: &Path) -> PathBuf {
+fn lock_path(socket: &Path) -> PathBuf {
     socket.with_extension("lock")
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::CachedWatchdogStatus as Look;
+#[doc(hidden)]
+pub use self::GuardClient as Feeder;
+#[doc(hidden)]
+pub use self::GuardMessage as Word;
+#[doc(hidden)]
+pub use self::SbdSlots as Slots;
+#[doc(hidden)]
+pub use self::WatchdogSettings as Wanted;
+#[doc(hidden)]
+pub use self::WatchdogStatus as Dog;

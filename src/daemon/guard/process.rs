@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
-use super::event_loop::{self, Job};
+use super::event_loop::{self, GuardJob};
 use super::stopping::{self, Progress};
-use super::{Feeder, Slots, Wanted, is_there, socket_of};
+use super::{GuardClient, SbdSlots, WatchdogSettings, is_alive, socket_of};
 use crate::clock::Mono;
 use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
@@ -19,13 +19,13 @@ use crate::{agent_env, log, runtime};
 
 /// How long a daemon waits for a guard to appear, and how often it logs while it waits for a busy
 /// one.
-const PATIENCE_MS: u32 = 30_000;
+const STARTUP_TIMEOUT_MS: u32 = 30_000;
 /// Interval between checks that the awaited guard is still alive.
-const RESPAWN_MS: u64 = 500;
+const RESPAWN_CHECK_INTERVAL_MS: u64 = 500;
 
 /// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
 /// waited for, so that the cluster sees what is left afterwards.
-pub(crate) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
+pub(crate) async fn connect_or_spawn(paths: &Paths, program: &Path, feeder: &Mutex<GuardClient>) {
     let connected = || feeder.lock().expect("lock is not poisoned").connect();
     if connected() {
         return;
@@ -35,16 +35,16 @@ pub(crate) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>)
     let mut was_there = false;
     while !connected() {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        if Mono::now().since(checked) >= RESPAWN_MS {
+        if Mono::now().since(checked) >= RESPAWN_CHECK_INTERVAL_MS {
             checked = Mono::now();
             // The new guard may have found an expired lease in the journal, acted, and exited.
-            let is_there = is_there(&paths.data);
+            let is_there = is_alive(&paths.data);
             was_there |= is_there;
             if !is_there {
                 spawn(&paths.data, program);
             }
         }
-        if Mono::now().since(told) < u64::from(PATIENCE_MS) {
+        if Mono::now().since(told) < u64::from(STARTUP_TIMEOUT_MS) {
             continue;
         }
         told = Mono::now();
@@ -58,7 +58,7 @@ pub(crate) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>)
             "the guard is still stopping resources of the previous daemon; this node joins the \
              cluster when that has finished"
         );
-        let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * PATIENCE_MS);
+        let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * STARTUP_TIMEOUT_MS);
         let _ = sd_notify::notify(&[more]);
     }
 }
@@ -84,11 +84,14 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
             return ExitCode::from(CrmExit::CONFIG.0.try_into().unwrap_or(1));
         }
     };
-    let watchdog = watchdog(&paths, &config);
-    let place = agent_env::place(&paths, &config.name);
-    let (register, journal) = (runtime::agent_register(&paths), runtime::guard_dir(&paths));
+    let watchdog = watchdog_settings(&paths, &config);
+    let place = agent_env::agent_environment(&paths, &config.name);
+    let (register, journal) = (
+        runtime::agent_registry_path(&paths),
+        runtime::guard_dir(&paths),
+    );
     let socket = socket_of(&paths.data);
-    let (jobs, inbox) = mpsc::channel::<(Job, mpsc::Sender<Progress>)>();
+    let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let node = config.name.clone();
     let watching = std::thread::spawn(move || {
         if let Err(e) = process::favour_this_thread() {
@@ -97,14 +100,14 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
         event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
             // The guard is in the daemon's cgroup, so it finds those of resources there.
             let groups = ControlGroup::base(node.as_str());
-            let deadlines = stopping::deadlines(&job.tasks);
+            let deadlines = stopping::kill_deadlines(&job.tasks);
             let (progress, reports) = mpsc::channel();
             jobs.send((job, progress)).is_ok()
-                && stopping::enforce(groups.as_ref(), deadlines, &reports)
+                && stopping::enforce_deadlines(groups.as_ref(), deadlines, &reports)
         })
     });
     for (job, progress) in inbox {
-        stopping::carry_out(&place, &register, &job, &progress);
+        stopping::run_job(&place, &register, &job, &progress);
     }
     match watching.join() {
         Ok(Ok(())) => ExitCode::SUCCESS,
@@ -116,16 +119,16 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     }
 }
 
-fn watchdog(paths: &Paths, config: &NodeConfig) -> Option<Wanted> {
+fn watchdog_settings(paths: &Paths, config: &NodeConfig) -> Option<WatchdogSettings> {
     let watchdog = config.watchdog.as_ref()?;
     let timeout_ms = watchdog.timeout_ms().unwrap_or_else(|e| {
         tracing::error!("invalid watchdog timeout; using 5s: {e}");
         5_000
     });
-    Some(Wanted {
+    Some(WatchdogSettings {
         device: watchdog.device.clone(),
         timeout_ms,
-        slots: Slots {
+        slots: SbdSlots {
             devices: config.sbd.clone().unwrap_or_default().devices,
             node: config.name.to_string(),
             marks: paths.data.clone(),

@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use super::sbd_state::{Answer, Found, Look, answer};
+use super::sbd_state::{PollResult, SlotReaction, SlotReading, decide_reaction};
 use crate::clock::Mono;
 use crate::files;
 use crate::sbd::{self, Disk, Error, Message};
 
 /// The SBD slots that a node polls for poison pills.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Slots {
+pub struct SbdSlots {
     /// The shared disks; empty if the node has none.
     pub devices: Vec<PathBuf>,
     /// The node name in the slots.
@@ -25,24 +25,24 @@ pub struct Slots {
 }
 
 /// Delay before a failed disk is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A random ID that the kernel generates at each boot.
-const BOOT: &str = "/proc/sys/kernel/random/boot_id";
+const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Receives the results of the polling threads.
-pub(super) struct Watchers {
-    looks: Receiver<Look>,
+pub(super) struct SlotPollers {
+    looks: Receiver<PollResult>,
     bell: UnixStream,
 }
 
-impl Watchers {
-    pub(super) fn start(slots: &Slots) -> io::Result<Self> {
+impl SlotPollers {
+    pub(super) fn start(slots: &SbdSlots) -> io::Result<Self> {
         let (tell, looks) = channel();
         let (bell, ring) = UnixStream::pair()?;
         bell.set_nonblocking(true)?;
         ring.set_nonblocking(true)?;
         for (disk, path) in slots.devices.iter().enumerate() {
-            let watcher = Watcher {
+            let watcher = SlotPoller {
                 disk,
                 path: path.clone(),
                 slots: slots.clone(),
@@ -58,11 +58,11 @@ impl Watchers {
     }
 
     /// Returns a descriptor that becomes readable when a poison pill arrives.
-    pub(super) fn bell(&self) -> BorrowedFd<'_> {
+    pub(super) fn wakeup_fd(&self) -> BorrowedFd<'_> {
         self.bell.as_fd()
     }
 
-    pub(super) fn looks(&mut self) -> impl Iterator<Item = Look> {
+    pub(super) fn drain_results(&mut self) -> impl Iterator<Item = PollResult> {
         // Drain the wake-up socket, which may be empty.
         let _ = self.bell.read(&mut [0; 64]);
         self.looks.try_iter()
@@ -70,17 +70,21 @@ impl Watchers {
 }
 
 /// Whether an earlier guard has read one of the slots since boot.
-pub(super) fn were_read(slots: &Slots) -> bool {
+pub(super) fn were_read_since_boot(slots: &SbdSlots) -> bool {
     let marks = std::fs::read_dir(&slots.marks)
         .into_iter()
         .flatten()
         .flatten();
-    let mut marks = marks.filter(|mark| mark.file_name().to_string_lossy().starts_with(MARK));
-    !slots.devices.is_empty() && marks.any(|mark| is_of_this_boot(&mark.path()))
+    let mut marks = marks.filter(|mark| {
+        mark.file_name()
+            .to_string_lossy()
+            .starts_with(MARKER_PREFIX)
+    });
+    !slots.devices.is_empty() && marks.any(|mark| is_from_current_boot(&mark.path()))
 }
 
 /// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
-pub(super) fn watchdog_ms(slots: &Slots) -> u64 {
+pub(super) fn watchdog_timeout_ms(slots: &SbdSlots) -> u64 {
     // Short, because the watchdog of a previous guard may still be counting down.
     let headers = sbd::read_headers(&slots.devices, Duration::from_secs(1));
     let timeouts = headers.iter().flatten();
@@ -89,39 +93,39 @@ pub(super) fn watchdog_ms(slots: &Slots) -> u64 {
 }
 
 /// File name prefix of the markers, followed by the disk's UUID.
-const MARK: &str = "sbd-";
+const MARKER_PREFIX: &str = "sbd-";
 
-fn is_of_this_boot(mark: &Path) -> bool {
+fn is_from_current_boot(mark: &Path) -> bool {
     let read = |path: &Path| std::fs::read_to_string(path).ok();
-    read(mark).is_some_and(|boot| Some(boot) == read(Path::new(BOOT)))
+    read(mark).is_some_and(|boot| Some(boot) == read(Path::new(BOOT_ID_PATH)))
 }
 
-struct Watcher {
+struct SlotPoller {
     disk: usize,
     path: PathBuf,
-    slots: Slots,
-    tell: Sender<Look>,
+    slots: SbdSlots,
+    tell: Sender<PollResult>,
     ring: UnixStream,
 }
 
-impl Watcher {
+impl SlotPoller {
     /// Runs until the guard exits.
     fn run(mut self) {
         let mut said = None;
         loop {
-            let Err(e) = self.watch(&mut said);
+            let Err(e) = self.poll_slot(&mut said);
             let why = e.to_string();
             if said.as_ref() != Some(&why) {
                 tracing::error!("failed to read this node's SBD slot: {why}");
                 said = Some(why.clone());
             }
-            self.say(Mono::now(), Err(why));
-            std::thread::sleep(AGAIN);
+            self.send_result(Mono::now(), Err(why));
+            std::thread::sleep(RETRY_DELAY);
         }
     }
 
     /// Polls the slot until an error occurs.
-    fn watch(&mut self, said: &mut Option<String>) -> Result<std::convert::Infallible, Error> {
+    fn poll_slot(&mut self, said: &mut Option<String>) -> Result<std::convert::Infallible, Error> {
         let node = self.slots.node.clone();
         let mut disk = Disk::open(&self.path, true)?;
         let slot = disk.slot_of(&node)?;
@@ -129,8 +133,8 @@ impl Watcher {
         let mark = self
             .slots
             .marks
-            .join(format!("{MARK}{}", uuid.unwrap_or_default()));
-        let mut is_marked = is_of_this_boot(&mark);
+            .join(format!("{MARKER_PREFIX}{}", uuid.unwrap_or_default()));
+        let mut is_marked = is_from_current_boot(&mark);
         let pause_ms = u64::from(disk.header.loop_s.max(1)) * 500;
         tracing::info!(
             "watching SBD slot {slot} of {} for node {node}",
@@ -139,38 +143,39 @@ impl Watcher {
         *said = None;
         loop {
             let began = Mono::now();
-            let end = match answer(&disk.orders(slot, &node)?, !is_marked) {
-                Answer::Nothing => None,
-                Answer::Clear(why) => {
+            let end = match decide_reaction(&disk.orders(slot, &node)?, !is_marked) {
+                SlotReaction::Nothing => None,
+                SlotReaction::Clear(why) => {
                     tracing::warn!("SBD slot on {}: {why}", self.path.display());
                     disk.order(slot, Message::Clear, &node)?;
                     None
                 }
-                Answer::Obey(end) => Some(end),
+                SlotReaction::Obey(end) => Some(end),
             };
             if !is_marked {
                 is_marked = true;
-                let marked = std::fs::read(BOOT).and_then(|boot| files::replace(&mark, &boot));
+                let marked =
+                    std::fs::read(BOOT_ID_PATH).and_then(|boot| files::replace(&mark, &boot));
                 if let Err(e) = marked {
                     tracing::warn!("{}: {e}", mark.display());
                 }
             }
-            let found = Found {
+            let found = SlotReading {
                 uuid,
                 msgwait_ms: u64::from(disk.header.msgwait_s) * 1_000,
                 pause_ms,
                 end,
             };
-            self.say(began, Ok(found));
+            self.send_result(began, Ok(found));
             std::thread::sleep(Duration::from_millis(pause_ms));
         }
     }
 
-    fn say(&mut self, began: Mono, found: Result<Found, String>) {
+    fn send_result(&mut self, began: Mono, found: Result<SlotReading, String>) {
         let is_urgent = found.as_ref().is_ok_and(|found| found.end.is_some());
         let disk = self.disk;
         // The receiver is gone only when the process is exiting.
-        let _ = self.tell.send(Look { disk, began, found });
+        let _ = self.tell.send(PollResult { disk, began, found });
         if is_urgent {
             // If the socket is full, a wake-up is already pending.
             let _ = self.ring.write(&[1]);
@@ -181,7 +186,7 @@ impl Watcher {
 #[cfg(test)]
 mod tests {
     use super::super::watchdog::Watchdog;
-    use super::super::{Feeder, Lease, Wanted, run, socket_of};
+    use super::super::{GuardClient, Lease, WatchdogSettings, run, socket_of};
     use super::*;
     use crate::sbd::Header;
 
@@ -197,7 +202,7 @@ mod tests {
 
     /// Sets up a node with files as its watchdog and shared disk. Its guard never exits, so the
     /// thread is leaked.
-    fn guarded(dir: &Path) -> (Wanted, Disk) {
+    fn guarded(dir: &Path) -> (WatchdogSettings, Disk) {
         let path = dir.join("disk");
         std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
         let header = Header {
@@ -210,10 +215,10 @@ mod tests {
         };
         Disk::create(&path, header).expect("ours");
         let disk = Disk::open(&path, true).expect("it was made");
-        let wanted = Wanted {
+        let wanted = WatchdogSettings {
             device: dir.join("dog"),
             timeout_ms: 1_000,
-            slots: Slots {
+            slots: SbdSlots {
                 devices: vec![path],
                 node: "h1".into(),
                 marks: dir.into(),
@@ -222,15 +227,15 @@ mod tests {
         (wanted, disk)
     }
 
-    fn start(dir: &Path, wanted: &Wanted) -> Feeder {
+    fn start(dir: &Path, wanted: &WatchdogSettings) -> GuardClient {
         let (socket, wanted) = (socket_of(dir), wanted.clone());
         std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
-        let mut feeder = Feeder::of(0, dir);
+        let mut feeder = GuardClient::for_process(0, dir);
         until("the guard's answer", || feeder.connect());
         feeder
     }
 
-    fn obeys(feeder: &Feeder) -> bool {
+    fn obeys(feeder: &GuardClient) -> bool {
         feeder.watchdog().is_some_and(|dog| dog.obeys().is_ok())
     }
 
@@ -304,7 +309,7 @@ mod tests {
             // A busy machine may miss the time limit for the header.
             until("the timeout", || {
                 let mut watchdog = Watchdog::arm(&wanted, Mono::now());
-                watchdog.state(Mono::now()).timeout_ms == expected_ms
+                watchdog.status(Mono::now()).timeout_ms == expected_ms
             });
         }
     }

@@ -19,11 +19,11 @@ use crate::terms::Disks;
 /// Number of missed polls after which a slot counts as unreadable. A slot is polled twice per loop
 /// interval of its disk, so that when two nodes fence each other, the first pill takes effect
 /// before the second.
-const STALE_LOOKS: u64 = 5;
+const MAX_MISSED_POLLS: u64 = 5;
 
 /// How this machine self-fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum SelfFenceAction {
     Reset,
     Off,
     Crashdump,
@@ -31,39 +31,41 @@ pub(super) enum End {
 
 /// The reaction to the message in a slot.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum SlotReaction {
     /// The slot is empty.
     Nothing,
     /// Clear the slot and log this reason.
     Clear(String),
     /// Self-fence. The pill stays in the slot, visible to its sender, until this machine is back.
-    Obey(End),
+    Obey(SelfFenceAction),
 }
 
 /// Decides how to react to a slot's message. A pill from before this boot targeted an earlier
 /// incarnation of the machine.
-pub(super) fn answer(mailbox: &Mailbox, is_older: bool) -> Answer {
+pub(super) fn decide_reaction(mailbox: &Mailbox, is_older: bool) -> SlotReaction {
     let (word, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
     let end = match mailbox.message {
-        Ok(Message::Clear) => return Answer::Nothing,
-        Ok(Message::Test) => return Answer::Clear(format!("received a test message from {from}")),
+        Ok(Message::Clear) => return SlotReaction::Nothing,
+        Ok(Message::Test) => {
+            return SlotReaction::Clear(format!("received a test message from {from}"));
+        }
         Ok(Message::Exit) => {
             let why = "the guard exits only when the daemon stops";
-            return Answer::Clear(format!("ignored `exit` from {from}: {why}"));
+            return SlotReaction::Clear(format!("ignored `exit` from {from}: {why}"));
         }
         Err(number) => {
             let why = "unknown to this release";
-            return Answer::Clear(format!(
+            return SlotReaction::Clear(format!(
                 "ignored message type {number} from {from}: it is {why}"
             ));
         }
-        Ok(Message::Reset) => End::Reset,
-        Ok(Message::Off) => End::Off,
-        Ok(Message::Crashdump) => End::Crashdump,
+        Ok(Message::Reset) => SelfFenceAction::Reset,
+        Ok(Message::Off) => SelfFenceAction::Off,
+        Ok(Message::Crashdump) => SelfFenceAction::Crashdump,
     };
     match is_older {
-        false => Answer::Obey(end),
-        true => Answer::Clear(format!(
+        false => SlotReaction::Obey(end),
+        true => SlotReaction::Clear(format!(
             "cleared a poison pill that {from} sent before this boot ({})",
             word.unwrap_or_default()
         )),
@@ -88,7 +90,7 @@ pub struct SharedDisk {
 
 /// Returns the disks through which a node with a watchdog timeout of `timeout_ms` can be fenced, or
 /// the reason why it cannot.
-pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
+pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
     if timeout_ms == 0 {
         return Err(
             "its watchdog is not armed, so it would not be reset if it lost its disks".into(),
@@ -106,7 +108,7 @@ pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, Stri
              the timeout in systole.toml"
         ));
     }
-    if disks.iter().filter(|disk| disk.is_read).count() < enough(disks.len()) {
+    if disks.iter().filter(|disk| disk.is_read).count() < read_quorum(disks.len()) {
         let all = disks.iter().filter(|disk| !disk.is_read);
         let all = all.map(|disk| {
             disk.why
@@ -120,43 +122,43 @@ pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, Stri
 
 /// Returns how many disks must be read to overlap with any majority that a poison pill was written
 /// to.
-fn enough(disks: usize) -> usize {
+fn read_quorum(disks: usize) -> usize {
     disks - disks / 2
 }
 
 /// The result of one poll of a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Look {
+pub(super) struct PollResult {
     /// Index of the disk.
     pub(super) disk: usize,
     /// When the poll began. Later writes may be missing from it.
     pub(super) began: Mono,
-    pub(super) found: Result<Found, String>,
+    pub(super) found: Result<SlotReading, String>,
 }
 
 /// The data from a successful poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct SlotReading {
     pub(super) uuid: Option<Uuid>,
     pub(super) msgwait_ms: u64,
     /// Poll interval.
     pub(super) pause_ms: u64,
-    pub(super) end: Option<End>,
+    pub(super) end: Option<SelfFenceAction>,
 }
 
 /// The combined state of all slots.
 #[derive(Debug)]
-pub(super) struct Sight {
+pub(super) struct SbdState {
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
     /// The watchdog timeout.
     timeout_ms: u64,
     /// Set once peers may rely on this node honouring poison pills. As far as an earlier guard
     /// knew, none was sent before this time.
     counted_on: Option<Mono>,
-    end: Option<End>,
+    end: Option<SelfFenceAction>,
 }
 
-impl Sight {
+impl SbdState {
     /// `counted_on`: an earlier guard read a slot during this boot, so peers may rely on this guard
     /// too.
     pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, counted_on: bool) -> Self {
@@ -175,7 +177,7 @@ impl Sight {
         }
     }
 
-    pub(super) fn take(&mut self, look: Look) {
+    pub(super) fn record_poll(&mut self, look: PollResult) {
         let Some((disk, read_at, stale_ms)) = self.disks.get_mut(look.disk) else {
             return;
         };
@@ -185,7 +187,7 @@ impl Sight {
                 disk.msgwait_ms = found.msgwait_ms;
                 disk.why = None;
                 *read_at = Some(look.began);
-                *stale_ms = found.pause_ms * STALE_LOOKS;
+                *stale_ms = found.pause_ms * MAX_MISSED_POLLS;
                 self.end = self.end.or(found.end);
             }
             Err(why) => disk.why = Some(why),
@@ -193,7 +195,7 @@ impl Sight {
     }
 
     /// Returns how to self-fence, if a poison pill was received.
-    pub(super) fn end(&self) -> Option<End> {
+    pub(super) fn self_fence_action(&self) -> Option<SelfFenceAction> {
         self.end
     }
 
@@ -205,19 +207,19 @@ impl Sight {
             ..disk.clone()
         });
         let disks: Vec<SharedDisk> = disks.collect();
-        if !disks.is_empty() && obeys(&disks, self.timeout_ms).is_ok() {
+        if !disks.is_empty() && fenceable_disks(&disks, self.timeout_ms).is_ok() {
             self.counted_on.get_or_insert(Mono(0));
         }
         disks
     }
 
     /// Records a clean daemon shutdown. Peers do not rely on fencing a node that runs nothing.
-    pub(super) fn dismiss(&mut self) {
+    pub(super) fn record_clean_shutdown(&mut self) {
         self.counted_on = None;
     }
 
     /// Whether the machine may keep running. `heard` is when a majority last heard from it.
-    pub(super) fn may_go_on(&self, now: Mono, heard: Mono) -> bool {
+    pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
         if self.end.is_some() {
             return false;
         }
@@ -226,13 +228,13 @@ impl Sight {
         };
         let mut reads: Vec<Mono> = self.disks.iter().filter_map(|(_, at, _)| *at).collect();
         reads.sort_unstable_by(|a, b| b.cmp(a));
-        let read = reads.get(enough(self.disks.len()).saturating_sub(1));
+        let read = reads.get(read_quorum(self.disks.len()).saturating_sub(1));
         let known = since.max(heard).max(read.copied().unwrap_or(Mono(0)));
-        now < known.plus(self.patience_ms())
+        now < known.plus(self.grace_period_ms())
     }
 
     /// Returns the shortest `msgwait`, minus the watchdog timeout and a safety margin.
-    fn patience_ms(&self) -> u64 {
+    fn grace_period_ms(&self) -> u64 {
         let known = self.disks.iter().map(|(disk, ..)| disk.msgwait_ms);
         let msgwait_ms = known.filter(|ms| *ms > 0).min();
         let left_ms = msgwait_ms.unwrap_or(0).max(2 * self.timeout_ms) - self.timeout_ms;
@@ -244,14 +246,14 @@ impl Sight {
 mod tests {
     use super::*;
 
-    fn look(disk: usize, at: u64, end: Option<End>) -> Look {
-        let found = Found {
+    fn look(disk: usize, at: u64, end: Option<SelfFenceAction>) -> PollResult {
+        let found = SlotReading {
             uuid: Some(Uuid::from_u128(disk as u128 + 1)),
             msgwait_ms: 10_000,
             pause_ms: 500,
             end,
         };
-        Look {
+        PollResult {
             disk,
             began: Mono(at),
             found: Ok(found),
@@ -260,18 +262,21 @@ mod tests {
 
     #[test]
     fn node_without_shared_disks_never_self_fences_for_them() {
-        let mut sight = Sight::new(Mono(1_000), &[], 5_000, true);
+        let mut sight = SbdState::new(Mono(1_000), &[], 5_000, true);
         assert!(sight.disks(Mono(2_000)).is_empty());
-        assert!(sight.may_go_on(Mono(1_000_000), Mono(0)));
+        assert!(sight.may_keep_running(Mono(1_000_000), Mono(0)));
     }
 
     /// A node with a 5 s watchdog that read all its disks at 1 s.
-    fn sight(disks: usize) -> Sight {
+    fn sight(disks: usize) -> SbdState {
         let names: Vec<String> = (0..disks).map(|disk| format!("/dev/{disk}")).collect();
-        let mut sight = Sight::new(Mono(0), &names, 5_000, false);
-        (0..disks).for_each(|disk| sight.take(look(disk, 1_000, None)));
+        let mut sight = SbdState::new(Mono(0), &names, 5_000, false);
+        (0..disks).for_each(|disk| sight.record_poll(look(disk, 1_000, None)));
         let seen = sight.disks(Mono(1_100));
-        assert_eq!(obeys(&seen, 5_000).map(|disks| disks.count()), Ok(disks));
+        assert_eq!(
+            fenceable_disks(&seen, 5_000).map(|disks| disks.count()),
+            Ok(disks)
+        );
         sight
     }
 
@@ -288,7 +293,7 @@ mod tests {
         ] {
             let sight = sight(1);
             assert_eq!(
-                sight.may_go_on(Mono(now), Mono(heard)),
+                sight.may_keep_running(Mono(now), Mono(heard)),
                 goes_on,
                 "{disk_broke:?} {now}"
             );
@@ -306,15 +311,15 @@ mod tests {
             (3, 2, true),
         ] {
             let mut sight = sight(disks);
-            (0..readable).for_each(|disk| sight.take(look(disk, 59_000, None)));
+            (0..readable).for_each(|disk| sight.record_poll(look(disk, 59_000, None)));
             assert_eq!(
-                sight.may_go_on(Mono(60_000), Mono(0)),
+                sight.may_keep_running(Mono(60_000), Mono(0)),
                 goes_on,
                 "{readable} of {disks}"
             );
             let seen = sight.disks(Mono(60_000));
             assert_eq!(
-                obeys(&seen, 5_000).is_ok(),
+                fenceable_disks(&seen, 5_000).is_ok(),
                 goes_on,
                 "{readable} of {disks}"
             );
@@ -323,53 +328,59 @@ mod tests {
 
     #[test]
     fn node_that_never_read_its_slot_is_not_reset() {
-        let mut sight = Sight::new(Mono(0), &["/dev/a".into()], 5_000, false);
-        sight.take(Look {
+        let mut sight = SbdState::new(Mono(0), &["/dev/a".into()], 5_000, false);
+        sight.record_poll(PollResult {
             disk: 0,
             began: Mono(10),
             found: Err("/dev/a: not there".into()),
         });
-        let why = obeys(&sight.disks(Mono(20)), 5_000);
+        let why = fenceable_disks(&sight.disks(Mono(20)), 5_000);
         assert_eq!(why, Err("/dev/a: not there".into()));
-        assert!(sight.may_go_on(Mono(99_000), Mono(0)));
+        assert!(sight.may_keep_running(Mono(99_000), Mono(0)));
         // A restarted guard has to be told that the slot was read before.
-        let anew = Sight::new(Mono(50_000), &["/dev/a".into()], 5_000, true);
-        assert!(anew.may_go_on(Mono(53_000), Mono(0)));
-        assert!(!anew.may_go_on(Mono(55_000), Mono(0)));
+        let anew = SbdState::new(Mono(50_000), &["/dev/a".into()], 5_000, true);
+        assert!(anew.may_keep_running(Mono(53_000), Mono(0)));
+        assert!(!anew.may_keep_running(Mono(55_000), Mono(0)));
     }
 
     #[test]
     fn poison_pill_fences_the_node_even_while_peers_hear_it() {
         let mut sight = sight(3);
-        sight.take(look(2, 2_000, Some(End::Off)));
-        sight.take(look(2, 2_500, None));
-        assert_eq!(sight.end(), Some(End::Off));
-        assert!(!sight.may_go_on(Mono(2_600), Mono(2_600)));
+        sight.record_poll(look(2, 2_000, Some(SelfFenceAction::Off)));
+        sight.record_poll(look(2, 2_500, None));
+        assert_eq!(sight.self_fence_action(), Some(SelfFenceAction::Off));
+        assert!(!sight.may_keep_running(Mono(2_600), Mono(2_600)));
     }
 
     #[test]
     fn rejects_msgwait_below_twice_the_watchdog_timeout() {
         let mut sight = sight(1);
         let seen = sight.disks(Mono(1_100));
-        let why = obeys(&seen, 6_000).expect_err("twice 6 s is more than 10 s");
+        let why = fenceable_disks(&seen, 6_000).expect_err("twice 6 s is more than 10 s");
         assert!(why.contains("-4 12 create"), "{why}");
-        assert!(obeys(&seen, 0).is_err());
+        assert!(fenceable_disks(&seen, 0).is_err());
     }
 
     #[test]
     fn handles_each_slot_message() {
         let said = |message, is_older| {
             let from = "h1".to_owned();
-            answer(&Mailbox { message, from }, is_older)
+            decide_reaction(&Mailbox { message, from }, is_older)
         };
-        assert_eq!(said(Ok(Message::Clear), false), Answer::Nothing);
-        assert_eq!(said(Ok(Message::Reset), false), Answer::Obey(End::Reset));
-        assert_eq!(said(Ok(Message::Off), false), Answer::Obey(End::Off));
+        assert_eq!(said(Ok(Message::Clear), false), SlotReaction::Nothing);
+        assert_eq!(
+            said(Ok(Message::Reset), false),
+            SlotReaction::Obey(SelfFenceAction::Reset)
+        );
+        assert_eq!(
+            said(Ok(Message::Off), false),
+            SlotReaction::Obey(SelfFenceAction::Off)
+        );
         assert_eq!(
             said(Ok(Message::Crashdump), false),
-            Answer::Obey(End::Crashdump)
+            SlotReaction::Obey(SelfFenceAction::Crashdump)
         );
-        let is_cleared = |answer| matches!(answer, Answer::Clear(_));
+        let is_cleared = |answer| matches!(answer, SlotReaction::Clear(_));
         assert!(is_cleared(said(Ok(Message::Reset), true)));
         assert!(is_cleared(said(Ok(Message::Test), false)));
         assert!(is_cleared(said(Ok(Message::Exit), false)));

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::watch;
 
-use super::event_loop::Job;
-use super::watch::Task;
+use super::event_loop::GuardJob;
+use super::watch::StopTask;
 use crate::clock::Mono;
-use crate::executor::agent::{Place, systemd};
+use crate::executor::agent::{AgentEnvironment, systemd};
 use crate::executor::{self, Invocation};
 use crate::process::{self, ControlGroup};
 use crate::terms::{OcfExit, RscId, Verb};
@@ -20,7 +20,7 @@ use crate::terms::{OcfExit, RscId, Verb};
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
 
 /// These agents still run notify scripts after their stop.
-const LINGERING: [&str; 2] = ["vrrp", "VirtualServer"];
+const LINGERING_AGENTS: [&str; 2] = ["vrrp", "VirtualServer"];
 
 /// A report from the agent thread to the real-time thread.
 pub(super) enum Progress {
@@ -31,7 +31,7 @@ pub(super) enum Progress {
 }
 
 /// When each resource's cgroup is to be killed.
-pub(super) fn deadlines(tasks: &[Task]) -> BTreeMap<RscId, Mono> {
+pub(super) fn kill_deadlines(tasks: &[StopTask]) -> BTreeMap<RscId, Mono> {
     let each = tasks
         .iter()
         .filter_map(|task| Some((task.call.rsc.clone(), task.kill_at?)));
@@ -40,7 +40,7 @@ pub(super) fn deadlines(tasks: &[Task]) -> BTreeMap<RscId, Mono> {
 
 /// Kills cgroups at their deadlines until the job is finished, and returns its result. It touches
 /// no disk and starts no process, so it is on time however the agents fare.
-pub(super) fn enforce(
+pub(super) fn enforce_deadlines(
     groups: Option<&ControlGroup>,
     mut deadlines: BTreeMap<RscId, Mono>,
     progress: &Receiver<Progress>,
@@ -64,14 +64,19 @@ pub(super) fn enforce(
 }
 
 /// Runs the agents of a job.
-pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Sender<Progress>) {
+pub(super) fn run_job(
+    place: &AgentEnvironment,
+    register: &Path,
+    job: &GuardJob,
+    progress: &Sender<Progress>,
+) {
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
     else {
         return;
     };
-    let stopper = Stopper {
+    let stopper = ResourceStopper {
         place,
         ended: watch::Sender::default(),
         progress,
@@ -84,16 +89,19 @@ pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Se
              the guard is stopping the resources",
             job.tasks.len()
         );
-        runtime.block_on(join_all(job.tasks.iter().map(|task| stopper.in_turn(task))))
+        runtime.block_on(join_all(
+            job.tasks.iter().map(|task| stopper.stop_in_order(task)),
+        ))
     } else {
         runtime.block_on(join_all(
             job.tasks.iter().map(|task| stopper.remove_address(task)),
         ))
     };
     if job.replaces_daemon {
-        let is_over =
-            |task: &&Task| task.stops && !LINGERING.contains(&task.call.agent.kind.as_str());
-        kill_remains(
+        let is_over = |task: &&StopTask| {
+            task.stops && !LINGERING_AGENTS.contains(&task.call.agent.kind.as_str())
+        };
+        kill_leftover_processes(
             place,
             job.tasks
                 .iter()
@@ -105,24 +113,24 @@ pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Se
     let _ = progress.send(Progress::Finished(stopped.into_iter().all(|it| it)));
 }
 
-fn kill_remains(place: &Place, resources: Vec<&str>) {
+fn kill_leftover_processes(place: &AgentEnvironment, resources: Vec<&str>) {
     let groups = ControlGroup::base(place.node.as_str());
     executor::driver::kill_what_is_left(groups.as_ref(), &place.node, resources);
 }
 
-struct Stopper<'a> {
-    place: &'a Place,
+struct ResourceStopper<'a> {
+    place: &'a AgentEnvironment,
     ended: watch::Sender<BTreeSet<RscId>>,
     progress: &'a Sender<Progress>,
 }
 
-impl Stopper<'_> {
-    async fn remove_address(&self, task: &Task) -> bool {
-        self.call(task, Verb::Stop, ADDRESS_TIMEOUT_MS).await
+impl ResourceStopper<'_> {
+    async fn remove_address(&self, task: &StopTask) -> bool {
+        self.run_agent(task, Verb::Stop, ADDRESS_TIMEOUT_MS).await
     }
 
     /// True when the resource has certainly been stopped, or demoted if that is all it needs.
-    async fn in_turn(&self, task: &Task) -> bool {
+    async fn stop_in_order(&self, task: &StopTask) -> bool {
         let mut ended = self.ended.subscribe();
         let deadline = || async {
             match task.kill_at {
@@ -134,7 +142,7 @@ impl Stopper<'_> {
             drop(ended.wait_for(|ended| task.after.is_subset(ended)).await);
             let demoted = match task.demote_ms {
                 Some(timeout_ms) => {
-                    self.call_until(task, Verb::Demote, timeout_ms, deadline())
+                    self.run_agent_until(task, Verb::Demote, timeout_ms, deadline())
                         .await
                 }
                 None => true,
@@ -143,7 +151,7 @@ impl Stopper<'_> {
             demoted && !task.stops
                 || !is_late
                     && self
-                        .call_until(task, Verb::Stop, task.call.timeout_ms, deadline())
+                        .run_agent_until(task, Verb::Stop, task.call.timeout_ms, deadline())
                         .await
         };
         let is_clean = tokio::select! {
@@ -151,12 +159,12 @@ impl Stopper<'_> {
             () = deadline() => false,
             is_clean = cleanly => is_clean,
         };
-        let is_lingering = LINGERING.contains(&task.call.agent.kind.as_str());
+        let is_lingering = LINGERING_AGENTS.contains(&task.call.agent.kind.as_str());
         let is_done = match is_clean {
             // Stop again, in case a start had only just begun.
-            true if is_lingering => self.call(task, Verb::Stop, task.call.timeout_ms).await,
+            true if is_lingering => self.run_agent(task, Verb::Stop, task.call.timeout_ms).await,
             true => true,
-            false => self.by_force(task).await,
+            false => self.force_stop(task).await,
         };
         // What a clean stop has left behind is still killed at the deadline.
         if is_clean && (is_lingering || !task.stops) {
@@ -168,25 +176,27 @@ impl Stopper<'_> {
     }
 
     /// Kills the resource, then runs its agent's stop to clean up and confirm the result.
-    async fn by_force(&self, task: &Task) -> bool {
+    async fn force_stop(&self, task: &StopTask) -> bool {
         if systemd::is_unit(&task.call.agent) {
-            self.call(task, systemd::KILL.into(), task.call.timeout_ms)
+            self.run_agent(task, systemd::KILL.into(), task.call.timeout_ms)
                 .await;
         }
         let (place, rsc) = (self.place.clone(), task.call.rsc.clone());
-        let killing = tokio::task::spawn_blocking(move || kill_remains(&place, vec![rsc.as_str()]));
+        let killing = tokio::task::spawn_blocking(move || {
+            kill_leftover_processes(&place, vec![rsc.as_str()])
+        });
         let _ = killing.await;
-        self.call(task, Verb::Stop, task.call.timeout_ms).await
+        self.run_agent(task, Verb::Stop, task.call.timeout_ms).await
     }
 
-    async fn call(&self, task: &Task, verb: Verb, timeout_ms: u64) -> bool {
-        self.call_until(task, verb, timeout_ms, std::future::pending())
+    async fn run_agent(&self, task: &StopTask, verb: Verb, timeout_ms: u64) -> bool {
+        self.run_agent_until(task, verb, timeout_ms, std::future::pending())
             .await
     }
 
-    async fn call_until(
+    async fn run_agent_until(
         &self,
-        task: &Task,
+        task: &StopTask,
         verb: Verb,
         timeout_ms: u64,
         end: impl Future<Output = ()>,
@@ -234,7 +244,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
 
     struct Node {
         dir: tempfile::TempDir,
-        place: Place,
+        place: AgentEnvironment,
     }
 
     impl Node {
@@ -246,15 +256,15 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             std::fs::write(&agent, AGENT).expect("writable");
             std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).expect("ours");
             let name = NodeName::from(format!("guard-{}", root.display()));
-            let place = Place {
+            let place = AgentEnvironment {
                 ocf_root: root.join("ocf"),
                 rsctmp: root.to_owned(),
-                ..agent_env::place(&Paths::new(Some(root.to_owned())), &name)
+                ..agent_env::agent_environment(&Paths::new(Some(root.to_owned())), &name)
             };
             Self { dir, place }
         }
 
-        fn started(&self, rsc: &str, params: &[(&str, &str)]) -> Task {
+        fn started(&self, rsc: &str, params: &[(&str, &str)]) -> StopTask {
             let call = StopCall {
                 rsc: rsc.into(),
                 agent: AgentName::new("ocf", Some("test"), "service"),
@@ -279,7 +289,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
                 executor::driver::run_agent(&self.place, start, None, None, std::future::pending());
             assert_eq!(runtime.expect("a runtime").block_on(run).rc, OcfExit::OK);
             assert!(self.runs(rsc));
-            Task {
+            StopTask {
                 call,
                 demote_ms: None,
                 stops: true,
@@ -296,20 +306,20 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
         }
 
         /// Stops the tasks and returns the completed agent calls in order.
-        fn stop(&self, tasks: Vec<Task>) -> Vec<String> {
+        fn stop(&self, tasks: Vec<StopTask>) -> Vec<String> {
             let (progress, reports) = std::sync::mpsc::channel();
             let names: Vec<RscId> = tasks.iter().map(|task| task.call.rsc.clone()).collect();
-            let job = Job {
+            let job = GuardJob {
                 tasks,
                 replaces_daemon: true,
             };
-            carry_out(
+            run_job(
                 &self.place,
                 &self.dir.path().join("agents"),
                 &job,
                 &progress,
             );
-            assert!(enforce(None, BTreeMap::new(), &reports));
+            assert!(enforce_deadlines(None, BTreeMap::new(), &reports));
             let mut looks = 0..1000;
             while names.iter().any(|rsc| self.runs(rsc.as_str())) {
                 assert!(looks.next().is_some(), "a process is left");
@@ -333,7 +343,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
     #[test]
     fn dependants_stop_first_and_a_promoted_instance_is_demoted() {
         let node = Node::new();
-        let db = Task {
+        let db = StopTask {
             after: ["app".into()].into(),
             demote_ms: Some(60_000),
             ..node.started("db", &[])
@@ -348,11 +358,11 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
     #[test]
     fn a_stop_that_hangs_is_cut_short_at_its_deadline() {
         let node = Node::new();
-        let stuck = Task {
+        let stuck = StopTask {
             kill_at: Some(Mono::now().plus(300)),
             ..node.started("stuck", &[("hang", "1")])
         };
-        let fs = Task {
+        let fs = StopTask {
             after: ["stuck".into()].into(),
             ..node.started("fs", &[])
         };

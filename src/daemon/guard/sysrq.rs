@@ -10,14 +10,14 @@ use std::os::unix::fs::MetadataExt;
 use std::thread;
 use std::time::Duration;
 
-use super::sbd_state::End;
+use super::sbd_state::SelfFenceAction;
 
-const TRIGGER: &str = "/proc/sysrq-trigger";
+const TRIGGER_PATH: &str = "/proc/sysrq-trigger";
 /// The inode number of the initial PID namespace (`PROC_PID_INIT_INO` in the kernel).
 const INITIAL_PID_NAMESPACE: u64 = 0xEFFF_FFFC;
 
 /// Whether a crash kernel is loaded, so that a crash writes a dump.
-pub(super) fn dumps() -> bool {
+pub(super) fn has_crash_kernel() -> bool {
     let loaded = std::fs::read_to_string("/sys/kernel/kexec_crash_loaded");
     loaded.is_ok_and(|loaded| loaded.trim() == "1")
 }
@@ -34,16 +34,16 @@ impl Sysrq {
         if std::fs::metadata("/proc/self/ns/pid")?.ino() != INITIAL_PID_NAMESPACE {
             return Err(io::Error::other("the guard runs in a container"));
         }
-        File::options().write(true).open(TRIGGER).map(Self)
+        File::options().write(true).open(TRIGGER_PATH).map(Self)
     }
 
     /// Resets, crashes or powers off the machine without syncing anything. A power-off shuts
     /// devices down first and can hang like `reboot(2)`, so it is followed by a reset after
     /// `grace`.
-    pub(super) fn end_machine(self, how: End, grace: Duration) {
+    pub(super) fn self_fence(self, how: SelfFenceAction, grace: Duration) {
         match how {
-            End::Crashdump if dumps() => self.send(b'c'),
-            End::Off => {
+            SelfFenceAction::Crashdump if has_crash_kernel() => self.send(b'c'),
+            SelfFenceAction::Off => {
                 // The fallback comes first: the power-off may stop the watchdog.
                 let fallback = self.0.try_clone().map(Self).and_then(|sysrq| {
                     thread::Builder::new().name("reset".into()).spawn(move || {
@@ -55,14 +55,14 @@ impl Sysrq {
                     return self.send(b'o');
                 }
             }
-            End::Reset | End::Crashdump => {}
+            SelfFenceAction::Reset | SelfFenceAction::Crashdump => {}
         }
         self.send(b'b');
     }
 
     fn send(&self, key: u8) {
         if let Err(e) = (&self.0).write_all(&[key]) {
-            tracing::error!("failed to write to {TRIGGER}: {e}; waiting for the watchdog");
+            tracing::error!("failed to write to {TRIGGER_PATH}: {e}; waiting for the watchdog");
         }
     }
 }
@@ -72,10 +72,10 @@ mod tests {
     use super::*;
 
     /// The keys that a temporary file receives in place of the trigger.
-    fn keys(how: End, count: usize) -> String {
+    fn keys(how: SelfFenceAction, count: usize) -> String {
         let file = tempfile::NamedTempFile::new().expect("a temporary file");
         let sysrq = Sysrq(file.reopen().expect("it exists"));
-        sysrq.end_machine(how, Duration::from_millis(10));
+        sysrq.self_fence(how, Duration::from_millis(10));
         for _ in 0..10_000 {
             let keys = std::fs::read_to_string(file.path()).expect("it exists");
             if keys.len() >= count {
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn a_reset_is_immediate_and_a_power_off_is_backed_by_one() {
-        assert_eq!(keys(End::Reset, 1), "b");
-        let off = keys(End::Off, 2);
+        assert_eq!(keys(SelfFenceAction::Reset, 1), "b");
+        let off = keys(SelfFenceAction::Off, 2);
         assert!(off.contains('o') && off.contains('b'), "{off}");
     }
 }

@@ -2,24 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Lease, StopCall, Word};
+use super::{GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
-use crate::coordinator::ownership::OnLoss;
+use crate::coordinator::ownership::LeaseExpiryAction;
 use crate::node::stop_plan::{StopPlan, StopStep};
-use crate::node::stop_rules::KILL_MS;
+use crate::node::stop_rules::KILL_RESERVE_MS;
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
 /// A daemon that sends nothing for this many milliseconds is assumed unable to stop resources
 /// itself.
-const SILENCE_MS: u64 = 250;
+const DAEMON_TIMEOUT_MS: u64 = 250;
 
 /// A guard with no resources and no daemon exits after this many milliseconds.
-const IDLE_MS: u64 = 60_000;
+const IDLE_EXIT_MS: u64 = 60_000;
 
 /// The guard's view of its node.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
+pub(crate) struct GuardState {
     pub(crate) pid: Option<i32>,
     lease_until: Mono,
     stop_by: Mono,
@@ -38,7 +38,7 @@ pub(crate) struct Watch {
 
 /// One resource that the guard stops or demotes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Task {
+pub(crate) struct StopTask {
     pub(crate) call: StopCall,
     /// The timeout of its demotion, if it may be promoted.
     pub(crate) demote_ms: Option<u64>,
@@ -52,7 +52,7 @@ pub(crate) struct Task {
 
 /// The guard's next action.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum GuardDecision {
     /// Check again at this time.
     Wait(Mono),
     /// The daemon is not stopping the resources in time: stop them all.
@@ -63,7 +63,7 @@ pub(crate) enum Verdict {
     Leave,
 }
 
-impl Watch {
+impl GuardState {
     pub(crate) fn new(now: Mono) -> Self {
         Self {
             fed_at: now,
@@ -72,44 +72,44 @@ impl Watch {
     }
 
     /// Processes a message from the daemon. Returns true if the daemon has signed off cleanly.
-    pub(crate) fn hear(&mut self, now: Mono, word: Word) -> bool {
-        if !matches!(word, Word::Renewed(..)) {
+    pub(crate) fn handle_message(&mut self, now: Mono, word: GuardMessage) -> bool {
+        if !matches!(word, GuardMessage::Renewed(..)) {
             self.fed_at = now;
         }
         match word {
-            Word::Hello(pid) => {
+            GuardMessage::Hello(pid) => {
                 self.pid = Some(pid);
                 if seeded(Bug::GuardForgets) {
                     self.may_run.clear();
                 }
             }
-            Word::Lease(lease) => self.lease(lease),
-            Word::MayRun(stop) => drop(self.may_run.insert(stop.rsc.clone(), stop)),
-            Word::Gone(rsc) => {
+            GuardMessage::Lease(lease) => self.update_lease(lease),
+            GuardMessage::MayRun(stop) => drop(self.may_run.insert(stop.rsc.clone(), stop)),
+            GuardMessage::Gone(rsc) => {
                 self.may_run.remove(&rsc);
                 self.promoted.remove(&rsc);
             }
-            Word::Renewed(until, heard) => {
+            GuardMessage::Renewed(until, heard) => {
                 let allowance = self.stop_by.since(self.lease_until);
                 self.lease_until = self.lease_until.max(Mono(until));
                 self.stop_by = self.lease_until.plus(allowance);
                 self.heard = self.heard.max(Mono(heard));
             }
-            Word::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
-            Word::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
-            Word::Step(rsc, Some(step)) => {
+            GuardMessage::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
+            GuardMessage::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
+            GuardMessage::Step(rsc, Some(step)) => {
                 let earlier = self.plan.get(&rsc);
-                let step = step.following(earlier);
+                let step = step.merged_after(earlier);
                 self.plan.insert(rsc, step);
             }
-            Word::Step(rsc, None) => drop(self.plan.remove(&rsc)),
-            Word::Health | Word::Reset => {}
-            Word::Bye => return true,
+            GuardMessage::Step(rsc, None) => drop(self.plan.remove(&rsc)),
+            GuardMessage::Health | GuardMessage::Reset => {}
+            GuardMessage::Bye => return true,
         }
         false
     }
 
-    fn lease(&mut self, lease: Lease) {
+    fn update_lease(&mut self, lease: Lease) {
         self.keep = lease.keep;
         self.is_daemon_new = lease.until == 0;
         self.heard = self.heard.max(Mono(lease.heard));
@@ -119,40 +119,44 @@ impl Watch {
         self.stop_by = self.stop_by.max(Mono(lease.stop_by + longer));
     }
 
-    pub(crate) fn look(&self, now: Mono) -> Verdict {
+    pub(crate) fn decide(&self, now: Mono) -> GuardDecision {
         let removal = self
-            .addresses_due()
+            .next_removal_deadline()
             .filter(|_| self.removed_after < self.heard);
         if removal.is_some_and(|at| at <= now) {
-            return Verdict::RemoveAddresses;
+            return GuardDecision::RemoveAddresses;
         }
-        let wait = |until: Mono| Verdict::Wait(removal.map_or(until, |at| at.min(until)));
+        let wait = |until: Mono| GuardDecision::Wait(removal.map_or(until, |at| at.min(until)));
         if now < self.lease_until {
             return wait(self.lease_until);
         }
         if self.may_run.is_empty() {
             // Nothing is running, so exit only once the daemon has been gone for a long time.
-            return if now < self.stop_by.plus(IDLE_MS) || now < self.fed_at.plus(IDLE_MS) {
-                Verdict::Wait(now.plus(1_000))
+            return if now < self.stop_by.plus(IDLE_EXIT_MS) || now < self.fed_at.plus(IDLE_EXIT_MS)
+            {
+                GuardDecision::Wait(now.plus(1_000))
             } else {
-                Verdict::Leave
+                GuardDecision::Leave
             };
         }
-        if self.keep || self.bound().next().is_none() {
-            return Verdict::Wait(now.plus(1_000));
+        if self.keep || self.lease_bound_resources().next().is_none() {
+            return GuardDecision::Wait(now.plus(1_000));
         }
-        let mut until = self.fed_at.plus(SILENCE_MS);
+        let mut until = self.fed_at.plus(DAEMON_TIMEOUT_MS);
         // Without any lease so far there is no deadline.
         if self.lease_until != Mono(0) && !seeded(Bug::DeadlineIgnored) {
             let deadline = |(_, step): (_, Option<&StopStep>)| match step {
                 Some(_) if self.is_daemon_new => self.lease_until,
-                Some(step) => self.kill_at(step),
+                Some(step) => self.kill_deadline(step),
                 None => self.stop_by,
             };
-            until = self.bound().map(deadline).fold(until, Mono::min);
+            until = self
+                .lease_bound_resources()
+                .map(deadline)
+                .fold(until, Mono::min);
         }
         if now >= until && !seeded(Bug::GuardBlind) {
-            Verdict::Act
+            GuardDecision::Act
         } else {
             wait(until)
         }
@@ -161,59 +165,62 @@ impl Watch {
     /// Whether the watchdog may get keepalives: the lease is valid, or no running resource depends
     /// on it.
     pub(crate) fn may_feed(&self, now: Mono) -> bool {
-        let is_idle =
-            || self.bound().next().is_none() && !self.plan.values().any(|step| step.is_incoming);
+        let is_idle = || {
+            self.lease_bound_resources().next().is_none()
+                && !self.plan.values().any(|step| step.is_incoming)
+        };
         now < self.lease_until || self.keep || is_idle()
     }
 
-    pub(crate) fn step(&self, rsc: &RscId) -> Option<&StopStep> {
+    pub(crate) fn stop_step(&self, rsc: &RscId) -> Option<&StopStep> {
         self.plan.get(&RscId::from(rsc.base()))
     }
 
     /// The resources that must still be stopped or demoted when the lease ends.
-    fn bound(&self) -> impl Iterator<Item = (&StopCall, Option<&StopStep>)> {
+    fn lease_bound_resources(&self) -> impl Iterator<Item = (&StopCall, Option<&StopStep>)> {
         let all = self
             .may_run
             .values()
-            .map(|call| (call, self.step(&call.rsc)));
+            .map(|call| (call, self.stop_step(&call.rsc)));
         all.filter(|(call, step)| match step.map(|it| it.undertaking.on_loss) {
-            None | Some(OnLoss::Stop) => true,
-            Some(OnLoss::Demote) => self.promoted.contains(&call.rsc),
-            Some(OnLoss::Keep | OnLoss::Ignore) => false,
+            None | Some(LeaseExpiryAction::Stop) => true,
+            Some(LeaseExpiryAction::Demote) => self.promoted.contains(&call.rsc),
+            Some(LeaseExpiryAction::Keep | LeaseExpiryAction::Ignore) => false,
         })
     }
 
-    fn kill_at(&self, step: &StopStep) -> Mono {
+    fn kill_deadline(&self, step: &StopStep) -> Mono {
         self.lease_until
-            .plus(step.undertaking.budget_ms.saturating_sub(KILL_MS))
+            .plus(step.undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS))
     }
 
     /// When an address under the short lease is removed by force.
-    fn removal_at(&self, step: &StopStep) -> Option<Mono> {
+    fn removal_deadline(&self, step: &StopStep) -> Option<Mono> {
         let undertaking = step.undertaking;
-        let after_ms = undertaking.short_lease_ms? + undertaking.budget_ms.saturating_sub(KILL_MS);
+        let after_ms =
+            undertaking.short_lease_ms? + undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS);
         (!self.keep && self.heard != Mono(0)).then(|| self.heard.plus(after_ms))
     }
 
     /// Returns the earliest time at which an address is removed by force.
-    pub(crate) fn addresses_due(&self) -> Option<Mono> {
+    pub(crate) fn next_removal_deadline(&self) -> Option<Mono> {
         // Most plans have no such address, and this runs for every message.
         self.plan
             .values()
             .find(|step| step.undertaking.short_lease_ms.is_some())?;
-        self.bound()
-            .filter_map(|(_, step)| self.removal_at(step?))
+        self.lease_bound_resources()
+            .filter_map(|(_, step)| self.removal_deadline(step?))
             .min()
     }
 
-    /// The tasks for [`Verdict::RemoveAddresses`]. The addresses stay guarded: a start may be in
+    /// The tasks for [`GuardDecision::RemoveAddresses`]. The addresses stay guarded: a start may be in
     /// progress.
-    pub(crate) fn take_addresses(&mut self) -> Vec<Task> {
+    pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
         self.removed_after = self.heard;
         let short = self
-            .bound()
-            .filter_map(|(call, step)| Some((call, self.removal_at(step?)?)));
-        let task = |(call, at): (&StopCall, Mono)| Task {
+            .lease_bound_resources()
+            .filter_map(|(call, step)| Some((call, self.removal_deadline(step?)?)));
+        let task = |(call, at): (&StopCall, Mono)| StopTask {
             call: call.clone(),
             demote_ms: None,
             stops: true,
@@ -223,9 +230,9 @@ impl Watch {
         short.map(task).collect()
     }
 
-    /// The tasks for [`Verdict::Act`].
-    pub(crate) fn tasks(&self, now: Mono) -> Vec<Task> {
-        let task = |(call, step): (&StopCall, Option<&StopStep>)| Task {
+    /// The tasks for [`GuardDecision::Act`].
+    pub(crate) fn tasks(&self, now: Mono) -> Vec<StopTask> {
+        let task = |(call, step): (&StopCall, Option<&StopStep>)| StopTask {
             call: StopCall {
                 timeout_ms: step.map_or(call.timeout_ms, |it| it.stop_ms),
                 ..call.clone()
@@ -233,14 +240,14 @@ impl Watch {
             demote_ms: step
                 .filter(|_| self.promoted.contains(&call.rsc))
                 .map(|it| it.demote_ms),
-            stops: step.is_none_or(|it| it.undertaking.on_loss == OnLoss::Stop),
+            stops: step.is_none_or(|it| it.undertaking.on_loss == LeaseExpiryAction::Stop),
             after: step.map(|it| self.predecessors(it)).unwrap_or_default(),
             kill_at: step.map(|step| match self.lease_until {
                 Mono(0) => now.plus(step.undertaking.budget_ms),
-                _ => self.kill_at(step),
+                _ => self.kill_deadline(step),
             }),
         };
-        self.bound().map(task).collect()
+        self.lease_bound_resources().map(task).collect()
     }
 
     /// The local resources that stop before a step, also by way of resources that run elsewhere.
@@ -255,7 +262,7 @@ impl Watch {
         if seen.is_empty() {
             return BTreeSet::new();
         }
-        let local = self.bound().map(|(call, _)| &call.rsc);
+        let local = self.lease_bound_resources().map(|(call, _)| &call.rsc);
         local
             .filter(|id| seen.contains(id.base()))
             .cloned()
@@ -273,21 +280,21 @@ impl Watch {
     }
 
     /// The messages that restore what is guarded and how.
-    pub(crate) fn as_words(&self) -> Vec<Word> {
+    pub(crate) fn to_messages(&self) -> Vec<GuardMessage> {
         let steps = self
             .plan
             .iter()
-            .map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone())));
+            .map(|(rsc, step)| GuardMessage::Step(rsc.clone(), Some(step.clone())));
         let promoted = self
             .promoted
             .iter()
-            .map(|rsc| Word::Promoted(rsc.clone(), true));
-        let running = self.stops().into_iter().map(Word::MayRun);
+            .map(|rsc| GuardMessage::Promoted(rsc.clone(), true));
+        let running = self.stop_calls().into_iter().map(GuardMessage::MayRun);
         steps.chain(promoted).chain(running).collect()
     }
 
     /// Returns the stop calls of all resources that may be running.
-    pub(crate) fn stops(&self) -> Vec<StopCall> {
+    pub(crate) fn stop_calls(&self) -> Vec<StopCall> {
         self.may_run.values().cloned().collect()
     }
 }

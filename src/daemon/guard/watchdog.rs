@@ -15,10 +15,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use watchdog_device::OptionFlags;
 
-use super::sbd_poller::{self, Slots, Watchers};
-use super::sbd_state::{End, SharedDisk, Sight, obeys};
+use super::sbd_poller::{self, SbdSlots, SlotPollers};
+use super::sbd_state::{SbdState, SelfFenceAction, SharedDisk, fenceable_disks};
 use super::sysrq::Sysrq;
-use super::{Feeder, sysrq};
+use super::{GuardClient, sysrq};
 use crate::cib::{Cib, config::options};
 use crate::clock::Mono;
 use crate::terms::{Disks, NodeName, span};
@@ -28,18 +28,18 @@ const TEST_FILE_VARIABLE: &str = "SYSTOLE_TEST_WATCHDOG_FILE";
 
 /// This node's watchdog configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct WatchdogSettings {
     /// `/dev/watchdog`, `/dev/watchdog1`, or a file that stands in for one.
     pub device: PathBuf,
     /// Time without a keepalive after which the machine is reset.
     pub timeout_ms: u64,
     /// The SBD slots that this node polls for poison pills.
-    pub slots: Slots,
+    pub slots: SbdSlots,
 }
 
 /// The watchdog status that the guard reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Dog {
+pub struct WatchdogStatus {
     /// Device path.
     pub device: String,
     /// The identity string of the driver.
@@ -60,19 +60,19 @@ pub struct Dog {
     pub disks: Vec<SharedDisk>,
 }
 
-impl Dog {
+impl WatchdogStatus {
     /// Returns the disks through which this node can be fenced.
     ///
     /// # Errors
     /// The reason why it cannot be fenced through them.
     pub fn obeys(&self) -> Result<Disks, String> {
-        obeys(&self.disks, self.timeout_ms)
+        fenceable_disks(&self.disks, self.timeout_ms)
     }
 }
 
 /// What the configured path refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum DeviceKind {
     /// `/dev/watchdog`, or with a number `/dev/watchdogN`.
     Kernel(Option<u8>),
     /// A stand-in for tests.
@@ -89,12 +89,12 @@ pub(super) struct Watchdog {
     device: Option<Device>,
     /// Whether it cannot be disarmed because the driver was loaded with `nowayout`.
     is_endless: bool,
-    dog: Dog,
+    dog: WatchdogStatus,
     fed_at: Mono,
     /// Only open if the watchdog is a kernel device.
     sysrq: Option<Sysrq>,
-    sight: Sight,
-    watchers: Option<Watchers>,
+    sight: SbdState,
+    watchers: Option<SlotPollers>,
     /// Whether the machine is self-fencing. The watchdog then gets no keepalives and is not
     /// disarmed.
     ends: bool,
@@ -102,23 +102,23 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     /// Arms the watchdog. On failure the reason is recorded, and the node is unprotected.
-    pub(super) fn arm(wanted: &Wanted, now: Mono) -> Self {
-        let mut dog = Dog {
+    pub(super) fn arm(wanted: &WatchdogSettings, now: Mono) -> Self {
+        let mut dog = WatchdogStatus {
             device: wanted.device.display().to_string(),
-            ..Dog::default()
+            ..WatchdogStatus::default()
         };
         let allows_file = std::env::var_os(TEST_FILE_VARIABLE).is_some_and(|value| value == "1");
         let kind = classify(&wanted.device, allows_file || cfg!(test));
         let sysrq = match kind {
-            Ok(Kind::Kernel(_)) => Sysrq::open()
+            Ok(DeviceKind::Kernel(_)) => Sysrq::open()
                 .inspect_err(|e| {
                     tracing::warn!("sysrq is unavailable: {e}; only the watchdog resets this node");
                 })
                 .ok(),
-            Ok(Kind::TestFile) | Err(_) => None,
+            Ok(DeviceKind::TestFile) | Err(_) => None,
         };
-        let is_endless = matches!(kind, Ok(kind) if is_endless(kind, &wanted.device));
-        let device = match kind.and_then(|kind| open(kind, wanted, &mut dog)) {
+        let is_endless = matches!(kind, Ok(kind) if has_nowayout(kind, &wanted.device));
+        let device = match kind.and_then(|kind| open_device(kind, wanted, &mut dog)) {
             Ok(device) => Some(device),
             Err(why) => {
                 tracing::error!("the watchdog {} is not armed: {why}", dog.device);
@@ -129,11 +129,11 @@ impl Watchdog {
         };
         let devices = wanted.slots.devices.iter();
         let devices: Vec<String> = devices.map(|it| it.display().to_string()).collect();
-        let counted_on = sbd_poller::were_read(&wanted.slots);
+        let counted_on = sbd_poller::were_read_since_boot(&wanted.slots);
         let mut watchdog = Self {
             is_endless: device.is_some() && is_endless,
             device,
-            sight: Sight::new(now, &devices, dog.timeout_ms, counted_on),
+            sight: SbdState::new(now, &devices, dog.timeout_ms, counted_on),
             watchers: None,
             dog,
             fed_at: now,
@@ -141,13 +141,13 @@ impl Watchdog {
             ends: false,
         };
         if !devices.is_empty() {
-            match Watchers::start(&wanted.slots) {
+            match SlotPollers::start(&wanted.slots) {
                 Ok(watchers) => watchdog.watchers = Some(watchers),
                 Err(e) => tracing::error!("failed to start polling this node's SBD slots: {e}"),
             }
         }
         if watchdog.device.is_some() {
-            let Dog {
+            let WatchdogStatus {
                 device,
                 identity,
                 timeout_ms,
@@ -172,41 +172,43 @@ impl Watchdog {
     }
 
     /// Whether the watchdog needs keepalives for as long as the machine is up.
-    pub(super) fn is_endless(&self) -> bool {
+    pub(super) fn is_nowayout(&self) -> bool {
         self.is_endless
     }
 
     /// Whether the machine is self-fencing.
-    pub(super) fn ends(&self) -> bool {
+    pub(super) fn is_self_fencing(&self) -> bool {
         self.ends
     }
 
     /// Returns the current status of the watchdog and the disks.
-    pub(super) fn state(&mut self, now: Mono) -> Dog {
-        Dog {
+    pub(super) fn status(&mut self, now: Mono) -> WatchdogStatus {
+        WatchdogStatus {
             disks: self.sight.disks(now),
             ..self.dog.clone()
         }
     }
 
     /// Returns a descriptor that becomes readable when a poison pill arrives.
-    pub(super) fn bell(&self) -> Option<BorrowedFd<'_>> {
-        self.watchers.as_ref().map(Watchers::bell)
+    pub(super) fn wakeup_fd(&self) -> Option<BorrowedFd<'_>> {
+        self.watchers.as_ref().map(SlotPollers::wakeup_fd)
     }
 
     /// Processes the poll results of the disks, and self-fences on a poison pill.
-    pub(super) fn look(&mut self, now: Mono) {
+    pub(super) fn process_disk_polls(&mut self, now: Mono) {
         let Some(watchers) = &mut self.watchers else {
             return;
         };
-        watchers.looks().for_each(|look| self.sight.take(look));
+        watchers
+            .drain_results()
+            .for_each(|look| self.sight.record_poll(look));
         self.sight.disks(now);
-        if let Some(end) = self.sight.end()
+        if let Some(end) = self.sight.self_fence_action()
             && !self.ends
         {
             self.ends = true;
             tracing::error!("this machine is fenced by a shared disk: {end:?}");
-            self.end_machine(now, end);
+            self.self_fence(now, end);
         }
     }
 
@@ -216,16 +218,16 @@ impl Watchdog {
         if self.device.is_some() && !self.ends {
             self.ends = true;
             tracing::error!("this machine is fenced by its watchdog");
-            self.end_machine(now, End::Reset);
+            self.self_fence(now, SelfFenceAction::Reset);
         }
     }
 
-    fn end_machine(&mut self, now: Mono, how: End) {
+    fn self_fence(&mut self, now: Mono, how: SelfFenceAction) {
         match &mut self.device {
             // Expire the timeout, so that the test that emulates the hardware kills the host.
             Some(Device::File(file)) => {
                 let text = format!("timeout_ms=0 fed_at={} {how:?}\n", now.0);
-                if let Err(e) = replace(file, &text) {
+                if let Err(e) = overwrite_file(file, &text) {
                     tracing::error!(
                         "failed to write the reset request to {}: {e}",
                         self.dog.device
@@ -234,7 +236,9 @@ impl Watchdog {
             }
             // A dump takes longer than the watchdog would wait.
             Some(Device::Kernel(device))
-                if how == End::Crashdump && self.sysrq.is_some() && sysrq::dumps() =>
+                if how == SelfFenceAction::Crashdump
+                    && self.sysrq.is_some()
+                    && sysrq::has_crash_kernel() =>
             {
                 let _ = device.magic_close();
             }
@@ -248,29 +252,29 @@ impl Watchdog {
             } else {
                 5_000
             };
-            sysrq.end_machine(how, Duration::from_millis(grace_ms));
+            sysrq.self_fence(how, Duration::from_millis(grace_ms));
         }
     }
 
     /// Records a clean daemon shutdown.
-    pub(super) fn dismiss(&mut self) {
-        self.sight.dismiss();
+    pub(super) fn record_clean_shutdown(&mut self) {
+        self.sight.record_clean_shutdown();
     }
 
     /// Whether the machine is not self-fencing and cannot have missed a poison pill.
-    pub(super) fn may_go_on(&self, now: Mono, heard: Mono) -> bool {
-        !self.ends && self.sight.may_go_on(now, heard)
+    pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
+        !self.ends && self.sight.may_keep_running(now, heard)
     }
 
     /// Returns when the next keepalive is due, or `None` if the watchdog is not armed.
-    pub(super) fn hungry_at(&self) -> Option<Mono> {
+    pub(super) fn next_keepalive_at(&self) -> Option<Mono> {
         self.device.as_ref()?;
         Some(self.fed_at.plus((self.dog.timeout_ms / 4).min(1_000)))
     }
 
     /// Sends a keepalive if one is due.
-    pub(super) fn feed_if_hungry(&mut self, now: Mono) {
-        if self.hungry_at().is_some_and(|at| now >= at) {
+    pub(super) fn feed_if_due(&mut self, now: Mono) {
+        if self.next_keepalive_at().is_some_and(|at| now >= at) {
             self.feed(now);
         }
     }
@@ -282,7 +286,7 @@ impl Watchdog {
             Some(Device::Kernel(device)) => device.keep_alive().map_err(std::io::Error::from),
             Some(Device::File(file)) => {
                 let ms = self.dog.timeout_ms;
-                replace(file, &format!("timeout_ms={ms} fed_at={}\n", now.0))
+                overwrite_file(file, &format!("timeout_ms={ms} fed_at={}\n", now.0))
             }
         };
         if let Err(e) = fed {
@@ -305,11 +309,11 @@ impl Watchdog {
     }
 
     /// Disarms the watchdog, once no resources are left on this node.
-    pub(super) fn close(mut self) {
+    pub(super) fn disarm(mut self) {
         let closed = match &mut self.device {
             None => Ok(()),
             Some(Device::Kernel(device)) => device.magic_close(),
-            Some(Device::File(file)) => replace(file, "closed\n"),
+            Some(Device::File(file)) => overwrite_file(file, "closed\n"),
         };
         if let Err(e) = closed {
             tracing::error!("failed to disarm watchdog {}: {e}", self.dog.device);
@@ -317,18 +321,22 @@ impl Watchdog {
     }
 }
 
-fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
+fn open_device(
+    kind: DeviceKind,
+    wanted: &WatchdogSettings,
+    dog: &mut WatchdogStatus,
+) -> Result<Device, String> {
     dog.timeout_ms = wanted
         .timeout_ms
-        .max(sbd_poller::watchdog_ms(&wanted.slots));
+        .max(sbd_poller::watchdog_timeout_ms(&wanted.slots));
     if dog.timeout_ms > wanted.timeout_ms {
         let timeout_ms = dog.timeout_ms;
         tracing::info!("using the watchdog timeout of the shared disks: {timeout_ms} ms");
     }
-    let Kind::Kernel(id) = kind else {
+    let DeviceKind::Kernel(id) = kind else {
         dog.identity = "a file in place of a watchdog".into();
         dog.is_test_file = true;
-        return stand_in(&wanted.device)
+        return open_test_file(&wanted.device)
             .map(Device::File)
             .map_err(|e| e.to_string());
     };
@@ -372,8 +380,8 @@ fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
 }
 
 /// Whether `nowayout` is set: from sysfs for a device, or from a marker file next to a test file.
-fn is_endless(kind: Kind, device: &Path) -> bool {
-    let Kind::Kernel(id) = kind else {
+fn has_nowayout(kind: DeviceKind, device: &Path) -> bool {
+    let DeviceKind::Kernel(id) = kind else {
         return device.with_extension("nowayout").exists();
     };
     let id = id.unwrap_or(0);
@@ -383,21 +391,22 @@ fn is_endless(kind: Kind, device: &Path) -> bool {
 
 /// Accepts a watchdog's character device or a link to one. With `allows_file`, also a regular file,
 /// which need not exist yet unless it is under `/dev`.
-fn classify(path: &Path, allows_file: bool) -> Result<Kind, String> {
+fn classify(path: &Path, allows_file: bool) -> Result<DeviceKind, String> {
     let hint = "set [watchdog] device to a watchdog's character device, such as /dev/watchdog";
     let resolved = path.canonicalize();
-    let found = resolved.and_then(|path| Ok((path.metadata()?.file_type(), kernel_id(&path))));
+    let found =
+        resolved.and_then(|path| Ok((path.metadata()?.file_type(), parse_device_number(&path))));
     match found {
-        Ok((file, Some(id))) if file.is_char_device() => Ok(Kind::Kernel(id)),
-        Ok((file, _)) if file.is_file() && allows_file => Ok(Kind::TestFile),
+        Ok((file, Some(id))) if file.is_char_device() => Ok(DeviceKind::Kernel(id)),
+        Ok((file, _)) if file.is_file() && allows_file => Ok(DeviceKind::TestFile),
         Ok(_) => Err(format!("it is not a watchdog device; {hint}")),
-        Err(_) if allows_file && !path.starts_with("/dev") => Ok(Kind::TestFile),
+        Err(_) if allows_file && !path.starts_with("/dev") => Ok(DeviceKind::TestFile),
         Err(e) => Err(format!("{e}; load the watchdog's driver, or {hint}")),
     }
 }
 
 /// Parses the device number: none for `/dev/watchdog`, 3 for `/dev/watchdog3`.
-fn kernel_id(path: &Path) -> Option<Option<u8>> {
+fn parse_device_number(path: &Path) -> Option<Option<u8>> {
     let rest = path.to_str()?.strip_prefix("/dev/watchdog")?;
     if rest.is_empty() {
         return Some(None);
@@ -405,7 +414,7 @@ fn kernel_id(path: &Path) -> Option<Option<u8>> {
     rest.parse().ok().map(Some)
 }
 
-fn stand_in(path: &Path) -> std::io::Result<File> {
+fn open_test_file(path: &Path) -> std::io::Result<File> {
     std::fs::OpenOptions::new()
         .create(true)
         .truncate(false)
@@ -413,7 +422,7 @@ fn stand_in(path: &Path) -> std::io::Result<File> {
         .open(path)
 }
 
-fn replace(file: &mut File, text: &str) -> std::io::Result<()> {
+fn overwrite_file(file: &mut File, text: &str) -> std::io::Result<()> {
     file.rewind()?;
     file.write_all(text.as_bytes())?;
     file.set_len(text.len() as u64)
@@ -421,17 +430,17 @@ fn replace(file: &mut File, text: &str) -> std::io::Result<()> {
 
 /// The daemon's cached copy of the watchdog status, polled from the guard.
 #[derive(Debug, Default)]
-pub struct Look {
+pub struct CachedWatchdogStatus {
     configured: bool,
     looked_at: Option<Mono>,
-    dog: Option<Dog>,
+    dog: Option<WatchdogStatus>,
     warned: Option<String>,
 }
 
 /// Poll interval, in milliseconds.
-const LOOK_MS: u64 = 2_000;
+const POLL_INTERVAL_MS: u64 = 2_000;
 
-impl Look {
+impl CachedWatchdogStatus {
     /// `configured` is whether the node configuration specifies a watchdog.
     pub fn new(configured: bool) -> Self {
         Self {
@@ -441,8 +450,10 @@ impl Look {
     }
 
     /// Polls the guard if that is due. Returns true if the status changed.
-    pub fn look(&mut self, now: Mono, feeder: &Mutex<Feeder>) -> bool {
-        let due = self.looked_at.is_none_or(|at| now.since(at) >= LOOK_MS);
+    pub fn look(&mut self, now: Mono, feeder: &Mutex<GuardClient>) -> bool {
+        let due = self
+            .looked_at
+            .is_none_or(|at| now.since(at) >= POLL_INTERVAL_MS);
         if !self.configured || !due {
             return false;
         }
@@ -465,7 +476,7 @@ impl Look {
     }
 
     /// Returns the status that the guard last reported.
-    pub fn state(&self) -> Option<Dog> {
+    pub fn state(&self) -> Option<WatchdogStatus> {
         self.dog.clone()
     }
 
@@ -504,47 +515,50 @@ mod tests {
 
     #[test]
     fn parses_watchdog_device_numbers() {
-        assert_eq!(kernel_id(Path::new("/dev/watchdog")), Some(None));
-        assert_eq!(kernel_id(Path::new("/dev/watchdog1")), Some(Some(1)));
-        assert_eq!(kernel_id(Path::new("/dev/watchdogs")), None);
-        assert_eq!(kernel_id(Path::new("/tmp/dog")), None);
+        assert_eq!(parse_device_number(Path::new("/dev/watchdog")), Some(None));
+        assert_eq!(
+            parse_device_number(Path::new("/dev/watchdog1")),
+            Some(Some(1))
+        );
+        assert_eq!(parse_device_number(Path::new("/dev/watchdogs")), None);
+        assert_eq!(parse_device_number(Path::new("/tmp/dog")), None);
     }
 
     #[test]
     fn counts_late_keepalives_and_disarms_on_clean_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let wanted = Wanted {
+        let wanted = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 2_000,
-            ..Wanted::default()
+            ..WatchdogSettings::default()
         };
         let text = || std::fs::read_to_string(&wanted.device).expect("it is there");
         let mut watchdog = Watchdog::arm(&wanted, Mono(1_000));
         assert_eq!(text(), "timeout_ms=2000 fed_at=1000\n");
-        watchdog.feed_if_hungry(Mono(1_499));
+        watchdog.feed_if_due(Mono(1_499));
         assert_eq!(text(), "timeout_ms=2000 fed_at=1000\n");
-        watchdog.feed_if_hungry(Mono(1_500));
+        watchdog.feed_if_due(Mono(1_500));
         assert_eq!(
             (watchdog.dog.near_misses, watchdog.dog.longest_gap_ms),
             (0, 500)
         );
-        watchdog.feed_if_hungry(Mono(2_600));
+        watchdog.feed_if_due(Mono(2_600));
         assert_eq!(
             (watchdog.dog.near_misses, watchdog.dog.longest_gap_ms),
             (1, 1_100)
         );
         assert_eq!(text(), "timeout_ms=2000 fed_at=2600\n");
-        watchdog.close();
+        watchdog.disarm();
         assert_eq!(text(), "closed\n");
         let none = Watchdog::arm(
-            &Wanted {
+            &WatchdogSettings {
                 device: dir.path().into(),
                 timeout_ms: 2_000,
-                ..Wanted::default()
+                ..WatchdogSettings::default()
             },
             Mono(1),
         );
-        assert_eq!((none.dog.timeout_ms, none.hungry_at()), (0, None));
+        assert_eq!((none.dog.timeout_ms, none.next_keepalive_at()), (0, None));
         assert!(none.dog.why.is_some());
     }
 
@@ -555,7 +569,7 @@ mod tests {
         std::fs::write(&file, "").expect("writable");
         for path in [&file, &missing] {
             assert!(classify(path, false).is_err());
-            assert_eq!(classify(path, true), Ok(Kind::TestFile));
+            assert_eq!(classify(path, true), Ok(DeviceKind::TestFile));
         }
         for path in [
             Path::new("/dev/wachdog"),

@@ -9,18 +9,22 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::machine::Machine;
-use super::types::{Asked, Attempt, Effect, Event, Target, Task, Told};
-use super::write::{Writer, leaving};
+use super::types::{
+    AttemptId, ConnectionTask, Effect, Event, ForwardedRequest, RemoteEndpoint, RemoteReports,
+};
+use super::write::{ConnectionWriter, disconnect_command};
 use crate::attributes;
-use crate::certificates::Certificates;
+use crate::certificates::CertificateManager;
 use crate::cib;
 use crate::clock::{Mono, wall_s};
-use crate::containers::{Containers, mounts_authkey};
-use crate::deliver::Teller;
-use crate::executor::{self, Command, Order, Report, RunId};
+use crate::containers::{ContainerEnrollment, mounts_authkey};
+use crate::deliver::CoordinatorNotifier;
+use crate::executor::{self, Command, OperationCommand, Report, RunId};
 use crate::raft::Raft;
-use crate::rpc::{self, FromRemote, Keyring, Line, Shown, Stamp, ToRemote};
-use crate::shared::Ask;
+use crate::rpc::{
+    self, CommandStamp, FromRemote, Keyring, RemoteCertificateInfo, RemoteChannel, ToRemote,
+};
+use crate::shared::RouterRequest;
 use crate::terms::{NodeName, RscId, Term, Verb};
 
 /// The handles that remote connections need from their member.
@@ -29,43 +33,47 @@ pub(crate) struct Settings {
     pub(crate) name: NodeName,
     pub(crate) raft: Raft,
     pub(crate) keys: Keyring,
-    pub(crate) certificates: Arc<Certificates>,
-    pub(crate) containers: Arc<Containers>,
-    pub(crate) teller: Teller,
+    pub(crate) certificates: Arc<CertificateManager>,
+    pub(crate) containers: Arc<ContainerEnrollment>,
+    pub(crate) teller: CoordinatorNotifier,
     pub(crate) newest: Arc<AtomicU64>,
     pub(crate) executor: executor::driver::Handle,
     pub(crate) attributes: attributes::driver::Handle,
     /// Channel to the daemon's main loop.
-    pub(crate) asks: mpsc::UnboundedSender<Ask>,
+    pub(crate) asks: mpsc::UnboundedSender<RouterRequest>,
     /// Channel to the handler of forwarded client requests.
-    pub(crate) asked: mpsc::UnboundedSender<Asked>,
+    pub(crate) asked: mpsc::UnboundedSender<ForwardedRequest>,
 }
 
 /// Handle to this member's remote connections.
 #[derive(Clone, Debug)]
-pub(crate) struct Links {
+pub(crate) struct RemoteConnections {
     inputs: mpsc::UnboundedSender<Input>,
 }
 
 #[derive(Debug)]
 enum Input {
-    Task(RunId, Box<Order>),
-    Called(RscId, Attempt, Result<Line<FromRemote, ToRemote>, String>),
-    Said(RscId, Attempt, Result<FromRemote, String>),
-    Entered(RscId, Attempt, Result<(), String>),
-    Broken(RscId, Attempt, String),
+    Task(RunId, Box<OperationCommand>),
+    Called(
+        RscId,
+        AttemptId,
+        Result<RemoteChannel<FromRemote, ToRemote>, String>,
+    ),
+    Said(RscId, AttemptId, Result<FromRemote, String>),
+    Entered(RscId, AttemptId, Result<(), String>),
+    Broken(RscId, AttemptId, String),
     Command(NodeName, Box<Command>, oneshot::Sender<bool>),
-    Write(Told),
+    Write(RemoteReports),
     TermSeen(Term),
     Alone,
 }
 
-impl Links {
+impl RemoteConnections {
     /// Starts the loop. Its queue is limited in practice by what the connections and state machines
     /// have in flight.
     pub(crate) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
-        let shell = Shell {
+        let shell = Driver {
             settings,
             inputs: inputs.clone(),
             links: BTreeMap::new(),
@@ -75,49 +83,49 @@ impl Links {
         Self { inputs }
     }
 
-    fn tell(&self, input: Input) {
+    fn send_input(&self, input: Input) {
         // A closed channel means that the daemon is shutting down.
         let _ = self.inputs.send(input);
     }
 
     /// Runs an operation on a connection resource. Its result goes to the executor.
-    pub(crate) fn task(&self, run: RunId, order: Box<Order>) {
-        self.tell(Input::Task(run, order));
+    pub(crate) fn run_operation(&self, run: RunId, order: Box<OperationCommand>) {
+        self.send_input(Input::Task(run, order));
     }
 
     /// Sends a command to a remote node. Returns false if this member has no connection to it.
-    pub(crate) async fn command(&self, node: &NodeName, command: Command) -> bool {
+    pub(crate) async fn send_command(&self, node: &NodeName, command: Command) -> bool {
         let (answer, answered) = oneshot::channel();
-        self.tell(Input::Command(node.clone(), Box::new(command), answer));
+        self.send_input(Input::Command(node.clone(), Box::new(command), answer));
         answered.await.unwrap_or(false)
     }
 
     /// Writes a remote node's reports to the CIB on its behalf.
-    pub(crate) fn write(&self, told: Told) {
-        self.tell(Input::Write(told));
+    pub(crate) fn write_reports(&self, told: RemoteReports) {
+        self.send_input(Input::Write(told));
     }
 
     /// Forwards a newer Raft term to the remote nodes.
-    pub(crate) fn term_seen(&self, term: Term) {
-        self.tell(Input::TermSeen(term));
+    pub(crate) fn forward_term(&self, term: Term) {
+        self.send_input(Input::TermSeen(term));
     }
 
     /// Drops all connections because this member is isolated. Resources on remote nodes keep
     /// running: the majority reconnects from another node, and this member would only interfere.
-    pub(crate) fn alone(&self) {
-        self.tell(Input::Alone);
+    pub(crate) fn disconnect_all(&self) {
+        self.send_input(Input::Alone);
     }
 }
 
 /// One connection.
 #[derive(Default)]
-struct Link {
+struct RemoteConnection {
     machine: Machine,
-    line: Option<OpenLine>,
+    line: Option<OpenConnection>,
 }
 
-struct OpenLine {
-    attempt: Attempt,
+struct OpenConnection {
+    attempt: AttemptId,
     out: mpsc::Sender<ToRemote>,
     /// Channel to the connection's writer, once the remote node has accepted the connection.
     reports: Option<mpsc::UnboundedSender<(u64, Vec<Report>)>>,
@@ -126,28 +134,28 @@ struct OpenLine {
     /// The trusted CAs last sent to the remote node.
     trusted: Vec<String>,
     /// The remote node's current certificate.
-    shown: Option<Shown>,
+    shown: Option<RemoteCertificateInfo>,
     /// When it was last asked to renew its certificate.
     told: Option<Mono>,
 }
 
 /// Interval between certificate checks.
-const LOOK: Duration = Duration::from_secs(1);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Milliseconds after which an unfulfilled renewal request is repeated.
-const RENEW_AGAIN_MS: u64 = 60_000;
+const RENEWAL_RETRY_MS: u64 = 60_000;
 /// Approximate time until a container listens again after receiving its certificate.
-const NAMED: Duration = Duration::from_millis(100);
+const ENROLLMENT_DELAY: Duration = Duration::from_millis(100);
 
-struct Shell {
+struct Driver {
     settings: Settings,
     inputs: mpsc::UnboundedSender<Input>,
-    links: BTreeMap<RscId, Link>,
+    links: BTreeMap<RscId, RemoteConnection>,
     alone: watch::Sender<u64>,
 }
 
-impl Shell {
+impl Driver {
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Input>) {
-        let mut look = tokio::time::interval(LOOK);
+        let mut look = tokio::time::interval(CERTIFICATE_CHECK_INTERVAL);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let wakes = self.links.values().filter_map(|it| it.machine.next_wake());
@@ -157,14 +165,14 @@ impl Shell {
                     Some(input) => Some(input),
                     None => return,
                 },
-                () = sleep(wake) => None,
+                () = sleep_or_pending(wake) => None,
                 _ = look.tick() => {
-                    self.renew();
+                    self.renew_certificates();
                     continue;
                 }
             };
             match input {
-                Some(input) => self.input(input).await,
+                Some(input) => self.handle_input(input).await,
                 None => {
                     for rsc in self.links.keys().cloned().collect::<Vec<_>>() {
                         self.step(&rsc, Event::Tick).await;
@@ -174,17 +182,17 @@ impl Shell {
         }
     }
 
-    async fn input(&mut self, input: Input) {
+    async fn handle_input(&mut self, input: Input) {
         match input {
             Input::Task(run, order) => {
-                let task = Task::of(run, &order);
+                let task = ConnectionTask::from_command(run, &order);
                 self.step(&order.op.rsc, Event::Task(task)).await;
             }
-            Input::Called(rsc, attempt, Ok(line)) => self.connected(&rsc, attempt, line).await,
+            Input::Called(rsc, attempt, Ok(line)) => self.on_connected(&rsc, attempt, line).await,
             Input::Called(rsc, attempt, Err(why)) => {
                 self.step(&rsc, Event::Failed(attempt, why)).await;
             }
-            Input::Said(rsc, attempt, Ok(word)) => self.said(&rsc, attempt, word).await,
+            Input::Said(rsc, attempt, Ok(word)) => self.on_message(&rsc, attempt, word).await,
             Input::Said(rsc, attempt, Err(why)) | Input::Broken(rsc, attempt, why) => {
                 self.step(&rsc, Event::Lost(attempt, why)).await;
             }
@@ -197,18 +205,18 @@ impl Shell {
                     && mounts_authkey(&order.params)
                 {
                     match self.settings.containers.authkey() {
-                        Ok(text) => drop(self.say(&node, ToRemote::Authkey(text)).await),
+                        Ok(text) => drop(self.send_message(&node, ToRemote::Authkey(text)).await),
                         Err(why) => tracing::warn!(
                             "failed to create the container authkey for {node}: {why}"
                         ),
                     }
                 }
-                let sent = self.say(&node, ToRemote::Execute(command)).await;
+                let sent = self.send_message(&node, ToRemote::Execute(command)).await;
                 // The caller is gone; retrying is its responsibility.
                 let _ = answer.send(sent);
             }
             Input::Write(told) => {
-                let line = self.line_of(&told.node, told.attempt);
+                let line = self.open_connection_for(&told.node, told.attempt);
                 if let Some(reports) = line.and_then(|line| line.reports.as_ref()) {
                     // A writer that has exited has already reported why.
                     let _ = reports.send((told.number, told.reports));
@@ -216,14 +224,16 @@ impl Shell {
             }
             Input::TermSeen(term) => {
                 for node in self.connected_nodes() {
-                    self.say(&node, ToRemote::TermSeen(term)).await;
+                    self.send_message(&node, ToRemote::TermSeen(term)).await;
                 }
             }
             Input::Alone => {
                 self.alone.send_modify(|times| *times += 1);
                 for node in self.connected_nodes() {
                     let rsc = RscId::from(node.as_str());
-                    let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.up()) else {
+                    let Some(attempt) =
+                        self.links.get(&rsc).and_then(|it| it.machine.established())
+                    else {
                         continue;
                     };
                     let why = "this node lost contact with the cluster";
@@ -234,7 +244,7 @@ impl Shell {
     }
 
     /// Sends CA updates and renewal requests to remote nodes when they are due.
-    fn renew(&mut self) {
+    fn renew_certificates(&mut self) {
         let trusted: Vec<String> = self.settings.keys.trusted().into_values().collect();
         for link in self.links.values_mut() {
             let Some(line) = link.line.as_mut().filter(|line| line.reports.is_some()) else {
@@ -247,8 +257,9 @@ impl Shell {
                 line.trusted.clone_from(&trusted);
             }
             let now = Mono::now();
-            let waits = line.told.is_some_and(|at| now.since(at) < RENEW_AGAIN_MS);
-            let due = |shown: &Shown| self.settings.certificates.remote_is_due(shown);
+            let waits = line.told.is_some_and(|at| now.since(at) < RENEWAL_RETRY_MS);
+            let due =
+                |shown: &RemoteCertificateInfo| self.settings.certificates.remote_is_due(shown);
             if !waits
                 && line.shown.as_ref().is_some_and(due)
                 && line.out.try_send(ToRemote::Renew).is_ok()
@@ -258,7 +269,7 @@ impl Shell {
         }
     }
 
-    fn sign(&self, node: &NodeName, request: &[u8], line: &mpsc::Sender<ToRemote>) {
+    fn sign_certificate(&self, node: &NodeName, request: &[u8], line: &mpsc::Sender<ToRemote>) {
         match self.settings.certificates.sign_remote(request, node) {
             Ok(pem) => {
                 // A connection with a full queue is about to be lost; the request is repeated on
@@ -275,25 +286,25 @@ impl Shell {
         let up = self
             .links
             .iter()
-            .filter(|(_, it)| it.machine.up().is_some());
+            .filter(|(_, it)| it.machine.established().is_some());
         up.map(|(rsc, _)| NodeName::from(rsc.as_str())).collect()
     }
 
     /// Returns the connection of this attempt, if it is still open. A connection resource has the
     /// name of its remote node.
-    fn line_of(&self, node: &NodeName, attempt: Attempt) -> Option<&OpenLine> {
+    fn open_connection_for(&self, node: &NodeName, attempt: AttemptId) -> Option<&OpenConnection> {
         let link = self.links.get(&RscId::from(node.as_str()))?;
         link.line.as_ref().filter(|line| line.attempt == attempt)
     }
 
     /// Sends a message to a connected remote node. If its queue is full, the connection counts as
     /// lost, so that later work does not block on it.
-    async fn say(&mut self, node: &NodeName, word: ToRemote) -> bool {
+    async fn send_message(&mut self, node: &NodeName, word: ToRemote) -> bool {
         let rsc = RscId::from(node.as_str());
-        let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.up()) else {
+        let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.established()) else {
             return false;
         };
-        let Some(line) = self.line_of(node, attempt) else {
+        let Some(line) = self.open_connection_for(node, attempt) else {
             return false;
         };
         if line.out.try_send(word).is_ok() {
@@ -305,12 +316,17 @@ impl Shell {
         false
     }
 
-    async fn connected(&mut self, rsc: &RscId, attempt: Attempt, line: Line<FromRemote, ToRemote>) {
+    async fn on_connected(
+        &mut self,
+        rsc: &RscId,
+        attempt: AttemptId,
+        line: RemoteChannel<FromRemote, ToRemote>,
+    ) {
         let Some(link) = self.links.get_mut(rsc) else {
             return;
         };
-        let Line { mut words, out } = line;
-        link.line = Some(OpenLine {
+        let RemoteChannel { mut words, out } = line;
+        link.line = Some(OpenConnection {
             attempt,
             out,
             reports: None,
@@ -333,7 +349,7 @@ impl Shell {
         self.step(rsc, Event::Connected(attempt)).await;
     }
 
-    async fn said(&mut self, rsc: &RscId, attempt: Attempt, word: FromRemote) {
+    async fn on_message(&mut self, rsc: &RscId, attempt: AttemptId, word: FromRemote) {
         let node = NodeName::from(rsc.as_str());
         let line = self.links.get_mut(rsc).and_then(|it| it.line.as_mut());
         let Some(line) = line.filter(|line| line.attempt == attempt) else {
@@ -344,17 +360,17 @@ impl Shell {
             FromRemote::Replaced { by } => self.step(rsc, Event::Replaced(attempt, by)).await,
             FromRemote::Poked(number) => self.step(rsc, Event::Poked(attempt, number)).await,
             FromRemote::Reports(number, reports) => {
-                let told = Told {
+                let told = RemoteReports {
                     node,
                     attempt,
                     number,
                     reports,
                 };
                 // A closed channel means that the daemon is shutting down.
-                let _ = self.settings.asks.send(Ask::Remote(told));
+                let _ = self.settings.asks.send(RouterRequest::Remote(told));
             }
             FromRemote::Ask(number, caller, request) => {
-                let asked = Asked {
+                let asked = ForwardedRequest {
                     node,
                     number,
                     caller,
@@ -366,30 +382,30 @@ impl Shell {
             FromRemote::Shows(shown) => (line.shown, line.told) = (Some(shown), None),
             FromRemote::Sign(request) => {
                 let out = line.out.clone();
-                self.sign(&node, &request, &out);
+                self.sign_certificate(&node, &request, &out);
             }
             FromRemote::Leaving => {
                 line.leaves = true;
                 tracing::info!("remote node {node} requested a graceful shutdown");
-                self.wish_to_leave(node);
+                self.request_shutdown(node);
             }
         }
     }
 
     /// Sets the `shutdown` attribute, so that the policy engine moves the node's resources away and
     /// stops the connection. // rules/input §18.6
-    fn wish_to_leave(&self, node: NodeName) {
+    fn request_shutdown(&self, node: NodeName) {
         let attributes = self.settings.attributes.clone();
         tokio::spawn(async move {
             let request = attributes::Request::Update {
-                which: attributes::Which::Name("shutdown".into()),
+                which: attributes::AttributeSelector::Name("shutdown".into()),
                 node: Some(node),
                 value: Some(wall_s().to_string()),
                 dampening_ms: None,
                 both: false,
                 set_id: None,
                 private: false,
-                wait: attributes::Wait::Local,
+                wait: attributes::AckMode::Local,
             };
             attributes.ask(request).await;
         });
@@ -400,14 +416,14 @@ impl Shell {
         let link = self.links.entry(rsc.clone()).or_default();
         link.machine.step(Mono::now(), event, &mut effects);
         for effect in effects {
-            self.effect(rsc, effect).await;
+            self.perform_effect(rsc, effect).await;
         }
     }
 
-    async fn effect(&mut self, rsc: &RscId, effect: Effect) {
+    async fn perform_effect(&mut self, rsc: &RscId, effect: Effect) {
         let node = NodeName::from(rsc.as_str());
         match effect {
-            Effect::Call(attempt, target) => self.call(rsc.clone(), attempt, target),
+            Effect::Call(attempt, target) => self.connect(rsc.clone(), attempt, target),
             Effect::Greet(attempt, stamp) => {
                 let hello = ToRemote::Hello {
                     host: self.settings.name.clone(),
@@ -419,16 +435,16 @@ impl Shell {
                     ),
                     trusted: self.settings.keys.trusted().into_values().collect(),
                 };
-                if let Some(line) = self.line_of(&node, attempt) {
+                if let Some(line) = self.open_connection_for(&node, attempt) {
                     // The queue always has room for the first message.
                     let _ = line.out.try_send(hello);
                 }
             }
-            Effect::Enter(attempt, stamp, life) => self.enter(rsc, attempt, stamp, life),
-            Effect::HangUp(attempt) => self.hang_up(rsc, attempt),
-            Effect::Leave(stamp) => self.leave(node, stamp),
+            Effect::Enter(attempt, stamp, life) => self.record_connect(rsc, attempt, stamp, life),
+            Effect::HangUp(attempt) => self.disconnect(rsc, attempt),
+            Effect::Leave(stamp) => self.record_disconnect(node, stamp),
             Effect::Poke(attempt, number) => {
-                if let Some(line) = self.line_of(&node, attempt) {
+                if let Some(line) = self.open_connection_for(&node, attempt) {
                     // If the ping cannot be sent, the monitor times out.
                     let _ = line.out.try_send(ToRemote::Poke(number));
                 }
@@ -444,7 +460,7 @@ impl Shell {
         }
     }
 
-    fn call(&self, rsc: RscId, attempt: Attempt, target: Target) {
+    fn connect(&self, rsc: RscId, attempt: AttemptId, target: RemoteEndpoint) {
         let (keys, inputs) = (self.settings.keys.clone(), self.inputs.clone());
         let name = NodeName::from(rsc.as_str());
         let containers = target
@@ -458,10 +474,10 @@ impl Shell {
             };
             let mut line = call().await;
             if let (Err(_), Some(containers)) = (&line, containers) {
-                match containers.introduce(&name, server).await {
+                match containers.enroll(&name, server).await {
                     Ok(true) => {
                         // Give it time to start listening with its new identity.
-                        tokio::time::sleep(NAMED).await;
+                        tokio::time::sleep(ENROLLMENT_DELAY).await;
                         line = call().await;
                     }
                     Ok(false) => {}
@@ -472,7 +488,7 @@ impl Shell {
         });
     }
 
-    fn enter(&mut self, rsc: &RscId, attempt: Attempt, stamp: Stamp, life: u64) {
+    fn record_connect(&mut self, rsc: &RscId, attempt: AttemptId, stamp: CommandStamp, life: u64) {
         let Some(link) = self.links.get_mut(rsc) else {
             return;
         };
@@ -482,7 +498,7 @@ impl Shell {
         };
         let (reports, inbox) = mpsc::unbounded_channel();
         line.reports = Some(reports);
-        let mut writer = Writer {
+        let mut writer = ConnectionWriter {
             raft: self.settings.raft.clone(),
             teller: self.settings.teller.clone(),
             newest: Arc::clone(&self.settings.newest),
@@ -495,7 +511,7 @@ impl Shell {
         };
         let (inputs, rsc) = (self.inputs.clone(), rsc.clone());
         tokio::spawn(async move {
-            let entered = writer.enter(life).await;
+            let entered = writer.record_connect(life).await;
             let fine = entered.is_ok();
             let _ = inputs.send(Input::Entered(rsc.clone(), attempt, entered));
             if fine {
@@ -508,7 +524,7 @@ impl Shell {
 
     /// Sends the final message. The connection closes once the remote node has received it or is
     /// gone.
-    fn hang_up(&mut self, rsc: &RscId, attempt: Attempt) {
+    fn disconnect(&mut self, rsc: &RscId, attempt: AttemptId) {
         let Some(link) = self.links.get_mut(rsc) else {
             return;
         };
@@ -525,7 +541,7 @@ impl Shell {
         }
     }
 
-    fn leave(&self, node: NodeName, stamp: Stamp) {
+    fn record_disconnect(&self, node: NodeName, stamp: CommandStamp) {
         let (raft, host) = (self.settings.raft.clone(), self.settings.name.to_string());
         tokio::spawn(async move {
             let origin = cib::Origin {
@@ -533,7 +549,7 @@ impl Shell {
                 client: "remote-executor".into(),
                 ..cib::Origin::default()
             };
-            let command = leaving(&node, stamp).from(origin).at(wall_s());
+            let command = disconnect_command(&node, stamp).from(origin).at(wall_s());
             // Best effort, for status and alerts. A member that has taken over has already written
             // newer state.
             if let Err(e) = raft.propose(command).await {
@@ -543,7 +559,7 @@ impl Shell {
     }
 }
 
-async fn sleep(wait: Option<std::time::Duration>) {
+async fn sleep_or_pending(wait: Option<std::time::Duration>) {
     match wait {
         Some(wait) => tokio::time::sleep(wait).await,
         None => std::future::pending().await,

@@ -13,19 +13,19 @@
 
 use crate::clock::Mono;
 use crate::executor::{Outcome, RunId};
-use crate::rpc::Stamp;
+use crate::rpc::CommandStamp;
 use crate::terms::{ExecStatus, OcfExit, Verb};
 
-use super::types::{Attempt, Effect, Event, Now, Target, Task};
+use super::types::{AttemptId, ConnectionTask, Effect, Event, Now, RemoteEndpoint};
 
 /// Delay between connection attempts, in milliseconds.
-const AGAIN_MS: u64 = 500;
+const RETRY_DELAY_MS: u64 = 500;
 
 /// The connection to one remote node.
 #[derive(Debug, Default)]
 pub(super) struct Machine {
     state: State,
-    last: Attempt,
+    last: AttemptId,
     next_poke: u64,
 }
 
@@ -35,22 +35,22 @@ enum State {
     Idle,
     /// The connection was lost unexpectedly.
     Broken(String),
-    Trying(Trying),
-    Up(Up),
+    Trying(PendingStart),
+    Up(EstablishedConnection),
     /// The remote node has accepted a newer connection.
     Taken {
-        by: Stamp,
+        by: CommandStamp,
         moving: bool,
     },
 }
 
 /// A start in progress.
 #[derive(Debug)]
-struct Trying {
+struct PendingStart {
     run: RunId,
-    attempt: Attempt,
-    target: Target,
-    stamp: Stamp,
+    attempt: AttemptId,
+    target: RemoteEndpoint,
+    stamp: CommandStamp,
     begun: Mono,
     until: Mono,
     /// When to retry; `None` while an attempt is in progress.
@@ -59,16 +59,16 @@ struct Trying {
 }
 
 #[derive(Debug)]
-struct Up {
-    attempt: Attempt,
-    stamp: Stamp,
+struct EstablishedConnection {
+    attempt: AttemptId,
+    stamp: CommandStamp,
     /// Whether the connection is migrating to another member, so that losing it is not a failure.
     moving: bool,
-    pokes: Vec<Poke>,
+    pokes: Vec<PendingPing>,
 }
 
 #[derive(Debug)]
-struct Poke {
+struct PendingPing {
     number: u64,
     run: RunId,
     begun: Mono,
@@ -77,7 +77,7 @@ struct Poke {
 
 impl Machine {
     /// Returns the established connection, if any.
-    pub(super) fn up(&self) -> Option<Attempt> {
+    pub(super) fn established(&self) -> Option<AttemptId> {
         match &self.state {
             State::Up(up) => Some(up.attempt),
             _ => None,
@@ -96,7 +96,7 @@ impl Machine {
     /// Handles one event and appends the resulting effects to `effects`.
     pub(super) fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Task(task) => self.task(now, task, effects),
+            Event::Task(task) => self.on_task(now, task, effects),
             Event::Connected(attempt) => {
                 if let State::Trying(it) = &self.state
                     && it.attempt == attempt
@@ -104,7 +104,7 @@ impl Machine {
                     effects.push(Effect::Greet(attempt, it.stamp));
                 }
             }
-            Event::Failed(attempt, why) => self.failed(now, attempt, why),
+            Event::Failed(attempt, why) => self.on_failed(now, attempt, why),
             Event::Welcomed(attempt, life) => {
                 if let State::Trying(it) = &self.state
                     && it.attempt == attempt
@@ -112,21 +112,21 @@ impl Machine {
                     effects.push(Effect::Enter(attempt, it.stamp, life));
                 }
             }
-            Event::Entered(attempt, result) => self.entered(now, attempt, result, effects),
-            Event::Replaced(attempt, by) => self.replaced(now, attempt, by, effects),
-            Event::Lost(attempt, why) => self.lost(now, attempt, &why, effects),
-            Event::Poked(attempt, number) => self.poked(now, attempt, number, effects),
+            Event::Entered(attempt, result) => self.on_recorded(now, attempt, result, effects),
+            Event::Replaced(attempt, by) => self.on_replaced(now, attempt, by, effects),
+            Event::Lost(attempt, why) => self.on_lost(now, attempt, &why, effects),
+            Event::Poked(attempt, number) => self.on_pong(now, attempt, number, effects),
             Event::Tick => {}
         }
         self.tick(now, effects);
     }
 
-    fn task(&mut self, now: Now, task: Task, effects: &mut Vec<Effect>) {
+    fn on_task(&mut self, now: Now, task: ConnectionTask, effects: &mut Vec<Effect>) {
         let run = task.run;
         match &task.task {
             Verb::Start | Verb::MigrateFrom => self.start(now, task, effects),
             Verb::Stop => {
-                self.hang_up(effects);
+                self.disconnect(effects);
                 effects.push(Effect::End(run, Outcome::done(0)));
             }
             Verb::Monitor => self.monitor(now, task, effects),
@@ -136,7 +136,7 @@ impl Machine {
                         up.moving = true;
                         Outcome::done(0)
                     }
-                    _ => error("there is no connection to migrate"),
+                    _ => error_outcome("there is no connection to migrate"),
                 };
                 effects.push(Effect::End(run, outcome));
             }
@@ -150,8 +150,8 @@ impl Machine {
         }
     }
 
-    fn start(&mut self, now: Now, task: Task, effects: &mut Vec<Effect>) {
-        self.hang_up(effects);
+    fn start(&mut self, now: Now, task: ConnectionTask, effects: &mut Vec<Effect>) {
+        self.disconnect(effects);
         let target = match task.target {
             Ok(target) => target,
             Err(why) => {
@@ -162,7 +162,7 @@ impl Machine {
         };
         self.last.0 += 1;
         effects.push(Effect::Call(self.last, target.clone()));
-        self.state = State::Trying(Trying {
+        self.state = State::Trying(PendingStart {
             run: task.run,
             attempt: self.last,
             target,
@@ -174,11 +174,11 @@ impl Machine {
         });
     }
 
-    fn monitor(&mut self, now: Now, task: Task, effects: &mut Vec<Effect>) {
+    fn monitor(&mut self, now: Now, task: ConnectionTask, effects: &mut Vec<Effect>) {
         let outcome = match &mut self.state {
             State::Up(up) => {
                 self.next_poke += 1;
-                let poke = Poke {
+                let poke = PendingPing {
                     number: self.next_poke,
                     run: task.run,
                     begun: now,
@@ -188,9 +188,9 @@ impl Machine {
                 up.pokes.push(poke);
                 return;
             }
-            State::Broken(why) if task.recurring => error(why),
+            State::Broken(why) if task.recurring => error_outcome(why),
             State::Taken { moving: true, .. } => Outcome::done(0),
-            State::Taken { by, .. } if task.recurring => error(&format!(
+            State::Taken { by, .. } if task.recurring => error_outcome(&format!(
                 "the remote node has accepted a newer connection ({by})"
             )),
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
@@ -199,18 +199,18 @@ impl Machine {
     }
 
     /// Closes the connection or aborts the attempt, on request.
-    fn hang_up(&mut self, effects: &mut Vec<Effect>) {
+    fn disconnect(&mut self, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
             State::Trying(it) => {
                 effects.push(Effect::HangUp(it.attempt));
                 effects.push(Effect::End(
                     it.run,
-                    error("the connection was stopped during the operation"),
+                    error_outcome("the connection was stopped during the operation"),
                 ));
             }
             State::Up(up) => {
                 for poke in up.pokes {
-                    let outcome = error("the connection was stopped during the operation");
+                    let outcome = error_outcome("the connection was stopped during the operation");
                     effects.push(Effect::End(poke.run, outcome));
                 }
                 effects.push(Effect::HangUp(up.attempt));
@@ -220,19 +220,19 @@ impl Machine {
         }
     }
 
-    fn failed(&mut self, now: Now, attempt: Attempt, why: String) {
+    fn on_failed(&mut self, now: Now, attempt: AttemptId, why: String) {
         if let State::Trying(it) = &mut self.state
             && it.attempt == attempt
         {
             it.why = why;
-            it.again = Some(now.plus(AGAIN_MS));
+            it.again = Some(now.plus(RETRY_DELAY_MS));
         }
     }
 
-    fn entered(
+    fn on_recorded(
         &mut self,
         now: Now,
-        attempt: Attempt,
+        attempt: AttemptId,
         result: Result<(), String>,
         effects: &mut Vec<Effect>,
     ) {
@@ -245,7 +245,7 @@ impl Machine {
         };
         let outcome = match result {
             Ok(()) => {
-                self.state = State::Up(Up {
+                self.state = State::Up(EstablishedConnection {
                     attempt,
                     stamp: it.stamp,
                     moving: false,
@@ -255,23 +255,35 @@ impl Machine {
             }
             Err(why) => {
                 effects.push(Effect::HangUp(attempt));
-                error(&why)
+                error_outcome(&why)
             }
         };
-        effects.push(Effect::End(it.run, took(outcome, it.begun, now)));
+        effects.push(Effect::End(it.run, with_run_time(outcome, it.begun, now)));
     }
 
-    fn replaced(&mut self, now: Now, attempt: Attempt, by: Stamp, effects: &mut Vec<Effect>) {
+    fn on_replaced(
+        &mut self,
+        now: Now,
+        attempt: AttemptId,
+        by: CommandStamp,
+        effects: &mut Vec<Effect>,
+    ) {
         match std::mem::take(&mut self.state) {
             State::Trying(it) if it.attempt == attempt => {
                 let why = format!("the remote node has accepted a newer connection ({by})");
                 effects.push(Effect::HangUp(attempt));
-                effects.push(Effect::End(it.run, took(error(&why), it.begun, now)));
+                effects.push(Effect::End(
+                    it.run,
+                    with_run_time(error_outcome(&why), it.begun, now),
+                ));
             }
             State::Up(up) if up.attempt == attempt => {
                 for poke in up.pokes {
-                    let outcome = error("the connection was taken over");
-                    effects.push(Effect::End(poke.run, took(outcome, poke.begun, now)));
+                    let outcome = error_outcome("the connection was taken over");
+                    effects.push(Effect::End(
+                        poke.run,
+                        with_run_time(outcome, poke.begun, now),
+                    ));
                 }
                 let moving = up.moving;
                 self.state = State::Taken { by, moving };
@@ -284,18 +296,18 @@ impl Machine {
         }
     }
 
-    fn lost(&mut self, now: Now, attempt: Attempt, why: &str, effects: &mut Vec<Effect>) {
+    fn on_lost(&mut self, now: Now, attempt: AttemptId, why: &str, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
             // Retry: the remote node may just have been restarted.
             State::Trying(it) if it.attempt == attempt => {
                 effects.push(Effect::HangUp(attempt));
                 self.state = State::Trying(it);
-                self.failed(now, attempt, why.to_owned());
+                self.on_failed(now, attempt, why.to_owned());
             }
             State::Up(up) if up.attempt == attempt => {
                 let why = format!("the connection was lost: {why}");
                 for poke in up.pokes {
-                    let outcome = took(error(&why), poke.begun, now);
+                    let outcome = with_run_time(error_outcome(&why), poke.begun, now);
                     effects.push(Effect::End(poke.run, outcome));
                 }
                 self.state = State::Broken(why);
@@ -307,7 +319,7 @@ impl Machine {
         }
     }
 
-    fn poked(&mut self, now: Now, attempt: Attempt, number: u64, effects: &mut Vec<Effect>) {
+    fn on_pong(&mut self, now: Now, attempt: AttemptId, number: u64, effects: &mut Vec<Effect>) {
         let State::Up(up) = &mut self.state else {
             return;
         };
@@ -317,10 +329,10 @@ impl Machine {
         // A response to a later ping also completes the earlier ones.
         let (answered, open) = std::mem::take(&mut up.pokes)
             .into_iter()
-            .partition(|poke: &Poke| poke.number <= number);
+            .partition(|poke: &PendingPing| poke.number <= number);
         up.pokes = open;
         for poke in answered {
-            let outcome = took(Outcome::done(0), poke.begun, now);
+            let outcome = with_run_time(Outcome::done(0), poke.begun, now);
             effects.push(Effect::End(poke.run, outcome));
         }
     }
@@ -331,7 +343,7 @@ impl Machine {
                 let why = format!("failed to connect in time: {}", it.why);
                 let outcome = Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why);
                 effects.push(Effect::HangUp(it.attempt));
-                effects.push(Effect::End(it.run, took(outcome, it.begun, now)));
+                effects.push(Effect::End(it.run, with_run_time(outcome, it.begun, now)));
                 self.state = State::Idle;
             }
             State::Trying(it) if it.again.is_some_and(|again| again <= now) => {
@@ -343,13 +355,16 @@ impl Machine {
             State::Up(up) => {
                 let (late, open) = std::mem::take(&mut up.pokes)
                     .into_iter()
-                    .partition(|poke: &Poke| poke.until <= now);
+                    .partition(|poke: &PendingPing| poke.until <= now);
                 up.pokes = open;
-                let late: Vec<Poke> = late;
+                let late: Vec<PendingPing> = late;
                 for poke in late {
                     let why = "the remote node did not respond in time";
                     let outcome = Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why);
-                    effects.push(Effect::End(poke.run, took(outcome, poke.begun, now)));
+                    effects.push(Effect::End(
+                        poke.run,
+                        with_run_time(outcome, poke.begun, now),
+                    ));
                 }
             }
             _ => {}
@@ -357,11 +372,11 @@ impl Machine {
     }
 }
 
-fn error(why: &str) -> Outcome {
+fn error_outcome(why: &str) -> Outcome {
     Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
 }
 
-fn took(mut outcome: Outcome, begun: Mono, now: Mono) -> Outcome {
+fn with_run_time(mut outcome: Outcome, begun: Mono, now: Mono) -> Outcome {
     outcome.run_ms = now.since(begun);
     outcome
 }
@@ -371,21 +386,21 @@ mod tests {
     use super::*;
 
     fn task(run: u64, name: &str, recurring: bool) -> Event {
-        Event::Task(Task {
+        Event::Task(ConnectionTask {
             run: RunId(run),
             task: name.into(),
             recurring,
-            stamp: Stamp {
+            stamp: CommandStamp {
                 action: i64::try_from(run).expect("small"),
-                ..Stamp::default()
+                ..CommandStamp::default()
             },
             target: Ok(target()),
             timeout_ms: 2_000,
         })
     }
 
-    fn target() -> Target {
-        Target {
+    fn target() -> RemoteEndpoint {
+        RemoteEndpoint {
             server: "r".into(),
             port: 3121,
             launched: false,
@@ -418,7 +433,7 @@ mod tests {
 
         fn up() -> Self {
             let mut lab = Self::default();
-            let at = Attempt(1);
+            let at = AttemptId(1);
             assert_eq!(lab.step(task(1, "start", false)), ["call 1"]);
             assert_eq!(lab.step(Event::Connected(at)), ["greet 1"]);
             assert_eq!(lab.step(Event::Welcomed(at, 7)), ["enter 1 7"]);
@@ -432,14 +447,14 @@ mod tests {
         let mut lab = Lab::default();
         assert_eq!(lab.step(task(1, "start", false)), ["call 1"]);
         assert!(
-            lab.step(Event::Failed(Attempt(1), "refused".into()))
+            lab.step(Event::Failed(AttemptId(1), "refused".into()))
                 .is_empty()
         );
         lab.now = 500;
         assert_eq!(lab.step(Event::Tick), ["call 2"]);
         // Late events from the first attempt are ignored.
-        assert!(lab.step(Event::Connected(Attempt(1))).is_empty());
-        assert_eq!(lab.step(Event::Connected(Attempt(2))), ["greet 2"]);
+        assert!(lab.step(Event::Connected(AttemptId(1))).is_empty());
+        assert_eq!(lab.step(Event::Connected(AttemptId(2))), ["greet 2"]);
         lab.now = 2_000;
         assert_eq!(lab.step(Event::Tick), ["hang up 2", "end 1 2 1"]);
         assert_eq!(lab.step(task(2, "monitor", false)), ["end 2 0 7"]);
@@ -449,7 +464,7 @@ mod tests {
     fn lost_connection_fails_the_monitor_immediately() {
         let mut lab = Lab::up();
         assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
-        let lost = lab.step(Event::Lost(Attempt(1), "reset".into()));
+        let lost = lab.step(Event::Lost(AttemptId(1), "reset".into()));
         assert_eq!(lost, ["end 2 4 1", "hang up 1", "leave", "look"]);
         assert_eq!(lab.step(task(3, "monitor", true)), ["end 3 4 1"]);
         // A probe correctly reports that the connection is not running.
@@ -461,7 +476,7 @@ mod tests {
     fn monitor_completes_on_response_or_timeout() {
         let mut lab = Lab::up();
         assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
-        assert_eq!(lab.step(Event::Poked(Attempt(1), 1)), ["end 2 0 0"]);
+        assert_eq!(lab.step(Event::Poked(AttemptId(1), 1)), ["end 2 0 0"]);
         assert_eq!(lab.step(task(3, "monitor", true)), ["poke 2"]);
         lab.now = 2_000;
         assert_eq!(lab.step(Event::Tick), ["end 3 2 1"]);
@@ -469,18 +484,18 @@ mod tests {
 
     #[test]
     fn migrating_a_connection_away_is_not_a_failure() {
-        let by = Stamp {
+        let by = CommandStamp {
             action: 9,
-            ..Stamp::default()
+            ..CommandStamp::default()
         };
         let mut lab = Lab::up();
         assert_eq!(lab.step(task(2, "migrate_to", false)), ["end 2 0 0"]);
-        assert_eq!(lab.step(Event::Replaced(Attempt(1), by)), ["hang up 1"]);
+        assert_eq!(lab.step(Event::Replaced(AttemptId(1), by)), ["hang up 1"]);
         assert_eq!(lab.step(task(3, "monitor", true)), ["end 3 0 0"]);
         assert_eq!(lab.step(task(4, "stop", false)), ["end 4 0 0"]);
 
         let mut deposed = Lab::up();
-        let replaced = deposed.step(Event::Replaced(Attempt(1), by));
+        let replaced = deposed.step(Event::Replaced(AttemptId(1), by));
         assert_eq!(replaced, ["hang up 1", "look"]);
         assert_eq!(deposed.step(task(3, "monitor", true)), ["end 3 4 1"]);
     }
@@ -499,9 +514,9 @@ mod tests {
     fn deposed_host_cannot_connect() {
         let mut lab = Lab::default();
         lab.step(task(1, "start", false));
-        lab.step(Event::Connected(Attempt(1)));
-        let refused = lab.step(Event::Replaced(Attempt(1), Stamp::default()));
+        lab.step(Event::Connected(AttemptId(1)));
+        let refused = lab.step(Event::Replaced(AttemptId(1), CommandStamp::default()));
         assert_eq!(refused, ["hang up 1", "end 1 4 1"]);
-        assert_eq!(lab.machine.up(), None);
+        assert_eq!(lab.machine.established(), None);
     }
 }

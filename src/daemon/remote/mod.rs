@@ -24,12 +24,18 @@ mod session;
 mod types;
 mod write;
 
-pub(super) use driver::{Links, Settings};
-pub use node::{Join, Options, called_as, join, run};
+pub(super) use driver::{RemoteConnections, Settings};
+pub use node::{RemoteArgs, RemoteJoinArgs, called_as, join, run};
 pub(super) use proxy::serve as serve_tools;
-pub(super) use types::Told;
-pub(super) use write::{hosted, place};
+pub(super) use types::RemoteReports;
+pub(super) use write::{remote_node_hosts, status_location};
 
 #[cfg(test)]
 #[path = "../../cluster/node/reports/samples.rs"]
 mod samples;
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::RemoteArgs as Options;
+#[doc(hidden)]
+pub use self::RemoteJoinArgs as Join;

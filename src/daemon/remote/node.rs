@@ -18,22 +18,23 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
 use super::pid1;
-use super::session::{Door, Effect, Event, LineId};
+use super::session::{ConnectionId, Effect, Event, RemoteSession};
 use crate::cib::Cib;
 use crate::executor;
-use crate::outcome::{failure, finish};
+use crate::outcome::{rpc_failure, run_and_report};
 use crate::policy::AUTHKEY;
 use crate::rpc::{
-    self, AdminAnswer, AdminRequest, AdminService, Caller, ChangeNotice, ClusterStatus, Denied,
-    FromRemote, Grant, Line, Listening, Paths, RemoteConfig, RemoteKeys, Stamp, ToRemote,
+    self, AccessGrant, AdminRequest, AdminResponse, AdminService, AuthorizationError, Caller,
+    ChangeNotice, ClusterStatus, CommandStamp, FromRemote, ListenerHandle, Paths, RemoteChannel,
+    RemoteConfig, RemoteKeys, ToRemote,
 };
-use crate::stop::Stopper;
+use crate::stop::ShutdownHandle;
 use crate::terms::{CrmExit, NodeName};
 use crate::{command, reload, start, systemd_unit};
 
 /// `systole remote`.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Options {
+pub struct RemoteArgs {
     /// Directory of the remote node. Default: /var/lib/systole and /run/systole
     #[arg(long, env = "SYSTOLE_DIR")]
     pub dir: Option<PathBuf>,
@@ -54,12 +55,12 @@ pub struct Options {
 
 /// `systole remote join`.
 #[derive(Debug, Args)]
-pub struct Join {
+pub struct RemoteJoinArgs {
     /// Directory of the remote node
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
-    token: command::GivenToken,
+    token: command::TokenSource,
     /// Do not start the node. By default it is started now and enabled at boot, if its systemd unit
     /// is installed
     #[arg(long)]
@@ -70,12 +71,12 @@ pub struct Join {
 const UNIT: &str = "systole-remote.service";
 
 /// Enrolls this machine as a remote node.
-pub fn join(join: &Join) -> ExitCode {
-    finish("remote join", || {
+pub fn join(join: &RemoteJoinArgs) -> ExitCode {
+    run_and_report("remote join", || {
         let (token, _) = join.token.read()?;
         let paths = Paths::of(join.dir.as_deref());
-        let enrolled = command::runtime()?.block_on(rpc::enrol(&paths, &token));
-        let config = enrolled.map_err(failure)?;
+        let enrolled = command::build_runtime()?.block_on(rpc::enrol(&paths, &token));
+        let config = enrolled.map_err(rpc_failure)?;
         let runs = !join.no_start && systemd_unit::can_start(UNIT, join.dir.as_deref());
         if runs {
             systemd_unit::start(UNIT)?;
@@ -101,44 +102,44 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         return None;
     }
     let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let options = Options {
+    let options = RemoteArgs {
         address: set("PCMK_remote_address").and_then(|text| text.parse().ok()),
         port: set("PCMK_remote_port")
             .and_then(|text| text.parse().ok())
             .unwrap_or(rpc::REMOTE_PORT),
         called_by_container: true,
-        ..Options::default()
+        ..RemoteArgs::default()
     };
     Some(serve(&options))
 }
 
 /// Runs the remote node until it is shut down.
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &RemoteArgs) -> ExitCode {
     ExitCode::from(serve(options))
 }
 
-fn serve(options: &Options) -> u8 {
-    if let Some(code) = pid1::look_after() {
+fn serve(options: &RemoteArgs) -> u8 {
+    if let Some(code) = pid1::supervise_if_pid1() {
         return code;
     }
-    start::serve(options.die_with_parent, node(options))
+    start::serve(options.die_with_parent, run_node(options))
 }
 
 /// Loads this node's identity. A newly started container waits for the cluster to assign one.
-async fn identity(options: &Options, paths: &Paths) -> Result<RemoteConfig, rpc::Error> {
+async fn load_identity(options: &RemoteArgs, paths: &Paths) -> Result<RemoteConfig, rpc::Error> {
     let authkey = Path::new(AUTHKEY);
     // The key file alone is not conclusive: container hosts and former Pacemaker nodes have it too.
     let contained = options.called_by_container || pid1::is_contained();
     let known = RemoteConfig::is_there(paths) || paths.config().exists();
     if contained && !known && authkey.exists() {
-        return rpc::await_name(paths, authkey, &addresses(options)).await;
+        return rpc::await_name(paths, authkey, &listen_addresses(options)).await;
     }
     RemoteConfig::load(paths)
 }
 
 /// Returns the configured address, or the wildcard addresses. The first one that binds is used,
 /// since some machines have no IPv6.
-fn addresses(options: &Options) -> Vec<SocketAddr> {
+fn listen_addresses(options: &RemoteArgs) -> Vec<SocketAddr> {
     let everywhere = [
         IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -148,18 +149,18 @@ fn addresses(options: &Options) -> Vec<SocketAddr> {
     wanted.map(|ip| SocketAddr::new(ip, options.port)).collect()
 }
 
-async fn node(options: &Options) -> anyhow::Result<()> {
+async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     let paths = Paths::of(options.dir.as_deref());
-    let config = identity(options, &paths).await?;
+    let config = load_identity(options, &paths).await?;
     let name = config.name.clone();
     let program = std::env::current_exe().context("failed to find the path of this binary")?;
-    start::prepare(&paths, &program)?;
+    start::prepare_directories(&paths, &program)?;
     let keys = RemoteKeys::load(&paths, &config)?;
-    let kept = Kept(paths.data.join("connection"));
+    let kept = StampFile(paths.data.join("connection"));
     let stamp = kept.read();
 
     let (executor, reports) = executor::driver::start(executor::driver::Config {
-        place: start::place(&paths, &name),
+        place: start::agent_environment(&paths, &name),
         limit: executor::driver::Config::usual_limit(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
@@ -170,7 +171,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     });
     let (lines, incoming) = mpsc::channel(16);
     let (_listening, address) = listen(options, &keys, lines).await?;
-    let stopper = Stopper::new();
+    let stopper = ShutdownHandle::new();
     let proxy = Arc::new(Proxy {
         name: name.clone(),
         cluster_name: config.cluster_name.clone(),
@@ -180,31 +181,31 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     });
     let service = Arc::clone(&proxy) as Arc<dyn AdminService>;
     let _tools = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    tokio::spawn(reload::when_asked(executor.clone(), None));
+    tokio::spawn(reload::exit_on_signal(executor.clone(), None));
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!("remote node {name} is up and waiting for the cluster on {address}");
 
     let (events, inbox) = mpsc::unbounded_channel();
-    let shell = Shell {
-        door: Door::new(rand::random::<u64>().max(1), stamp),
+    let shell = Driver {
+        door: RemoteSession::new(rand::random::<u64>().max(1), stamp),
         kept,
         keys,
         executor,
         proxy,
         lines: BTreeMap::new(),
     };
-    tokio::spawn(wait_for_end(stopper, events.clone()));
+    tokio::spawn(wait_for_shutdown(stopper, events.clone()));
     shell.run(inbox, events, incoming, reports).await
 }
 
 async fn listen(
-    options: &Options,
+    options: &RemoteArgs,
     keys: &RemoteKeys,
     lines: mpsc::Sender<rpc::Incoming>,
-) -> anyhow::Result<(Listening, SocketAddr)> {
+) -> anyhow::Result<(ListenerHandle, SocketAddr)> {
     let mut last = None;
-    for address in addresses(options) {
+    for address in listen_addresses(options) {
         match rpc::serve_remote(&[address], keys.clone(), lines.clone()).await {
             Ok(listening) => {
                 let bound = listening.addresses.first().copied().unwrap_or(address);
@@ -216,7 +217,7 @@ async fn listen(
     Err(last.context("no address to listen on")?.into())
 }
 
-async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
+async fn wait_for_shutdown(stopper: ShutdownHandle, events: mpsc::UnboundedSender<Input>) {
     let (Ok(mut terminate), Ok(mut interrupt)) = (
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
@@ -228,7 +229,7 @@ async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        () = stopper.wanted() => {}
+        () = stopper.requested() => {}
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     // If the loop is gone, the process is already exiting.
@@ -239,17 +240,18 @@ async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
 }
 
 /// The file that stores the highest accepted stamp.
-struct Kept(PathBuf);
+struct StampFile(PathBuf);
 
-impl Kept {
-    fn read(&self) -> Option<Stamp> {
+impl StampFile {
+    fn read(&self) -> Option<CommandStamp> {
         let text = std::fs::read_to_string(&self.0).ok()?;
         serde_json::from_str(&text).ok()
     }
 
-    fn write(&self, stamp: Stamp) -> Result<(), String> {
+    fn write(&self, stamp: CommandStamp) -> Result<(), String> {
         let text = serde_json::to_string(&stamp).map_err(|e| e.to_string())?;
-        systole_admin::access::store(Path::new(&self.0), &text).map_err(|e| e.to_string())
+        systole_admin::access::store_atomically(Path::new(&self.0), &text)
+            .map_err(|e| e.to_string())
     }
 }
 
@@ -261,46 +263,46 @@ enum Input {
     Ask(u64, Caller, Box<AdminRequest>),
 }
 
-struct Shell {
-    door: Door,
-    kept: Kept,
+struct Driver {
+    door: RemoteSession,
+    kept: StampFile,
     keys: RemoteKeys,
     executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
-    lines: BTreeMap<LineId, mpsc::Sender<FromRemote>>,
+    lines: BTreeMap<ConnectionId, mpsc::Sender<FromRemote>>,
 }
 
-impl Shell {
+impl Driver {
     async fn run(
         mut self,
         mut inbox: mpsc::UnboundedReceiver<Input>,
         events: mpsc::UnboundedSender<Input>,
         mut incoming: mpsc::Receiver<rpc::Incoming>,
-        mut reports: mpsc::UnboundedReceiver<executor::driver::Out>,
+        mut reports: mpsc::UnboundedReceiver<executor::driver::ExecutorOutput>,
     ) -> anyhow::Result<()> {
         let mut last = 0;
         let mut current = None;
         loop {
             let event = tokio::select! {
                 Some(out) = reports.recv() => match out {
-                    executor::driver::Out::Reports(reports) => Event::Reported(reports),
+                    executor::driver::ExecutorOutput::Reports(reports) => Event::Reported(reports),
                     // Fence devices and connection resources run only on members.
-                    executor::driver::Out::Device(run, _) | executor::driver::Out::Link(run, _) => {
-                        self.refuse(run).await;
+                    executor::driver::ExecutorOutput::Device(run, _) | executor::driver::ExecutorOutput::Link(run, _) => {
+                        self.reject_unsupported(run).await;
                         continue;
                     }
                 },
                 Some((host, line)) = incoming.recv() => {
                     last += 1;
                     tracing::info!("cluster node {host} connected");
-                    self.opened(LineId(last), line, events.clone());
+                    self.on_opened(ConnectionId(last), line, events.clone());
                     continue;
                 }
                 Some(input) = inbox.recv() => match input {
                     Input::Door(event) => event,
                     Input::End => return Ok(()),
                     Input::Ask(number, caller, request) => {
-                        self.ask(current, number, caller, request);
+                        self.forward_request(current, number, caller, request);
                         continue;
                     }
                 },
@@ -313,9 +315,10 @@ impl Shell {
                     Effect::Line(line) => {
                         current = line;
                         if let Some(line) = line {
-                            self.show(line);
+                            self.report_certificate(line);
                         }
-                        self.proxy.line(line.is_some().then(|| events.clone()));
+                        self.proxy
+                            .set_connection(line.is_some().then(|| events.clone()));
                     }
                     effect => self.effect(effect).await?,
                 }
@@ -323,7 +326,7 @@ impl Shell {
         }
     }
 
-    async fn refuse(&self, run: executor::RunId) {
+    async fn reject_unsupported(&self, run: executor::RunId) {
         let why = "a remote node cannot run fence devices or remote connections";
         let (status, rc) = (
             crate::terms::ExecStatus::NotSupported,
@@ -335,13 +338,13 @@ impl Shell {
             .await;
     }
 
-    fn opened(
+    fn on_opened(
         &mut self,
-        id: LineId,
-        line: Line<ToRemote, FromRemote>,
+        id: ConnectionId,
+        line: RemoteChannel<ToRemote, FromRemote>,
         events: mpsc::UnboundedSender<Input>,
     ) {
-        let Line { mut words, out } = line;
+        let RemoteChannel { mut words, out } = line;
         self.lines.insert(id, out);
         tokio::spawn(async move {
             while let Some(Ok(word)) = words.recv().await {
@@ -380,20 +383,20 @@ impl Shell {
             Effect::Certificate(line, pem) => match self.keys.replace(&pem) {
                 Ok(()) => {
                     tracing::info!("this remote node has a new certificate");
-                    self.show(line);
+                    self.report_certificate(line);
                 }
                 Err(e) => tracing::warn!(
                     "failed to install the new certificate; keeping the previous one: {e}"
                 ),
             },
-            Effect::Answered(number, answer) => self.proxy.answered(number, *answer),
+            Effect::Answered(number, answer) => self.proxy.on_response(number, *answer),
             Effect::Line(_) | Effect::End => {}
         }
         Ok(())
     }
 
     /// Reports this node's certificate, so that the member can decide whether to renew it.
-    fn show(&mut self, line: LineId) {
+    fn report_certificate(&mut self, line: ConnectionId) {
         match self.keys.shows() {
             Ok(shown) => self.say(line, FromRemote::Shows(shown)),
             Err(e) => tracing::warn!("failed to read this remote node's certificate: {e}"),
@@ -402,7 +405,7 @@ impl Shell {
 
     /// Sends a message. If the queue is full, disconnects; the member reconnects and everything is
     /// resent.
-    fn say(&mut self, line: LineId, word: FromRemote) {
+    fn say(&mut self, line: ConnectionId, word: FromRemote) {
         let Some(out) = self.lines.get(&line) else {
             return;
         };
@@ -412,22 +415,22 @@ impl Shell {
         }
     }
 
-    fn ask(
+    fn forward_request(
         &mut self,
-        line: Option<LineId>,
+        line: Option<ConnectionId>,
         number: u64,
         caller: Caller,
         request: Box<AdminRequest>,
     ) {
         match line {
             Some(line) => self.say(line, FromRemote::Ask(number, caller, request)),
-            None => self.proxy.answered(number, unconnected()),
+            None => self.proxy.on_response(number, not_connected_error()),
         }
     }
 }
 
-fn unconnected() -> AdminAnswer {
-    AdminAnswer::failed(
+fn not_connected_error() -> AdminResponse {
+    AdminResponse::failed(
         CrmExit::DISCONNECTED,
         "no cluster node is connected to this remote node, so the request cannot be served; see \
          `crm status` on a member of the cluster",
@@ -439,30 +442,30 @@ struct Proxy {
     name: NodeName,
     cluster_name: String,
     admin_group: String,
-    questions: Mutex<Questions>,
-    stopper: Stopper,
+    questions: Mutex<PendingRequests>,
+    stopper: ShutdownHandle,
 }
 
 #[derive(Default)]
-struct Questions {
+struct PendingRequests {
     /// Channel to the connection; `None` while disconnected.
     line: Option<mpsc::UnboundedSender<Input>>,
     last: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<AdminAnswer>>,
+    waiting: BTreeMap<u64, oneshot::Sender<AdminResponse>>,
 }
 
 /// Timeout for a forwarded request.
-const PATIENCE: Duration = Duration::from_secs(120);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval at which subscribers are told to reread the CIB.
-const AGAIN: Duration = Duration::from_secs(2);
+const CIB_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Proxy {
-    fn questions(&self) -> std::sync::MutexGuard<'_, Questions> {
+    fn pending_requests(&self) -> std::sync::MutexGuard<'_, PendingRequests> {
         self.questions.lock().expect("lock is not poisoned")
     }
 
-    fn line(&self, line: Option<mpsc::UnboundedSender<Input>>) {
-        let mut questions = self.questions();
+    fn set_connection(&self, line: Option<mpsc::UnboundedSender<Input>>) {
+        let mut questions = self.pending_requests();
         let gone = line.is_none();
         questions.line = line;
         if gone {
@@ -471,8 +474,8 @@ impl Proxy {
         }
     }
 
-    fn answered(&self, number: u64, answer: AdminAnswer) {
-        if let Some(tool) = self.questions().waiting.remove(&number) {
+    fn on_response(&self, number: u64, answer: AdminResponse) {
+        if let Some(tool) = self.pending_requests().waiting.remove(&number) {
             // The client may have disconnected.
             let _ = tool.send(answer);
         }
@@ -486,29 +489,31 @@ impl Proxy {
             return caller.admin;
         }
         let question = AdminRequest::Call("administrator".into(), serde_json::Value::Null);
-        let answer = self.ask(caller.clone(), question).await;
-        !matches!(answer, AdminAnswer::Failed { exit, .. } if exit == CrmExit::INSUFFICIENT_PRIV)
+        let answer = self.forward_request(caller.clone(), question).await;
+        !matches!(answer, AdminResponse::Failed { exit, .. } if exit == CrmExit::INSUFFICIENT_PRIV)
     }
 
-    async fn ask(&self, caller: Caller, request: AdminRequest) -> AdminAnswer {
+    async fn forward_request(&self, caller: Caller, request: AdminRequest) -> AdminResponse {
         let (answer, answered) = oneshot::channel();
         {
-            let mut questions = self.questions();
+            let mut questions = self.pending_requests();
             let Some(line) = questions.line.clone() else {
-                return unconnected();
+                return not_connected_error();
             };
             questions.last += 1;
             let number = questions.last;
             questions.waiting.insert(number, answer);
             let _ = line.send(Input::Ask(number, caller, Box::new(request)));
         }
-        match tokio::time::timeout(PATIENCE, answered).await {
+        match tokio::time::timeout(REQUEST_TIMEOUT, answered).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => AdminAnswer::failed(
+            Ok(Err(_)) => AdminResponse::failed(
                 CrmExit::INDETERMINATE,
                 "the connection to the cluster was lost before a response arrived",
             ),
-            Err(_) => AdminAnswer::failed(CrmExit::TIMEOUT, "the cluster did not respond in time"),
+            Err(_) => {
+                AdminResponse::failed(CrmExit::TIMEOUT, "the cluster did not respond in time")
+            }
         }
     }
 }
@@ -520,18 +525,23 @@ impl AdminService for Proxy {
     }
 
     /// Authorization is left to the member, which has the ACLs.
-    fn grant(&self, _: &Caller, _: &str, _: &AdminRequest) -> Result<Grant, Denied> {
-        Ok(Grant::Acl)
+    fn grant(
+        &self,
+        _: &Caller,
+        _: &str,
+        _: &AdminRequest,
+    ) -> Result<AccessGrant, AuthorizationError> {
+        Ok(AccessGrant::Acl)
     }
 
-    async fn admin(&self, caller: Caller, _: Grant, request: AdminRequest) -> AdminAnswer {
+    async fn admin(&self, caller: Caller, _: AccessGrant, request: AdminRequest) -> AdminResponse {
         let stops = request == AdminRequest::Shutdown && self.is_administrator(&caller).await;
         match request {
             AdminRequest::Shutdown if stops => {
                 self.stopper.stop();
-                AdminAnswer::Done
+                AdminResponse::Done
             }
-            AdminRequest::Shutdown if caller.admin => AdminAnswer::failed(
+            AdminRequest::Shutdown if caller.admin => AdminResponse::failed(
                 CrmExit::INSUFFICIENT_PRIV,
                 format!(
                     "permission denied for user `{}`: with `enable-acl`, membership in the group \
@@ -539,33 +549,37 @@ impl AdminService for Proxy {
                     caller.user, self.admin_group
                 ),
             ),
-            AdminRequest::Shutdown => AdminAnswer::failed(
+            AdminRequest::Shutdown => AdminResponse::failed(
                 CrmExit::INSUFFICIENT_PRIV,
                 format!(
                     "permission denied for user `{}`: run it as root, or add the user to the group `{}`",
                     caller.user, self.admin_group
                 ),
             ),
-            AdminRequest::Status => match self.ask(caller, AdminRequest::Status).await {
-                // The node can report its own identity without the cluster.
-                AdminAnswer::Failed { .. } => AdminAnswer::Status(Box::new(ClusterStatus {
-                    name: self.cluster_name.clone(),
-                    remote: Some(self.name.clone()),
-                    ..ClusterStatus::default()
-                })),
-                answer => answer,
-            },
-            request => self.ask(caller, request).await,
+            AdminRequest::Status => {
+                match self.forward_request(caller, AdminRequest::Status).await {
+                    // The node can report its own identity without the cluster.
+                    AdminResponse::Failed { .. } => {
+                        AdminResponse::Status(Box::new(ClusterStatus {
+                            name: self.cluster_name.clone(),
+                            remote: Some(self.name.clone()),
+                            ..ClusterStatus::default()
+                        }))
+                    }
+                    answer => answer,
+                }
+            }
+            request => self.forward_request(caller, request).await,
         }
     }
 
     /// Changes are not forwarded over the connection; subscribers are periodically told to reread
     /// the CIB.
-    async fn subscribe(&self, _: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
+    async fn subscribe(&self, _: Caller, _: AccessGrant) -> mpsc::Receiver<ChangeNotice> {
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(CIB_REFRESH_INTERVAL).await;
                 let notice = ChangeNotice {
                     index: 0,
                     version: String::new(),

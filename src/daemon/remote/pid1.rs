@@ -17,32 +17,32 @@ use rustix::process::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::log::LOG_FILE;
+use crate::log::LOG_FILE_VARIABLE;
 
 /// Environment variable that marks the remote node as the child of a container's PID 1.
-const CONTAINED: &str = "SYSTOLE_CONTAINED";
+const CONTAINED_VARIABLE: &str = "SYSTOLE_CONTAINED";
 /// How long services get to exit. Container engines wait 10 s.
-const LAST: Duration = Duration::from_secs(6);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(6);
 
 /// Whether this remote node runs under a container's PID 1.
 pub(super) fn is_contained() -> bool {
-    std::env::var_os(CONTAINED).is_some()
+    std::env::var_os(CONTAINED_VARIABLE).is_some()
 }
 
 /// Default log file in a container. A bundle mounts this directory from its host, where the log
 /// outlives the container and Pacemaker's logrotate rule applies.
-const LOG: &str = "/var/log/pacemaker.log";
+const DEFAULT_LOG_FILE: &str = "/var/log/pacemaker.log";
 
 /// If this is PID 1, runs this binary as a child, supervises it and returns its exit status.
 /// Otherwise returns `None`.
-pub(super) fn look_after() -> Option<u8> {
+pub(super) fn supervise_if_pid1() -> Option<u8> {
     if !getpid().is_init() {
         return None;
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let ended = runtime.and_then(|runtime| runtime.block_on(serve()));
+    let ended = runtime.and_then(|runtime| runtime.block_on(supervise_child()));
     match ended {
         Ok(code) => Some(code),
         Err(e) => {
@@ -55,7 +55,7 @@ pub(super) fn look_after() -> Option<u8> {
     }
 }
 
-async fn serve() -> std::io::Result<u8> {
+async fn supervise_child() -> std::io::Result<u8> {
     // Register before spawning, so that the child's exit is not missed.
     let mut ends = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -69,9 +69,9 @@ async fn serve() -> std::io::Result<u8> {
     let mut again = Command::new(std::env::current_exe()?);
     // The binary dispatches on `argv[0]`.
     again.arg0(words.next().unwrap_or_default()).args(words);
-    again.env(CONTAINED, "1");
-    if std::env::var_os(LOG_FILE).is_none() {
-        again.env(LOG_FILE, LOG);
+    again.env(CONTAINED_VARIABLE, "1");
+    if std::env::var_os(LOG_FILE_VARIABLE).is_none() {
+        again.env(LOG_FILE_VARIABLE, DEFAULT_LOG_FILE);
     }
     let child = again.spawn()?.id().cast_signed();
     let child = Pid::from_raw(child)
@@ -79,11 +79,11 @@ async fn serve() -> std::io::Result<u8> {
     loop {
         let passed = tokio::select! {
             _ = ends.recv() => {
-                if let Some(code) = bury(child) {
+                if let Some(code) = reap_exited(child) {
                     // Process group 1 addresses all other processes. Those that outlast the timeout
                     // are killed.
                     let _ = kill_process_group(Pid::INIT, Signal::TERM);
-                    let _ = tokio::time::timeout(LAST, all_gone(&mut ends)).await;
+                    let _ = tokio::time::timeout(SHUTDOWN_GRACE, reap_all(&mut ends)).await;
                     return Ok(code);
                 }
                 continue;
@@ -98,7 +98,7 @@ async fn serve() -> std::io::Result<u8> {
 }
 
 /// Reaps children until `wait` fails, which means that none are left.
-async fn all_gone(ends: &mut tokio::signal::unix::Signal) {
+async fn reap_all(ends: &mut tokio::signal::unix::Signal) {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some(_)) => {}
@@ -109,7 +109,7 @@ async fn all_gone(ends: &mut tokio::signal::unix::Signal) {
 }
 
 /// Reaps all exited processes. Returns the exit code of `child` if it is among them.
-fn bury(child: Pid) -> Option<u8> {
+fn reap_exited(child: Pid) -> Option<u8> {
     let mut code = None;
     while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
         if pid == child {

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::types::Asked;
+use super::types::ForwardedRequest;
 use crate::attributes::Request;
 use crate::cib::{Command, Op};
 use crate::executor;
 use crate::node::reports;
 use crate::route::Router;
-use crate::rpc::{AdminAnswer, AdminCall, AdminRequest, AdminService, Caller, GUESTS, ToRemote};
+use crate::rpc::{AdminCall, AdminRequest, AdminResponse, AdminService, Caller, GUESTS, ToRemote};
 use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
 
@@ -22,50 +22,50 @@ use crate::terms::{CrmExit, NodeName};
 pub(crate) async fn serve(
     service: Arc<Service>,
     admin_group: String,
-    mut asked: mpsc::UnboundedReceiver<Asked>,
+    mut asked: mpsc::UnboundedReceiver<ForwardedRequest>,
 ) {
     while let Some(one) = asked.recv().await {
         let (service, admin_group) = (Arc::clone(&service), admin_group.clone());
         tokio::spawn(async move {
-            let Asked {
+            let ForwardedRequest {
                 node,
                 number,
                 caller,
                 request,
                 line,
             } = one;
-            let answer = answer(&service, &admin_group, &node, caller, request).await;
+            let answer = handle_request(&service, &admin_group, &node, caller, request).await;
             // The connection may be gone, and the client with it.
             let _ = line.send(ToRemote::Answer(number, Box::new(answer))).await;
         });
     }
 }
 
-async fn answer(
+async fn handle_request(
     service: &Service,
     admin_group: &str,
     node: &NodeName,
     caller: Caller,
     mut request: AdminRequest,
-) -> AdminAnswer {
-    if is_for_members(&request) {
+) -> AdminResponse {
+    if is_members_only(&request) {
         let why = format!(
             "{node} is a remote node: this command can only be run on a member of the cluster"
         );
-        return AdminAnswer::failed(CrmExit::UNSATISFIED, why);
+        return AdminResponse::failed(CrmExit::UNSATISFIED, why);
     }
     let grant = match service.grant(&caller, admin_group, &request) {
         Ok(grant) => grant,
         Err(denied) => {
             tracing::warn!("{denied}");
-            return AdminAnswer::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string());
+            return AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string());
         }
     };
-    as_of(node, &mut request);
+    rewrite_local_node(node, &mut request);
     match service.admin(caller, grant, request).await {
-        AdminAnswer::Status(mut status) => {
+        AdminResponse::Status(mut status) => {
             status.remote = Some(node.clone());
-            AdminAnswer::Status(status)
+            AdminResponse::Status(status)
         }
         answer => answer,
     }
@@ -73,7 +73,7 @@ async fn answer(
 
 /// Whether a request concerns membership, keys, daemons or leadership, which remote nodes may not
 /// control.
-fn is_for_members(request: &AdminRequest) -> bool {
+fn is_members_only(request: &AdminRequest) -> bool {
     match request {
         AdminRequest::Token { .. }
         | AdminRequest::Remove { .. }
@@ -101,10 +101,10 @@ fn is_for_members(request: &AdminRequest) -> bool {
 }
 
 /// Rewrites a request so that the local node means the remote node, not the member that serves it.
-fn as_of(node: &NodeName, request: &mut AdminRequest) {
+fn rewrite_local_node(node: &NodeName, request: &mut AdminRequest) {
     match request {
         AdminRequest::Write { command, .. } | AdminRequest::Try { command, .. } => {
-            written_by(node, command);
+            set_origin_node(node, command);
         }
         AdminRequest::Call(name, body) => match AdminCall::read(name, body.clone()) {
             Ok(AdminCall::Attributes(mut asked)) => {
@@ -135,36 +135,38 @@ fn as_of(node: &NodeName, request: &mut AdminRequest) {
     }
 }
 
-fn written_by(node: &NodeName, command: &mut Command) {
+fn set_origin_node(node: &NodeName, command: &mut Command) {
     command.origin.node = node.to_string();
     if let Op::CommitTransaction(parts) = &mut command.op {
-        parts.iter_mut().for_each(|part| written_by(node, part));
+        parts
+            .iter_mut()
+            .for_each(|part| set_origin_node(node, part));
     }
 }
 
 impl Router {
     /// Processes a remote node's reports and has the connection that delivered them write them to
     /// the CIB.
-    pub(crate) fn on_remote(&mut self, told: super::Told) {
+    pub(crate) fn on_remote(&mut self, told: super::RemoteReports) {
         if self.node.is_alone() {
             // The connection is being closed. The reports are resent on the next one.
             return;
         }
         self.alert_results(&told.reports);
-        self.pass_on(&told.reports, &told.node);
-        self.links.write(told);
+        self.forward_outcomes(&told.reports, &told.node);
+        self.links.write_reports(told);
     }
 
     /// Notifies the coordinator of outcomes that produce no CIB write.
-    fn pass_on(&self, told: &[executor::Report], node: &NodeName) {
-        for key in reports::done(told) {
+    fn forward_outcomes(&self, told: &[executor::Report], node: &NodeName) {
+        for key in reports::completed_actions(told) {
             let done = crate::coordinator::Event::Done(key.clone());
             self.coordinator.tell(done);
         }
-        for (key, why) in reports::not_done(told) {
+        for (key, why) in reports::rejected_actions(told) {
             tracing::info!("action was not executed on {node}: {why}");
             self.teller
-                .not_done(key.clone(), format!("{why} on {node}"));
+                .notify_not_executed(key.clone(), format!("{why} on {node}"));
         }
     }
 }
@@ -183,7 +185,7 @@ mod tests {
                 all: false,
             };
             let mut request = AdminCall::Attributes(query).into();
-            as_of(&node, &mut request);
+            rewrite_local_node(&node, &mut request);
             let AdminRequest::Call(_, body) = request else {
                 panic!("still a call");
             };
@@ -205,7 +207,7 @@ mod tests {
             remote: None,
             short: false,
         };
-        assert!(is_for_members(&token));
-        assert!(!is_for_members(&AdminRequest::Status));
+        assert!(is_members_only(&token));
+        assert!(!is_members_only(&AdminRequest::Status));
     }
 }

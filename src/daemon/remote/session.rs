@@ -12,19 +12,19 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::executor::{self, Report};
-use crate::rpc::{AdminAnswer, FromRemote, Stamp, ToRemote};
+use crate::rpc::{AdminResponse, CommandStamp, FromRemote, ToRemote};
 
 /// Sequence number of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LineId(pub(super) u64);
+pub(super) struct ConnectionId(pub(super) u64);
 
 /// An input to the state machine.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
     /// A message from a member.
-    Said(LineId, ToRemote),
+    Said(ConnectionId, ToRemote),
     /// A connection was lost.
-    Closed(LineId),
+    Closed(ConnectionId),
     /// Reports from the executor.
     Reported(Vec<Report>),
     /// Shutdown was requested.
@@ -35,11 +35,11 @@ pub(super) enum Event {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Effect {
     /// Persist this stamp before anything else. Lower stamps are rejected from now on.
-    Keep(Stamp),
+    Keep(CommandStamp),
     /// Send a message to a member.
-    Say(LineId, FromRemote),
+    Say(ConnectionId, FromRemote),
     /// Close a connection.
-    Close(LineId),
+    Close(ConnectionId),
     /// Send an event to the executor.
     Executor(executor::Event),
     /// Write the key file for containers started on this node.
@@ -47,26 +47,26 @@ pub(super) enum Effect {
     /// Trust exactly these CAs.
     Trust(Vec<String>),
     /// Generate a new key and request a certificate over this connection.
-    Renew(LineId),
+    Renew(ConnectionId),
     /// Install this certificate for the new key and confirm it over this connection.
-    Certificate(LineId, String),
+    Certificate(ConnectionId, String),
     /// The response to a client's request.
-    Answered(u64, Box<AdminAnswer>),
+    Answered(u64, Box<AdminResponse>),
     /// Forward client requests over this connection from now on, or over none.
-    Line(Option<LineId>),
+    Line(Option<ConnectionId>),
     /// The daemon may exit.
     End,
 }
 
 /// Maximum number of report batches buffered while disconnected. Dropped state is resent on `Tell`.
-const KEPT: usize = 4096;
+const MAX_BUFFERED_BATCHES: usize = 4096;
 
 /// The connection state machine of a remote node.
 #[derive(Debug)]
-pub(super) struct Door {
+pub(super) struct RemoteSession {
     life: u64,
-    stamp: Option<Stamp>,
-    line: Option<LineId>,
+    stamp: Option<CommandStamp>,
+    line: Option<ConnectionId>,
     next: u64,
     untold: VecDeque<(u64, Vec<Report>)>,
     /// Operations that wait until their pending entry is written.
@@ -74,9 +74,9 @@ pub(super) struct Door {
     stopping: bool,
 }
 
-impl Door {
+impl RemoteSession {
     /// `stamp` is the highest stamp ever accepted on this node.
-    pub(super) fn new(life: u64, stamp: Option<Stamp>) -> Self {
+    pub(super) fn new(life: u64, stamp: Option<CommandStamp>) -> Self {
         Self {
             life,
             stamp,
@@ -100,7 +100,7 @@ impl Door {
                     ..
                 },
             ) => {
-                self.hello(line, stamp, effects);
+                self.on_hello(line, stamp, effects);
                 if self.line == Some(line) {
                     effects.push(Effect::Trust(trusted));
                     effects.push(Effect::Executor(executor::Event::TermSeen(term)));
@@ -108,10 +108,10 @@ impl Door {
             }
             // Ignore messages on any connection but the accepted one.
             Event::Said(line, _) if self.line != Some(line) => {}
-            Event::Said(line, word) => self.said(line, word, effects),
-            Event::Closed(line) if self.line == Some(line) => self.closed(effects),
+            Event::Said(line, word) => self.on_message(line, word, effects),
+            Event::Closed(line) if self.line == Some(line) => self.on_closed(effects),
             Event::Closed(_) => {}
-            Event::Reported(reports) => self.reported(reports, effects),
+            Event::Reported(reports) => self.on_reports(reports, effects),
             Event::Stop => match self.line {
                 Some(line) => {
                     self.stopping = true;
@@ -123,7 +123,7 @@ impl Door {
         }
     }
 
-    fn hello(&mut self, line: LineId, stamp: Stamp, effects: &mut Vec<Effect>) {
+    fn on_hello(&mut self, line: ConnectionId, stamp: CommandStamp, effects: &mut Vec<Effect>) {
         if let Some(by) = self.stamp.filter(|newest| stamp < *newest) {
             effects.push(Effect::Say(line, FromRemote::Replaced { by }));
             effects.push(Effect::Close(line));
@@ -136,7 +136,7 @@ impl Door {
         if let Some(before) = self.line.filter(|before| *before != line) {
             effects.push(Effect::Say(before, FromRemote::Replaced { by: stamp }));
             effects.push(Effect::Close(before));
-            self.closed(effects);
+            self.on_closed(effects);
         }
         self.line = Some(line);
         let life = self.life;
@@ -153,7 +153,7 @@ impl Door {
         }
     }
 
-    fn said(&mut self, line: LineId, word: ToRemote, effects: &mut Vec<Effect>) {
+    fn on_message(&mut self, line: ConnectionId, word: ToRemote, effects: &mut Vec<Effect>) {
         use executor::Event as Tell;
         match word {
             ToRemote::Hello { .. } => {}
@@ -176,7 +176,7 @@ impl Door {
             ToRemote::Answer(number, answer) => effects.push(Effect::Answered(number, answer)),
             ToRemote::Bye { leave } => {
                 effects.push(Effect::Close(line));
-                self.closed(effects);
+                self.on_closed(effects);
                 if leave && self.stopping {
                     effects.push(Effect::End);
                 }
@@ -184,7 +184,7 @@ impl Door {
         }
     }
 
-    fn closed(&mut self, effects: &mut Vec<Effect>) {
+    fn on_closed(&mut self, effects: &mut Vec<Effect>) {
         self.line = None;
         effects.push(Effect::Line(None));
         for ticket in std::mem::take(&mut self.pending) {
@@ -192,7 +192,7 @@ impl Door {
         }
     }
 
-    fn reported(&mut self, reports: Vec<Report>, effects: &mut Vec<Effect>) {
+    fn on_reports(&mut self, reports: Vec<Report>, effects: &mut Vec<Effect>) {
         for report in &reports {
             let Report::Pending(execution) = report else {
                 continue;
@@ -213,7 +213,7 @@ impl Door {
             ));
         }
         self.untold.push_back((number, reports));
-        if self.untold.len() > KEPT {
+        if self.untold.len() > MAX_BUFFERED_BATCHES {
             self.untold.pop_front();
         }
     }
@@ -232,18 +232,18 @@ mod tests {
             term: Term(1),
             trusted: Vec::new(),
         };
-        Event::Said(LineId(line), hello)
+        Event::Said(ConnectionId(line), hello)
     }
 
-    fn stamp(transition: i64) -> Stamp {
-        Stamp {
+    fn stamp(transition: i64) -> CommandStamp {
+        CommandStamp {
             term: Term(1),
             transition,
             action: 1,
         }
     }
 
-    fn step(door: &mut Door, event: Event) -> Vec<Effect> {
+    fn step(door: &mut RemoteSession, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
         door.step(event, &mut effects);
         effects
@@ -251,8 +251,8 @@ mod tests {
 
     #[test]
     fn rejects_older_stamp_even_after_a_restart() {
-        let mut door = Door::new(7, Some(stamp(5)));
-        let (line, by) = (LineId(1), stamp(5));
+        let mut door = RemoteSession::new(7, Some(stamp(5)));
+        let (line, by) = (ConnectionId(1), stamp(5));
         let refused = [
             Effect::Say(line, FromRemote::Replaced { by }),
             Effect::Close(line),
@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn newer_connection_replaces_the_old_one_and_cancels_unconfirmed_operations() {
-        let mut door = Door::new(7, None);
+        let mut door = RemoteSession::new(7, None);
         let effects = step(&mut door, hello(1, 1));
         assert_eq!(effects[0], Effect::Keep(stamp(1)), "before it is obeyed");
         let begun = samples::pending(42);
@@ -273,19 +273,19 @@ mod tests {
         let effects = step(&mut door, hello(2, 2));
         let replaced = FromRemote::Replaced { by: stamp(2) };
         assert_eq!(effects[0], Effect::Keep(stamp(2)));
-        assert_eq!(effects[1], Effect::Say(LineId(1), replaced));
+        assert_eq!(effects[1], Effect::Say(ConnectionId(1), replaced));
         let lost = Effect::Executor(executor::Event::PendingLost(42));
         assert!(effects.contains(&lost), "{effects:?}");
         // The report is resent on the new connection.
-        let again = |e: &Effect| matches!(e, Effect::Say(LineId(2), FromRemote::Reports(1, reports)) if reports.len() == 1);
+        let again = |e: &Effect| matches!(e, Effect::Say(ConnectionId(2), FromRemote::Reports(1, reports)) if reports.len() == 1);
         assert!(effects.iter().any(again), "{effects:?}");
-        let late = Event::Said(LineId(1), ToRemote::Pending(42, true));
+        let late = Event::Said(ConnectionId(1), ToRemote::Pending(42, true));
         assert_eq!(step(&mut door, late), []);
     }
 
     #[test]
     fn acknowledged_reports_are_not_resent() {
-        let mut door = Door::new(7, None);
+        let mut door = RemoteSession::new(7, None);
         for (id, rc) in [("a_start_0", 0), ("b_start_0", 0), ("c_start_0", 0)] {
             let report = samples::result(id, rc);
             step(&mut door, Event::Reported(vec![report]));
@@ -299,20 +299,20 @@ mod tests {
         };
         let first = step(&mut door, hello(1, 1));
         assert_eq!(told(first), [(3, 3)], "all in one word");
-        step(&mut door, Event::Said(LineId(1), ToRemote::Taken(1)));
-        step(&mut door, Event::Closed(LineId(1)));
+        step(&mut door, Event::Said(ConnectionId(1), ToRemote::Taken(1)));
+        step(&mut door, Event::Closed(ConnectionId(1)));
         let second = step(&mut door, hello(2, 1));
         assert_eq!(told(second), [(3, 2)]);
     }
 
     #[test]
     fn shutdown_waits_for_the_cluster_to_allow_it() {
-        let mut door = Door::new(7, None);
+        let mut door = RemoteSession::new(7, None);
         assert_eq!(step(&mut door, Event::Stop), [Effect::End], "nobody to ask");
         step(&mut door, hello(1, 1));
-        let asked = [Effect::Say(LineId(1), FromRemote::Leaving)];
+        let asked = [Effect::Say(ConnectionId(1), FromRemote::Leaving)];
         assert_eq!(step(&mut door, Event::Stop), asked);
-        let bye = Event::Said(LineId(1), ToRemote::Bye { leave: true });
+        let bye = Event::Said(ConnectionId(1), ToRemote::Bye { leave: true });
         assert_eq!(step(&mut door, bye).last(), Some(&Effect::End));
     }
 }

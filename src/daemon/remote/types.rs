@@ -3,13 +3,13 @@
 use tokio::sync::mpsc;
 
 use crate::clock::Mono;
-use crate::executor::{Order, Outcome, Report, RunId};
-use crate::rpc::{AdminRequest, Caller, Stamp, ToRemote};
+use crate::executor::{OperationCommand, Outcome, Report, RunId};
+use crate::rpc::{AdminRequest, Caller, CommandStamp, ToRemote};
 use crate::terms::{NodeName, Verb};
 
 /// Where a remote node listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Target {
+pub(super) struct RemoteEndpoint {
     pub(super) server: String,
     pub(super) port: u16,
     /// Whether the cluster itself starts the target (a container or guest node). Such a target is
@@ -17,10 +17,10 @@ pub(super) struct Target {
     pub(super) launched: bool,
 }
 
-impl Target {
+impl RemoteEndpoint {
     /// Reads the target from the connection's parameters, which have different names for a guest
     /// node. // rules/input §14.2
-    pub(super) fn of(order: &Order) -> Result<Self, String> {
+    pub(super) fn from_command(order: &OperationCommand) -> Result<Self, String> {
         let server = order.param("server").or(order.param("addr"));
         let port = match order.param("port") {
             None => crate::rpc::REMOTE_PORT,
@@ -41,31 +41,31 @@ impl Target {
 
 /// Sequence number of a connection attempt. Events from earlier attempts are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) struct Attempt(pub(super) u64);
+pub(super) struct AttemptId(pub(super) u64);
 
 /// An operation on the connection resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Task {
+pub(super) struct ConnectionTask {
     pub(super) run: RunId,
     pub(super) task: Verb,
     pub(super) recurring: bool,
-    pub(super) stamp: Stamp,
-    pub(super) target: Result<Target, String>,
+    pub(super) stamp: CommandStamp,
+    pub(super) target: Result<RemoteEndpoint, String>,
     pub(super) timeout_ms: u64,
 }
 
-impl Task {
-    pub(super) fn of(run: RunId, order: &Order) -> Self {
+impl ConnectionTask {
+    pub(super) fn from_command(run: RunId, order: &OperationCommand) -> Self {
         Self {
             run,
             task: order.op.task.clone(),
             recurring: order.recurring(),
-            stamp: Stamp {
+            stamp: CommandStamp {
                 term: order.term,
                 transition: order.key.transition,
                 action: order.key.action,
             },
-            target: Target::of(order),
+            target: RemoteEndpoint::from_command(order),
             timeout_ms: order.timeout_ms(),
         }
     }
@@ -75,21 +75,21 @@ impl Task {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
     /// The executor requests an operation.
-    Task(Task),
+    Task(ConnectionTask),
     /// The connection is open; the remote node has not responded yet.
-    Connected(Attempt),
+    Connected(AttemptId),
     /// The connection attempt failed.
-    Failed(Attempt, String),
+    Failed(AttemptId, String),
     /// The remote node accepted this connection and reported its incarnation.
-    Welcomed(Attempt, u64),
+    Welcomed(AttemptId, u64),
     /// The remote node has accepted a newer connection.
-    Replaced(Attempt, Stamp),
+    Replaced(AttemptId, CommandStamp),
     /// The result of recording this connection in the CIB.
-    Entered(Attempt, Result<(), String>),
+    Entered(AttemptId, Result<(), String>),
     /// The connection was lost.
-    Lost(Attempt, String),
+    Lost(AttemptId, String),
     /// The remote node responded to a ping.
-    Poked(Attempt, u64),
+    Poked(AttemptId, u64),
     /// A timer expired.
     Tick,
 }
@@ -98,17 +98,17 @@ pub(super) enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
     /// Connect.
-    Call(Attempt, Target),
+    Call(AttemptId, RemoteEndpoint),
     /// Send the hello with this member's name and the connection's stamp.
-    Greet(Attempt, Stamp),
+    Greet(AttemptId, CommandStamp),
     /// Record in the CIB that this member holds the connection.
-    Enter(Attempt, Stamp, u64),
+    Enter(AttemptId, CommandStamp, u64),
     /// Close the connection. A remote node that requested a shutdown may exit.
-    HangUp(Attempt),
+    HangUp(AttemptId),
     /// Record in the CIB that the connection has ended.
-    Leave(Stamp),
+    Leave(CommandStamp),
     /// Ping the remote node.
-    Poke(Attempt, u64),
+    Poke(AttemptId, u64),
     /// An operation completed.
     End(RunId, Outcome),
     /// Run the connection's recurring monitor immediately.
@@ -121,11 +121,11 @@ pub(super) type Now = Mono;
 /// A batch of reports from a remote node, to be processed by the router and then written to the
 /// CIB.
 #[derive(Debug)]
-pub(crate) struct Told {
+pub(crate) struct RemoteReports {
     /// The remote node.
     pub(crate) node: NodeName,
     /// The connection on which the reports arrived.
-    pub(super) attempt: Attempt,
+    pub(super) attempt: AttemptId,
     /// The highest batch number that these reports cover.
     pub(super) number: u64,
     /// The reports.
@@ -134,7 +134,7 @@ pub(crate) struct Told {
 
 /// A client request forwarded from a remote node.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ForwardedRequest {
     /// The remote node.
     pub(super) node: NodeName,
     /// The request number assigned by the remote node.

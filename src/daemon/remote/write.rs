@@ -10,33 +10,35 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::{mpsc, watch};
 
-use super::types::Attempt;
-use crate::cib::status::node_state::{CONNECTION, CONNECTION_HOST, NodeState, PROBE_ALL, Place};
+use super::types::AttemptId;
+use crate::cib::status::node_state::{
+    CONNECTION, CONNECTION_HOST, NodeIdentity, NodeState, PROBE_ALL,
+};
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
-use crate::deliver::Teller;
+use crate::deliver::CoordinatorNotifier;
 use crate::executor::{self, Event, Report};
-use crate::node::reports::Batch;
+use crate::node::reports::ReportBatch;
 use crate::raft::{ClientWrite, Raft};
-use crate::result_writer::{self, Written};
-use crate::rpc::{Stamp, ToRemote};
+use crate::result_writer::{self, WriteResult};
+use crate::rpc::{CommandStamp, ToRemote};
 use crate::terms::{ExecStatus, NodeName, OpKey, Term, TransitionKey};
 use crate::xml::{Element, xpath::literal};
 
 /// Node state attribute with the remote node's incarnation at the last connect.
-const LIFE: &str = "incarnation";
+const INCARNATION_ATTRIBUTE: &str = "incarnation";
 
 /// Performs the CIB writes of one connection.
-pub(super) struct Writer {
+pub(super) struct ConnectionWriter {
     pub(super) raft: Raft,
-    pub(super) teller: Teller,
+    pub(super) teller: CoordinatorNotifier,
     pub(super) newest: Arc<AtomicU64>,
     /// This member.
     pub(super) host: NodeName,
     /// The remote node.
     pub(super) node: NodeName,
-    pub(super) attempt: Attempt,
-    pub(super) stamp: Stamp,
+    pub(super) attempt: AttemptId,
+    pub(super) stamp: CommandStamp,
     pub(super) line: mpsc::Sender<ToRemote>,
     /// Changes when this member becomes isolated, which makes pending writes obsolete.
     pub(super) alone: watch::Receiver<u64>,
@@ -45,70 +47,74 @@ pub(super) struct Writer {
 /// Report batches, each with the highest batch number that it covers.
 pub(super) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 
-impl Writer {
+impl ConnectionWriter {
     /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
     /// lists as pending.
-    pub(super) async fn enter(&mut self, life: u64) -> Result<(), String> {
+    pub(super) async fn record_connect(&mut self, life: u64) -> Result<(), String> {
         let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
-        let commands = entering(&state.cib, &self.node, &self.host, self.stamp, life)?;
+        let commands = connect_commands(&state.cib, &self.node, &self.host, self.stamp, life)?;
         match self.write(Command::transaction(commands)).await {
-            Written::Yes => {}
-            Written::Refused => return Err("the CIB rejected the connection record".into()),
-            Written::No => return Err("this node lost contact with the cluster".into()),
+            WriteResult::Yes => {}
+            WriteResult::Refused => return Err("the CIB rejected the connection record".into()),
+            WriteResult::No => return Err("this node lost contact with the cluster".into()),
         }
         let term = Term(self.newest.load(Ordering::Acquire));
-        for (op, key) in under_way(&self.raft.local().cib, &self.node) {
+        for (op, key) in pending_operations(&self.raft.local().cib, &self.node) {
             let account = executor::Command::Account { term, op, key };
-            self.say(ToRemote::Execute(Box::new(account))).await;
+            self.send_message(ToRemote::Execute(Box::new(account)))
+                .await;
         }
         // The previous host may have stopped a resource without being able to record it.
-        self.say(ToRemote::Tell).await;
+        self.send_message(ToRemote::Tell).await;
         Ok(())
     }
 
     /// Writes results until the connection ends or must be closed, and returns the reason.
     pub(super) async fn serve(mut self, mut inbox: Batches) -> String {
-        let place = place(&self.node);
+        let place = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
             let cib = self.raft.local().cib.clone();
             let mut waiting: VecDeque<Report> = reports.into();
-            waiting.retain(|report| !is_known(&cib, &self.node, report));
-            while let Some(batch) = Batch::next_at(&mut waiting, &place) {
+            waiting.retain(|report| !is_already_recorded(&cib, &self.node, report));
+            while let Some(batch) = ReportBatch::take_next_for(&mut waiting, &place) {
                 let cib = self.raft.local().cib.clone();
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
                 };
-                let parts = [bound(&self.node, self.stamp), command];
-                let command = Command::transaction(result_writer::flatten(parts.into()));
+                let parts = [require_current_connection(&self.node, self.stamp), command];
+                let command =
+                    Command::transaction(result_writer::flatten_transactions(parts.into()));
                 let written = self.write(command).await;
-                if let Written::Refused = written {
-                    match stamp_in(&self.raft.local().cib, &self.node) {
+                if let WriteResult::Refused = written {
+                    match recorded_stamp(&self.raft.local().cib, &self.node) {
                         Some(stamp) if stamp == self.stamp => {}
                         Some(by) => return format!("the CIB records a newer connection ({by})"),
                         None => return "the remote node was fenced".into(),
                     }
-                    for (key, why) in batch.unread() {
-                        self.teller.not_done(key.clone(), why);
+                    for (key, why) in batch.unrecorded_actions() {
+                        self.teller.notify_not_executed(key.clone(), why);
                     }
                 }
-                for (ticket, written) in tickets(&batch, matches!(written, Written::Yes)) {
-                    self.say(ToRemote::Pending(ticket, written)).await;
+                for (ticket, written) in
+                    pending_confirmations(&batch, matches!(written, WriteResult::Yes))
+                {
+                    self.send_message(ToRemote::Pending(ticket, written)).await;
                 }
-                if let Written::No = written {
+                if let WriteResult::No = written {
                     return "this node lost contact with the cluster".into();
                 }
             }
-            self.say(ToRemote::Taken(number)).await;
+            self.send_message(ToRemote::Taken(number)).await;
         }
         "the connection was closed".into()
     }
 
-    async fn say(&self, word: ToRemote) {
+    async fn send_message(&self, word: ToRemote) {
         // The reader task detects a lost connection.
         let _ = self.line.send(word).await;
     }
 
-    async fn write(&mut self, command: Command) -> Written {
+    async fn write(&mut self, command: Command) -> WriteResult {
         let origin = cib::Origin {
             node: self.host.to_string(),
             client: "remote-executor".into(),
@@ -118,13 +124,16 @@ impl Writer {
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
         tokio::select! {
             written = result_writer::write_until_done(&self.raft, write) => written,
-            _ = self.alone.changed() => Written::No,
+            _ = self.alone.changed() => WriteResult::No,
         }
     }
 }
 
 /// Returns the confirmations of pending entries to send to the remote executor.
-pub(super) fn tickets(batch: &Batch, written: bool) -> impl Iterator<Item = (i64, bool)> {
+pub(super) fn pending_confirmations(
+    batch: &ReportBatch,
+    written: bool,
+) -> impl Iterator<Item = (i64, bool)> {
     batch
         .confirmations(written)
         .filter_map(|event| match event {
@@ -135,23 +144,23 @@ pub(super) fn tickets(batch: &Batch, written: bool) -> impl Iterator<Item = (i64
 }
 
 /// Returns a remote node's place in the status section. Its name is its ID. // rules/cluster §8.3
-pub(crate) fn place(node: &NodeName) -> Place {
-    Place {
+pub(crate) fn status_location(node: &NodeName) -> NodeIdentity {
+    NodeIdentity {
         id: node.to_string(),
         name: node.clone(),
         remote: true,
     }
 }
 
-fn state_of<'a>(cib: &'a Cib, node: &NodeName) -> Option<&'a Element> {
+fn find_node_state<'a>(cib: &'a Cib, node: &NodeName) -> Option<&'a Element> {
     cib.status()?.child_by_id("node_state", node.as_str())
 }
 
-fn stamp_in(cib: &Cib, node: &NodeName) -> Option<Stamp> {
-    let text = state_of(cib, node)?.get(CONNECTION)?;
+fn recorded_stamp(cib: &Cib, node: &NodeName) -> Option<CommandStamp> {
+    let text = find_node_state(cib, node)?.get(CONNECTION)?;
     let mut numbers = text.split('.').map(str::parse::<i64>);
     let mut next = || numbers.next()?.ok();
-    Some(Stamp {
+    Some(CommandStamp {
         term: Term(u64::try_from(next()?).ok()?),
         transition: next()?,
         action: next()?,
@@ -160,7 +169,7 @@ fn stamp_in(cib: &Cib, node: &NodeName) -> Option<Stamp> {
 
 /// Returns the member that holds the connection to a remote node, according to the CIB.
 fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
-    let state = state_of(cib, node)?;
+    let state = find_node_state(cib, node)?;
     let there = state.get("in_ccm").is_some_and(|since| since != "0");
     state
         .get(CONNECTION_HOST)
@@ -169,7 +178,7 @@ fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
 }
 
 /// Returns the remote nodes that have a node state, each with the member that holds its connection.
-pub(crate) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
+pub(crate) fn remote_node_hosts(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
     NodeState::all(cib)
         .into_iter()
         .filter(|state| state.remote)
@@ -183,20 +192,20 @@ pub(crate) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
 
 /// Returns the writes that make a connection the current one. After a restart of the remote daemon
 /// its resource state is unknown, so it is probed again, as on members.
-fn entering(
+fn connect_commands(
     cib: &Cib,
     node: &NodeName,
     host: &NodeName,
-    stamp: Stamp,
+    stamp: CommandStamp,
     life: u64,
 ) -> Result<Vec<Command>, String> {
-    if let Some(by) = stamp_in(cib, node).filter(|by| *by > stamp) {
+    if let Some(by) = recorded_stamp(cib, node).filter(|by| *by > stamp) {
         return Err(format!("the CIB records a newer connection ({by})"));
     }
-    let known = state_of(cib, node);
+    let known = find_node_state(cib, node);
     let life = life.to_string();
     let mut commands = Vec::new();
-    if known.is_some_and(|state| state.get(LIFE) != Some(life.as_str())) {
+    if known.is_some_and(|state| state.get(INCARNATION_ATTRIBUTE) != Some(life.as_str())) {
         for part in ["lrm", "transient_attributes"] {
             let part = Element::new(part).with("id", node.as_str());
             commands.push(Command::delete("status", part));
@@ -204,16 +213,16 @@ fn entering(
     }
     let since = known.and_then(|state| state.get("in_ccm"));
     let since = since.filter(|since| *since != "0").map(str::to_owned);
-    let mut state = place(node)
+    let mut state = status_location(node)
         .element()
         .with("in_ccm", since.unwrap_or_else(|| wall_s().to_string()))
         .with("join", "member")
         .with("expected", "member")
         .with("node_fenced", "0")
-        .with(LIFE, &life)
+        .with(INCARNATION_ATTRIBUTE, &life)
         .with(CONNECTION_HOST, host.as_str())
         .with(CONNECTION, stamp.to_string());
-    let before = known.and_then(|state| state.get(LIFE));
+    let before = known.and_then(|state| state.get(INCARNATION_ATTRIBUTE));
     if before.is_some_and(|before| before != life) {
         // Probe even where startup probes are disabled: resources may be running there.
         state.set(PROBE_ALL, "true");
@@ -223,14 +232,14 @@ fn entering(
 }
 
 /// Returns the write that records the end of a connection.
-pub(super) fn leaving(node: &NodeName, stamp: Stamp) -> Command {
-    let state = place(node).element().with("in_ccm", "0");
+pub(super) fn disconnect_command(node: &NodeName, stamp: CommandStamp) -> Command {
+    let state = status_location(node).element().with("in_ccm", "0");
     let state = Command::modify("status", state).or_create();
-    Command::transaction(vec![bound(node, stamp), state])
+    Command::transaction(vec![require_current_connection(node, stamp), state])
 }
 
 /// Returns a command that fails its transaction unless this connection is the current one.
-fn bound(node: &NodeName, stamp: Stamp) -> Command {
+fn require_current_connection(node: &NodeName, stamp: CommandStamp) -> Command {
     let path = format!(
         "/cib/status/node_state[@id={} and @{CONNECTION}={}]",
         literal(node.as_str()),
@@ -241,8 +250,8 @@ fn bound(node: &NodeName, stamp: Stamp) -> Command {
 }
 
 /// Returns the operations that the CIB lists as pending on a remote node.
-fn under_way(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)> {
-    let resources = state_of(cib, node)
+fn pending_operations(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)> {
+    let resources = find_node_state(cib, node)
         .and_then(|state| state.descend(&["lrm", "lrm_resources"]))
         .into_iter()
         .flat_map(Element::children);
@@ -260,14 +269,14 @@ fn under_way(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)> {
 
 /// Whether a previous host already wrote this failure but could not acknowledge it. Writing it
 /// again would count it twice.
-fn is_known(cib: &Cib, node: &NodeName, report: &Report) -> bool {
+fn is_already_recorded(cib: &Cib, node: &NodeName, report: &Report) -> bool {
     let Report::Result(told) = report else {
         return false;
     };
     let entry = || {
         let (call, key) = (told.call_id.to_string(), told.key.to_string());
         let id = format!("{}_last_failure_0", told.op.rsc);
-        state_of(cib, node)?
+        find_node_state(cib, node)?
             .descend(&["lrm", "lrm_resources"])?
             .child_by_id("lrm_resource", told.op.rsc.as_str())?
             .child_by_id("lrm_rsc_op", &id)
@@ -283,8 +292,8 @@ mod tests {
     use super::*;
     use crate::cib::apply;
 
-    fn stamp(transition: i64) -> Stamp {
-        Stamp {
+    fn stamp(transition: i64) -> CommandStamp {
+        CommandStamp {
             term: Term(3),
             transition,
             action: 4,
@@ -297,7 +306,8 @@ mod tests {
 
     fn enter(cib: &Cib, transition: i64, life: u64) -> Cib {
         let host = NodeName::from("h");
-        let commands = entering(cib, &node(), &host, stamp(transition), life).expect("newer");
+        let commands =
+            connect_commands(cib, &node(), &host, stamp(transition), life).expect("newer");
         let applied = apply(cib, &Command::transaction(commands));
         applied.answer.expect("taken");
         applied.cib
@@ -305,40 +315,48 @@ mod tests {
 
     fn result(cib: &Cib, transition: i64, report: Report) -> (Cib, bool) {
         let mut waiting = VecDeque::from([report]);
-        let batch = Batch::next_at(&mut waiting, &place(&node())).expect("one");
+        let batch =
+            ReportBatch::take_next_for(&mut waiting, &status_location(&node())).expect("one");
         let command = batch.command(cib, None).expect("for the CIB");
-        let parts = vec![bound(&node(), stamp(transition)), command];
-        let applied = apply(cib, &Command::transaction(result_writer::flatten(parts)));
+        let parts = vec![
+            require_current_connection(&node(), stamp(transition)),
+            command,
+        ];
+        let applied = apply(
+            cib,
+            &Command::transaction(result_writer::flatten_transactions(parts)),
+        );
         (applied.cib, applied.answer.is_ok())
     }
 
     #[test]
     fn results_from_a_replaced_connection_are_rejected() {
         let first = enter(&Cib::empty(), 1, 7);
-        assert_eq!(stamp_in(&first, &node()), Some(stamp(1)));
+        assert_eq!(recorded_stamp(&first, &node()), Some(stamp(1)));
         assert_eq!(host_of(&first, &node()), Some(NodeName::from("h")));
         let (first, taken) = result(&first, 1, samples::result("a_start_0", 0));
         assert!(taken);
         let second = enter(&first, 2, 7);
-        let history = |cib: &Cib| state_of(cib, &node()).and_then(|s| s.child("lrm").cloned());
+        let history =
+            |cib: &Cib| find_node_state(cib, &node()).and_then(|s| s.child("lrm").cloned());
         assert!(history(&second).is_some(), "the same life: it still counts");
         let (same, taken) = result(&second, 1, samples::result("a_stop_0", 0));
         assert!(!taken);
         assert_eq!(same.root(), second.root());
-        let older = entering(&second, &node(), &NodeName::from("h"), stamp(1), 7);
+        let older = connect_commands(&second, &node(), &NodeName::from("h"), stamp(1), 7);
         assert!(older.is_err(), "{older:?}");
     }
 
     #[test]
     fn late_write_for_a_fenced_node_is_rejected() {
         let up = enter(&Cib::empty(), 1, 7);
-        let fenced = place(&node()).element().with(CONNECTION, "");
+        let fenced = status_location(&node()).element().with(CONNECTION, "");
         let fenced = apply(&up, &Command::modify("status", fenced)).cib;
         let (same, taken) = result(&fenced, 1, samples::result("a_start_0", 0));
         assert!(!taken);
         assert_eq!(same.root(), fenced.root());
         let back = enter(&fenced, 2, 8);
-        assert_eq!(stamp_in(&back, &node()), Some(stamp(2)));
+        assert_eq!(recorded_stamp(&back, &node()), Some(stamp(2)));
     }
 
     #[test]
@@ -346,11 +364,11 @@ mod tests {
         let first = enter(&Cib::empty(), 1, 7);
         let (first, _) = result(&first, 1, samples::result("a_start_0", 0));
         let second = enter(&first, 2, 8);
-        let state = state_of(&second, &node()).expect("there");
+        let state = find_node_state(&second, &node()).expect("there");
         assert!(state.child("lrm").is_none());
         assert_eq!(state.get("remote_node"), Some("true"));
         assert_eq!(state.get(PROBE_ALL), Some("true"));
-        let first = state_of(&first, &node()).expect("there");
+        let first = find_node_state(&first, &node()).expect("there");
         assert_eq!(first.get(PROBE_ALL), None, "its first life");
     }
 
@@ -358,15 +376,15 @@ mod tests {
     fn resent_failure_is_recognized() {
         let first = enter(&Cib::empty(), 1, 7);
         let failed = || samples::result("a_monitor_10000", 7);
-        assert!(!is_known(&first, &node(), &failed()));
+        assert!(!is_already_recorded(&first, &node(), &failed()));
         let (first, _) = result(&first, 1, failed());
-        assert!(is_known(&first, &node(), &failed()));
+        assert!(is_already_recorded(&first, &node(), &failed()));
     }
 
     #[test]
     fn closed_connection_has_no_host() {
         let cib = enter(&Cib::empty(), 1, 7);
-        let left = apply(&cib, &leaving(&node(), stamp(1)));
+        let left = apply(&cib, &disconnect_command(&node(), stamp(1)));
         left.answer.expect("taken");
         assert_eq!(host_of(&left.cib, &node()), None);
     }

@@ -11,12 +11,12 @@ const DAY_S: i64 = 86_400;
 
 struct Node {
     /// Survives a crash.
-    disk: Own,
+    disk: LocalCredentials,
     /// How much of the log it has applied.
     applied: usize,
     /// The certificates presented on open connections. Older ones are retired only by
     /// [`World::settle`].
-    shown: Vec<Facts>,
+    shown: Vec<CertificateFields>,
     asked: bool,
 }
 
@@ -54,9 +54,9 @@ impl World {
             now_s: 0,
         };
         for id in (1..=3).map(NodeId) {
-            let mut disk = Own {
+            let mut disk = LocalCredentials {
                 trusted: ["a".to_owned()].into(),
-                ..Own::default()
+                ..LocalCredentials::default()
             };
             if id != NodeId(3) {
                 disk.keys.insert("a".into());
@@ -81,8 +81,8 @@ impl World {
         self.dice % bound
     }
 
-    fn sign(&mut self, id: NodeId, disk: &mut Own, authority: &str) {
-        disk.facts = Facts {
+    fn sign(&mut self, id: NodeId, disk: &mut LocalCredentials, authority: &str) {
+        disk.facts = CertificateFields {
             node: Some(id),
             generation: disk.facts.generation + 1,
             key: format!("key {} of {id}", disk.facts.generation + 1),
@@ -109,7 +109,7 @@ impl World {
         let node = &self.nodes[&id];
         let state = self.states[node.applied].clone();
         let leads = id == NodeId(1);
-        let due = due(id, &node.disk, &state, leads, node.asked, self.now_s, 90);
+        let due = due_steps(id, &node.disk, &state, leads, node.asked, self.now_s, 90);
         let count = due.len() as u64;
         if count == 0 {
             return;
@@ -117,7 +117,7 @@ impl World {
         // The driver runs the steps in order; a crash or failure truncates the list or skips some.
         let chosen = self.below(count) as usize;
         match due[chosen].clone() {
-            Step::Trust(all) => {
+            RenewalStep::Trust(all) => {
                 let disk = &mut self.nodes.get_mut(&id).expect("there").disk;
                 disk.trusted = all.iter().map(|it| it.fingerprint.clone()).collect();
                 disk.keys.retain(|key| disk.trusted.contains(key));
@@ -125,7 +125,7 @@ impl World {
                 let issuer = self.issuers.get(&disk.facts.key).cloned();
                 disk.issuer = issuer.filter(|it| trusted.contains(it));
             }
-            Step::Renew(authority) => {
+            RenewalStep::Renew(authority) => {
                 let holder = self
                     .nodes
                     .values()
@@ -139,14 +139,14 @@ impl World {
                     node.asked = false;
                 }
             }
-            Step::Say(change @ KeyChange::Uses { .. }) => {
+            RenewalStep::Say(change @ KeyChange::Uses { .. }) => {
                 // The driver announces this once no open connection uses an older certificate; a
                 // restart has the same effect.
                 self.settle(id);
                 self.write(change);
             }
-            Step::Say(change) => self.write(change),
-            Step::Fetch(authority) => {
+            RenewalStep::Say(change) => self.write(change),
+            RenewalStep::Fetch(authority) => {
                 let holder = self
                     .nodes
                     .values()
@@ -201,7 +201,7 @@ impl World {
     fn is_quiet(&self) -> bool {
         self.nodes.iter().all(|(id, node)| {
             let newest = self.states.last().expect("the beginning");
-            let due = due(*id, &node.disk, newest, true, node.asked, self.now_s, 90);
+            let due = due_steps(*id, &node.disk, newest, true, node.asked, self.now_s, 90);
             node.applied + 1 == self.states.len() && due.is_empty()
         })
     }
@@ -277,20 +277,20 @@ fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
     let own = world.nodes[&NodeId(1)].disk.clone();
     let state = world.states.last().expect("the beginning");
     assert_eq!(
-        due(NodeId(1), &own, state, true, false, i64::MAX / 2, 0),
+        due_steps(NodeId(1), &own, state, true, false, i64::MAX / 2, 0),
         []
     );
 }
 
 #[test]
 fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
-    let shown = |issuer: &str, until_s| Shown {
+    let shown = |issuer: &str, until_s| RemoteCertificateInfo {
         issuer: Some(issuer.to_owned()),
         until_s,
     };
     let mut world = World::new(1);
     let state = world.states.last().expect("the beginning").clone();
-    let due = |shown: &Shown, state: &State| remote_is_due(shown, state, 0, 90);
+    let due = |shown: &RemoteCertificateInfo, state: &State| remote_is_due(shown, state, 0, 90);
     assert!(!due(&shown("a", 31 * DAY_S), &state), "one authority");
     assert!(due(&shown("a", 29 * DAY_S), &state), "it ends");
     assert!(

@@ -9,14 +9,14 @@ use crate::deliver;
 use crate::fencer;
 use crate::node::{Effect, Lease};
 use crate::rpc::PeerRequest;
-use crate::shared::Ask;
+use crate::shared::RouterRequest;
 use crate::terms::{NodeName, Term};
 
 /// Delay between a new leader's attempts to catch up on earlier writes.
-const AGAIN: Duration = Duration::from_millis(100);
+const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Minimum interval between attempts to start a guard, in milliseconds.
-const NEW_GUARD_MS: u64 = 2_000;
+const GUARD_RESPAWN_INTERVAL_MS: u64 = 2_000;
 
 impl Router {
     pub(super) async fn perform(&mut self, effect: Effect) {
@@ -26,16 +26,21 @@ impl Router {
             Effect::Fencer(event) => self.fencer.send(event).await,
             Effect::Presence(event) => self.presence.tell(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,
-            Effect::Guard(lease) => self.feed_guard(lease),
+            Effect::Guard(lease) => self.send_lease_to_guard(lease),
             Effect::StopPlan(plan, rules) => {
                 if let Some(file) = self.lease_file.clone() {
                     let short = plan
                         .iter()
                         .filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
                     let addresses = short.map(|(id, _)| id.clone()).collect();
-                    self.executor.local().set_short_leases(addresses, file);
+                    self.executor
+                        .local_resources()
+                        .set_short_leases(addresses, file);
                 }
-                self.feeder.lock().expect("lock is not poisoned").plan(plan);
+                self.feeder
+                    .lock()
+                    .expect("lock is not poisoned")
+                    .send_stop_plan(plan);
                 self.reports.set_rules(rules);
             }
             Effect::LossTimeout(ms) => self
@@ -49,7 +54,7 @@ impl Router {
                     }
                 });
             }
-            Effect::TermForRemotes(term) => self.links.term_seen(term),
+            Effect::TermForRemotes(term) => self.links.forward_term(term),
             Effect::TakeOrders(held) => {
                 let taken = &self.shared.held;
                 taken.store(held, std::sync::atomic::Ordering::Release);
@@ -67,24 +72,24 @@ impl Router {
                 command,
             } => {
                 let (newest, lives) = (&self.newest, &self.shared.lives);
-                deliver::order(&self.teller, newest, lives, (to, remote), term, command);
+                deliver::deliver_command(&self.teller, newest, lives, (to, remote), term, command);
             }
             Effect::OrderRemote(node, command) => {
                 let key = command.key().clone();
-                if !self.links.command(&node, command).await {
+                if !self.links.send_command(&node, command).await {
                     let why = format!("{} has no connection to {node}", self.name);
-                    self.teller.not_done(key, why);
+                    self.teller.notify_not_executed(key, why);
                 }
             }
             Effect::Dismiss(node, term) => {
-                deliver::tell(&self.peers, node, PeerRequest::Shutdown { term });
+                deliver::send_once(&self.peers, node, PeerRequest::Shutdown { term });
             }
             Effect::MayLeave => {
                 self.shared.leave.send_replace(true);
             }
             Effect::NotDone { key, why, alone } => match alone {
-                true => self.teller.not_done_alone(key, why),
-                false => self.teller.not_done(key, why),
+                true => self.teller.notify_not_executed_locally(key, why),
+                false => self.teller.notify_not_executed(key, why),
             },
             Effect::Write(id, term, command) => {
                 let (raft, asks) = (self.raft.clone(), self.asks.clone());
@@ -97,14 +102,14 @@ impl Router {
                         Ok(answer) => answer.outcome.message().map_or(Ok(()), Err),
                         Err(e) => Err(e.to_string()),
                     };
-                    let _ = asks.send(Ask::Written(id, result));
+                    let _ = asks.send(RouterRequest::Written(id, result));
                 });
             }
             Effect::WriteAttributes(id, command) => self.write_attributes(id, command),
             Effect::Record(life, reports) => self.reports.write(life, reports),
             Effect::Abandon => {
-                self.reports.abandon();
-                self.links.alone();
+                self.reports.discard_queued();
+                self.links.disconnect_all();
             }
             Effect::CatchUp(term) => self.catch_up(term),
             Effect::PeerFenced(number, result, human) => {
@@ -114,7 +119,7 @@ impl Router {
                 *self.shared.overlay.lock().expect("lock is not poisoned") = cib;
             }
             Effect::Configured(cib) => self.alerts.configured(cib),
-            Effect::Shown(cib) => self.show(cib).await,
+            Effect::Shown(cib) => self.send_cib_to_attributes(cib).await,
             Effect::Say(tracing::Level::ERROR, text) => tracing::error!("{text}"),
             Effect::Say(tracing::Level::WARN, text) => tracing::warn!("{text}"),
             Effect::Say(tracing::Level::INFO, text) => tracing::info!("{text}"),
@@ -122,7 +127,7 @@ impl Router {
         }
     }
 
-    fn feed_guard(&mut self, lease: Lease) {
+    fn send_lease_to_guard(&mut self, lease: Lease) {
         let now = Mono::now();
         let fed = self
             .feeder
@@ -130,7 +135,7 @@ impl Router {
             .expect("lock is not poisoned")
             .lease(lease);
         if let Err(e) = fed
-            && now.since(self.new_guard_at) > NEW_GUARD_MS
+            && now.since(self.new_guard_at) > GUARD_RESPAWN_INTERVAL_MS
         {
             tracing::warn!("lost the connection to this node's guard; starting a new guard: {e}");
             self.new_guard_at = now;
@@ -151,18 +156,18 @@ impl Router {
             };
             while leads() && !asks.is_closed() {
                 match raft.barrier().await {
-                    Ok(_) => return drop(asks.send(Ask::CaughtUp(term))),
+                    Ok(_) => return drop(asks.send(RouterRequest::CaughtUp(term))),
                     Err(e) => tracing::warn!(
                         "this node is the leader, but failed to catch up with its log; retrying: \
                          {e}"
                     ),
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(CATCH_UP_RETRY_DELAY).await;
             }
         });
     }
 
-    pub(super) fn tell_fencer(&self, name: NodeName, message: fencer::Message) {
+    pub(super) fn send_to_fencer(&self, name: NodeName, message: fencer::Message) {
         let to = self.raft.local().member_named(name.as_str()).map(|m| m.id);
         let Some(to) = to else { return };
         let (peers, fencer) = (self.peers.clone(), self.fencer.clone());

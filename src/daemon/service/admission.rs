@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use super::{Service, live_status};
 use crate::cib::config::chains;
-use crate::cib::config::members::{self, LeftOut};
-use crate::cib::schema::{self, Measure};
+use crate::cib::config::members::{self, ExclusionReason};
+use crate::cib::schema::{self, SchemaStrictness};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::outcome::Failure;
@@ -27,17 +27,19 @@ impl Service {
         else {
             return Ok(request);
         };
-        in_todays_words(command);
-        if crate::raft::EXECUTORS.contains(&command.origin.client.as_str()) {
+        upgrade_schema(command);
+        if crate::raft::EXECUTOR_CLIENTS.contains(&command.origin.client.as_str()) {
             command.origin.client = format!("{} (client)", command.origin.client);
         }
         let state = self.raft.local();
-        whole_is_valid(command, state.measure())?;
-        live_status::preserve(&state.cib, command)?;
+        validate_whole_cib(command, state.measure())?;
+        live_status::preserve_live_status(&state.cib, command)?;
         if may_touch_nodes(command) {
             let running = state.members.values().filter(|m| m.role.runs_resources());
             let running = running.map(|m| (m.id, m.name.clone())).collect();
-            if let Some(other) = admitted(&state.cib, &running, command, state.measure())? {
+            if let Some(other) =
+                rewrite_for_admission(&state.cib, &running, command, state.measure())?
+            {
                 tracing::info!(
                     "a configuration from {} lists different nodes; keeping this cluster's nodes",
                     match command.origin.client.as_str() {
@@ -48,13 +50,17 @@ impl Service {
                 **command = other;
             }
         }
-        check_chains(&state.cib, command, state.measure())?;
+        check_dependency_chains(&state.cib, command, state.measure())?;
         Ok(request)
     }
 }
 
 /// Rejects a write that makes a dependency chain longer than the scheduler supports.
-fn check_chains(cib: &Cib, command: &Command, measure: Measure) -> Result<(), Failure> {
+fn check_dependency_chains(
+    cib: &Cib,
+    command: &Command,
+    measure: SchemaStrictness,
+) -> Result<(), Failure> {
     fn added(command: &Command) -> usize {
         match &command.op {
             Op::CommitTransaction(parts) => parts.iter().map(added).sum(),
@@ -66,7 +72,7 @@ fn check_chains(cib: &Cib, command: &Command, measure: Measure) -> Result<(), Fa
     if command.is_status_only() || existing() + added(command) <= chains::LIMIT {
         return Ok(());
     }
-    let after = outcome(cib, command, measure);
+    let after = dry_run_cib(cib, command, measure);
     let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
         return Ok(());
     };
@@ -79,9 +85,9 @@ fn check_chains(cib: &Cib, command: &Command, measure: Measure) -> Result<(), Fa
 
 /// Upgrades a CIB with an older schema before it enters the log, since the policy engine does not
 /// understand obsolete syntax. This also applies if only one section of it is used.
-fn in_todays_words(command: &mut Command) {
+fn upgrade_schema(command: &mut Command) {
     if let Op::CommitTransaction(parts) = &mut command.op {
-        parts.iter_mut().for_each(in_todays_words);
+        parts.iter_mut().for_each(upgrade_schema);
     }
     let Some(input) = command.input.as_mut().filter(|input| input.is("cib")) else {
         return;
@@ -108,11 +114,11 @@ fn in_todays_words(command: &mut Command) {
 
 /// Validates a whole CIB before it enters the log; it is self-contained. Partial changes are
 /// validated when they are applied, because this node's CIB may be stale.
-fn whole_is_valid(command: &Command, measure: Measure) -> Result<(), Failure> {
+fn validate_whole_cib(command: &Command, measure: SchemaStrictness) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
         // Check only the last part: it may fix an earlier one.
         let last = parts.last();
-        return last.map_or(Ok(()), |part| whole_is_valid(part, measure));
+        return last.map_or(Ok(()), |part| validate_whole_cib(part, measure));
     }
     let (Op::Replace, Target::Whole, Some(input)) = (&command.op, &command.target, &command.input)
     else {
@@ -152,28 +158,30 @@ fn may_touch_nodes(command: &Command) -> bool {
 }
 
 /// Returns the command to write instead of this one, or `None` if it can stay unchanged.
-fn admitted(
+fn rewrite_for_admission(
     cib: &Cib,
     running: &BTreeMap<NodeId, NodeName>,
     command: &Command,
-    measure: Measure,
+    measure: SchemaStrictness,
 ) -> Result<Option<Command>, Failure> {
-    let outcome = |command: &Command| outcome(cib, command, measure);
+    let outcome = |command: &Command| dry_run_cib(cib, command, measure);
     let Some(after) = outcome(command) else {
         return Ok(None); // The write will be rejected anyway, with its own error.
     };
-    let Some((name, why)) = newly_left_out(cib, &after, running) else {
+    let Some((name, why)) = newly_excluded_member(cib, &after, running) else {
         return Ok(None);
     };
-    if brings_nodes(command)
+    if replaces_node_list(command)
         && let Some(now) = cib.section("nodes")
     {
         let kept = members::kept(now, after.section("nodes"));
-        let other = followed_by(
+        let other = combine_commands(
             command,
             Command::new(Op::Replace, Target::Section("nodes".into()), Some(kept)),
         );
-        if outcome(&other).is_some_and(|after| newly_left_out(cib, &after, running).is_none()) {
+        if outcome(&other)
+            .is_some_and(|after| newly_excluded_member(cib, &after, running).is_none())
+        {
             return Ok(Some(other));
         }
     }
@@ -189,7 +197,7 @@ fn admitted(
 }
 
 /// Returns the CIB that a dry run of the command produces.
-fn outcome(cib: &Cib, command: &Command, measure: Measure) -> Option<Cib> {
+fn dry_run_cib(cib: &Cib, command: &Command, measure: SchemaStrictness) -> Option<Cib> {
     let mut command = command.clone();
     command.flags.dry_run = true;
     let applied = cib::apply_by(cib, &command, measure);
@@ -199,11 +207,11 @@ fn outcome(cib: &Cib, command: &Command, measure: Measure) -> Option<Cib> {
 
 /// Returns the first member that the change would exclude. A member that has shut down may lose its
 /// entry; it gets a new one when it rejoins.
-fn newly_left_out(
+fn newly_excluded_member(
     before: &Cib,
     after: &Cib,
     running: &BTreeMap<NodeId, NodeName>,
-) -> Option<(NodeName, LeftOut)> {
+) -> Option<(NodeName, ExclusionReason)> {
     let (old, new) = (before.section("nodes"), after.section("nodes"));
     if old.zip(new).is_some_and(|(old, new)| old.ptr_eq(new)) {
         return None;
@@ -217,24 +225,24 @@ fn newly_left_out(
         let id = id.to_string();
         let why = members::left_out(new, &id, name.as_str())?;
         let was_out = members::left_out(old, &id, name.as_str()).is_some();
-        let may_go = why == LeftOut::Missing && has_left(&id);
+        let may_go = why == ExclusionReason::Missing && has_left(&id);
         (!was_out && !may_go).then(|| (name.clone(), why))
     })
 }
 
 /// Whether the command replaces the whole node list instead of editing it.
-fn brings_nodes(command: &Command) -> bool {
+fn replaces_node_list(command: &Command) -> bool {
     let whole = |input: &Element| matches!(input.tag(), "cib" | "configuration" | "nodes");
     match &command.op {
         Op::Erase => true,
         Op::Replace => command.input.as_ref().is_some_and(whole),
-        Op::CommitTransaction(parts) => parts.iter().any(brings_nodes),
+        Op::CommitTransaction(parts) => parts.iter().any(replaces_node_list),
         _ => false,
     }
 }
 
 /// Combines two commands into one transaction with the origin of the first.
-fn followed_by(command: &Command, next: Command) -> Command {
+fn combine_commands(command: &Command, next: Command) -> Command {
     let mut parts = match &command.op {
         Op::CommitTransaction(parts) => parts.clone(),
         _ => vec![command.clone()],
@@ -279,7 +287,8 @@ mod tests {
     fn after(command: &Command) -> Result<String, String> {
         let (cib, running) = cluster();
         assert!(may_touch_nodes(command));
-        let other = admitted(&cib, &running, command, Measure::Lenient).map_err(|(_, why)| why)?;
+        let other = rewrite_for_admission(&cib, &running, command, SchemaStrictness::Lenient)
+            .map_err(|(_, why)| why)?;
         let applied = cib::apply(&cib, other.as_ref().unwrap_or(command));
         applied.answer.expect("it may be written");
         Ok(applied.cib.section("nodes").expect("there").to_string())
@@ -348,11 +357,11 @@ mod tests {
         let mut command = Command::new(Op::Replace, Target::Whole, Some(element(master)));
         command.flags.digest = Some("another".into());
         let sent = command.clone();
-        in_todays_words(&mut command);
+        upgrade_schema(&mut command);
         assert_eq!(command, sent, "who applies it refuses it");
         command.flags.digest = sent.input.as_ref().map(xml::digest::v2);
         let mut whole = Command::transaction(vec![command]);
-        in_todays_words(&mut whole);
+        upgrade_schema(&mut whole);
         let Op::CommitTransaction(parts) = whole.op else {
             unreachable!("it was one");
         };
@@ -374,14 +383,14 @@ mod tests {
                 Target::Section("configuration".into()),
                 Some(element(master)),
             );
-            in_todays_words(&mut command);
+            upgrade_schema(&mut command);
             let text = command.input.expect("a CIB").to_string();
             assert!(text.contains("<clone id=\"m\">"), "{text}");
         }
         // Input with only a schema name is a request to set that schema.
         let named = element(r#"<cib validate-with="pacemaker-3.9"/>"#);
         let mut command = Command::new(Op::Modify, Target::Whole, Some(named.clone()));
-        in_todays_words(&mut command);
+        upgrade_schema(&mut command);
         assert_eq!(command.input, Some(named));
     }
 
@@ -393,7 +402,7 @@ mod tests {
                 <resources>{resources}</resources><constraints/></configuration><status/></cib>"#
             );
             let mut command = Command::new(Op::Replace, Target::Whole, Some(element(&text)));
-            in_todays_words(&mut command);
+            upgrade_schema(&mut command);
             command
         };
         let db = |op: &str| {
@@ -402,21 +411,25 @@ mod tests {
             ))
         };
         let late = db(r#"<op id="o" name="monitor" interval="10s" timeout="bad"/>"#);
-        assert_eq!(whole_is_valid(&late, Measure::Lenient), Ok(()));
-        let why = whole_is_valid(&late, Measure::Exact).expect_err("older members refuse it");
+        assert_eq!(validate_whole_cib(&late, SchemaStrictness::Lenient), Ok(()));
+        let why = validate_whole_cib(&late, SchemaStrictness::Exact)
+            .expect_err("older members refuse it");
         assert!(
             why.0 == CrmExit::CONFIG && why.1.contains("timeout is `bad`"),
             "{why:?}"
         );
         let nameless = db(r#"<op id="o" interval="10s"/>"#);
-        whole_is_valid(&nameless, Measure::Lenient).expect_err("it has no name");
+        validate_whole_cib(&nameless, SchemaStrictness::Lenient).expect_err("it has no name");
         let all = Command::transaction(vec![late, nameless]);
-        whole_is_valid(&all, Measure::Lenient).expect_err("it ends with a wrong one");
+        validate_whole_cib(&all, SchemaStrictness::Lenient).expect_err("it ends with a wrong one");
         // Obsolete syntax from shells older than the schema is converted.
         let master = with(
             r#"<master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master>"#,
         );
-        assert_eq!(whole_is_valid(&master, Measure::Lenient), Ok(()));
+        assert_eq!(
+            validate_whole_cib(&master, SchemaStrictness::Lenient),
+            Ok(())
+        );
     }
 
     #[test]
@@ -425,13 +438,13 @@ mod tests {
         let nodes = cib.section("nodes").expect("there").to_string();
         let mut command = Command::new(Op::Replace, Target::Whole, Some(whole(&nodes)));
         assert_eq!(
-            admitted(&cib, &running, &command, Measure::Lenient),
+            rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient),
             Ok(None)
         );
         // A dry run remains a dry run when its nodes are replaced.
         command.input = Some(whole("<nodes/>"));
         command.flags.dry_run = true;
-        let other = admitted(&cib, &running, &command, Measure::Lenient)
+        let other = rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient)
             .expect("it may")
             .expect("another one");
         assert!(other.flags.dry_run);

@@ -4,20 +4,20 @@
 use std::time::Duration;
 
 use super::Service;
-use crate::executor::Words;
+use crate::executor::FailureOutput;
 
 /// Timeout per node; short, because the output is only a diagnostic aid.
-const PATIENCE: Duration = Duration::from_secs(3);
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
     /// Returns the agent output for these resources from all members, oldest first. Members that
     /// are offline or run an earlier release are skipped.
-    pub(super) async fn said_anywhere(&self, rscs: Vec<String>) -> Vec<Words> {
+    pub(super) async fn collect_agent_output(&self, rscs: Vec<String>) -> Vec<FailureOutput> {
         let members = self.raft.local().members.clone();
         let others = members.keys().copied().filter(|id| *id != self.me);
         let asked = others.map(|id| {
             let (peers, rscs) = (self.peers.clone(), rscs.clone());
-            tokio::spawn(async move { peers.ask(id, rscs, PATIENCE).await })
+            tokio::spawn(async move { peers.ask(id, rscs, NODE_TIMEOUT).await })
         });
         let asked: Vec<_> = asked.collect();
         let mut words = self.executor.said().of(&rscs);

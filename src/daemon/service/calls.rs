@@ -6,8 +6,9 @@ use super::{Service, scheduler_inputs, web_auth};
 use crate::clock::Mono;
 use crate::outcome::Failure;
 use crate::rpc::{
-    AdminAnswer, AdminCall, AdminRequest, Caller, CheckupRequest, Grant, GuestAsk, InputsAsk,
-    InputsRequest, NoteAsk, PartAsk, PartRequest, PeerAnswer, PeerCall, Question, SecretAsk,
+    AccessGrant, AdminCall, AdminRequest, AdminResponse, Caller, HealthReportRequest,
+    InputsRequest, NodeInputsRequest, NodeReportPartRequest, PeerCall, PeerResponse, Question,
+    RedeemLoginCode, ReportPartRequest, SecretRequest, WebAuthRequest,
 };
 use crate::terms::{CrmExit, NodeId};
 use crate::{attributes, fencer};
@@ -15,54 +16,64 @@ use crate::{diagnostics, secrets};
 
 impl Service {
     /// Handles a call from a peer.
-    pub(super) async fn called(&self, from: NodeId, call: PeerCall) -> PeerAnswer {
+    pub(super) async fn handle_peer_call(&self, from: NodeId, call: PeerCall) -> PeerResponse {
         match call {
             PeerCall::Attributes(message) => {
                 let told = attributes::Event::Told(from, message);
                 self.attributes.send(told).await;
-                PeerAnswer::to::<attributes::Message>(&())
+                PeerResponse::to::<attributes::Message>(&())
             }
-            PeerCall::Checkup(request) => {
-                PeerAnswer::to::<CheckupRequest>(&diagnostics::own(self, request).await)
+            PeerCall::Checkup(request) => PeerResponse::to::<HealthReportRequest>(
+                &diagnostics::local_report(self, request).await,
+            ),
+            PeerCall::Said(rscs) => {
+                PeerResponse::to::<Vec<String>>(&self.executor.said().of(&rscs))
             }
-            PeerCall::Said(rscs) => PeerAnswer::to::<Vec<String>>(&self.executor.said().of(&rscs)),
-            PeerCall::Part(ask) => PeerAnswer::to::<PartAsk>(&self.parts.answer(ask)),
+            PeerCall::Part(ask) => {
+                PeerResponse::to::<NodeReportPartRequest>(&self.parts.handle_request(ask))
+            }
             PeerCall::Secrets(ask) => {
-                secrets::answer(self.executor.place().secrets.clone(), ask).await
+                secrets::handle_request(self.executor.place().secrets.clone(), ask).await
             }
-            PeerCall::Note(ask) => {
-                PeerAnswer::to::<NoteAsk>(&self.guests.notes.take(&ask.digest, Mono::now()))
+            PeerCall::Note(ask) => PeerResponse::to::<RedeemLoginCode>(
+                &self.guests.notes.take(&ask.digest, Mono::now()),
+            ),
+            PeerCall::Inputs(ask) => PeerResponse::to::<NodeInputsRequest>(
+                &scheduler_inputs::handle_request(self.parts.node_dir(), ask).await,
+            ),
+            PeerCall::Certificates(question) => {
+                self.certificates.handle_peer_request(from, question).await
             }
-            PeerCall::Inputs(ask) => {
-                PeerAnswer::to::<InputsAsk>(&scheduler_inputs::told(self.parts.data(), ask).await)
-            }
-            PeerCall::Certificates(question) => self.certificates.answer(from, question).await,
             PeerCall::Addresses(wanted) => match self.addresses.prepare(&wanted) {
-                Ok(()) => PeerAnswer::to::<Vec<SocketAddr>>(&()),
-                Err(why) => PeerAnswer::Refused(why),
+                Ok(()) => PeerResponse::to::<Vec<SocketAddr>>(&()),
+                Err(why) => PeerResponse::Refused(why),
             },
         }
     }
 
     /// Handles a call from a client.
-    pub(super) async fn called_by_tool(
+    pub(super) async fn handle_client_call(
         &self,
         caller: Caller,
-        grant: Grant,
+        grant: AccessGrant,
         call: AdminCall,
-    ) -> Result<AdminAnswer, Failure> {
+    ) -> Result<AdminResponse, Failure> {
         match call {
             AdminCall::Attributes(request) => {
                 let answer = self.attributes.ask(request).await;
-                json::<attributes::Request>(&answer.ok_or_else(ending)?)
+                json_response::<attributes::Request>(&answer.ok_or_else(shutting_down_error)?)
             }
-            AdminCall::Checkup(request) => {
-                json::<CheckupRequest>(&diagnostics::all(self, request).await)
+            AdminCall::Checkup(request) => json_response::<HealthReportRequest>(
+                &diagnostics::collect_reports(self, request).await,
+            ),
+            AdminCall::Said(rscs) => {
+                json_response::<Vec<String>>(&self.collect_agent_output(rscs).await)
             }
-            AdminCall::Said(rscs) => json::<Vec<String>>(&self.said_anywhere(rscs).await),
-            AdminCall::Part(request) => json::<PartRequest>(&self.part(request).await?),
+            AdminCall::Part(request) => {
+                json_response::<ReportPartRequest>(&self.report_part(request).await?)
+            }
             AdminCall::Fencer(question) => {
-                json::<fencer::Question>(&self.ask_fencer(question).await?)
+                json_response::<fencer::FencerToolRequest>(&self.query_fencer(question).await?)
             }
             AdminCall::Secrets(ask) if web_auth::is_reserved(&ask) => Err((
                 CrmExit::INSUFFICIENT_PRIV,
@@ -70,19 +81,26 @@ impl Service {
                  token --web`"
                     .to_owned(),
             )),
-            AdminCall::Guests(ask) => json::<GuestAsk>(&self.guests(caller, grant, ask).await?),
-            AdminCall::Secrets(ask) => {
-                let ask = secrets::dated(ask, &self.executor.place().secrets);
-                json::<SecretAsk>(&self.on_all(ask).await)
+            AdminCall::Guests(ask) => {
+                json_response::<WebAuthRequest>(&self.handle_web_auth(caller, grant, ask).await?)
             }
-            AdminCall::Inputs(request) => json::<InputsRequest>(&self.inputs(request).await?),
-            AdminCall::Metrics(()) => json::<()>(&self.measured()),
+            AdminCall::Secrets(ask) => {
+                let ask = secrets::stamp_as_newest(ask, &self.executor.place().secrets);
+                json_response::<SecretRequest>(&self.broadcast_secret_request(ask).await)
+            }
+            AdminCall::Inputs(request) => {
+                json_response::<InputsRequest>(&self.scheduler_inputs(request).await?)
+            }
+            AdminCall::Metrics(()) => json_response::<()>(&self.collect_metrics()),
         }
     }
 
-    async fn ask_fencer(&self, question: fencer::Question) -> Result<fencer::Reply, Failure> {
-        use fencer::{Question, Reply};
-        let Question::Fence {
+    async fn query_fencer(
+        &self,
+        question: fencer::FencerToolRequest,
+    ) -> Result<fencer::Reply, Failure> {
+        use fencer::{FencerToolRequest, Reply};
+        let FencerToolRequest::Fence {
             target,
             action,
             timeout_ms,
@@ -91,11 +109,15 @@ impl Service {
             client,
         } = question
         else {
-            return self.fencer.ask(question).await.ok_or_else(ending);
+            return self
+                .fencer
+                .ask(question)
+                .await
+                .ok_or_else(shutting_down_error);
         };
         let request = fencer::Request {
             term: None,
-            target: self.target(target.as_str())?,
+            target: self.resolve_fence_target(target.as_str())?,
             action,
             timeout_ms,
             delay,
@@ -111,15 +133,15 @@ impl Service {
     }
 }
 
-fn ending() -> Failure {
+fn shutting_down_error() -> Failure {
     (
         CrmExit::DISCONNECTED,
         "the daemon is shutting down".to_owned(),
     )
 }
 
-fn json<Q: Question<AdminRequest>>(answer: &Q::Answer) -> Result<AdminAnswer, Failure> {
+fn json_response<Q: Question<AdminRequest>>(answer: &Q::Answer) -> Result<AdminResponse, Failure> {
     serde_json::to_value(answer)
-        .map(AdminAnswer::Json)
+        .map(AdminResponse::Json)
         .map_err(|e| (CrmExit::USAGE, e.to_string()))
 }

@@ -4,12 +4,12 @@
 use std::sync::atomic::Ordering;
 
 use super::Service;
-use crate::cib::status::{cleanup::to_forget, node_state::Place, record};
+use crate::cib::status::{cleanup::to_forget, node_state::NodeIdentity, record};
 use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
 use crate::executor;
-use crate::outcome::{Failure, accepted, unwritten};
-use crate::rpc::AdminAnswer;
+use crate::outcome::{Failure, check_accepted, write_failure};
+use crate::rpc::AdminResponse;
 use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
 use crate::{deliver, remote, result_writer};
 
@@ -20,14 +20,14 @@ impl Service {
         rsc: Option<&str>,
         node: Option<&str>,
         refresh: bool,
-    ) -> Result<AdminAnswer, Failure> {
-        self.need_majority()?;
-        let cib = self.view();
-        let remotes = remote::hosted(&cib);
+    ) -> Result<AdminResponse, Failure> {
+        self.require_majority()?;
+        let cib = self.local_cib();
+        let remotes = remote::remote_node_hosts(&cib);
         let only_remote = node.and_then(|n| remotes.iter().find(|(name, _)| name.as_str() == n));
         let only = match only_remote {
             Some(_) => None,
-            None => node.map(|n| self.member(n)).transpose()?,
+            None => node.map(|n| self.resolve_member(n)).transpose()?,
         };
         if let Some(rsc) = rsc
             && !is_known(&cib, rsc)
@@ -43,36 +43,36 @@ impl Service {
             if only.is_some_and(|o| o != id) || only_remote.is_some() {
                 continue;
             }
-            let place = Place::new(id, name.clone());
+            let place = NodeIdentity::new(id, name.clone());
             for known in to_forget(&cib, &place.id, rsc, refresh) {
                 forgotten += 1;
                 // Clear the node first, so that its state is gone before the resource is probed
                 // again.
-                self.forget(id, term, &known).await;
+                self.clear_member_history(id, term, &known).await;
                 let cleaned = record::cleaned(&place, &known);
-                commands.extend(result_writer::flatten(vec![cleaned]));
+                commands.extend(result_writer::flatten_transactions(vec![cleaned]));
             }
         }
         for (name, host) in &remotes {
             if only.is_some() || only_remote.is_some_and(|(only, _)| only != name) {
                 continue;
             }
-            let place = remote::place(name);
+            let place = remote::status_location(name);
             for known in to_forget(&cib, &place.id, rsc, refresh) {
                 forgotten += 1;
                 if let Some(host) = host {
-                    self.forget_through(host, name, term, &known).await;
+                    self.clear_remote_history(host, name, term, &known).await;
                 }
                 let cleaned = record::cleaned(&place, &known);
-                commands.extend(result_writer::flatten(vec![cleaned]));
+                commands.extend(result_writer::flatten_transactions(vec![cleaned]));
             }
         }
         if !commands.is_empty() {
             // Use one write for all nodes, so that the policy engine runs once.
-            let command = signed(&self.name, Command::transaction(commands));
-            accepted(&self.raft.propose(command).await.map_err(unwritten)?)?;
+            let command = with_origin(&self.name, Command::transaction(commands));
+            check_accepted(&self.raft.propose(command).await.map_err(write_failure)?)?;
         }
-        Ok(AdminAnswer::Text(match forgotten {
+        Ok(AdminResponse::Text(match forgotten {
             0 => "nothing to clean up".into(),
             1 => "cleaned up 1 history".into(),
             n => format!("cleaned up {n} histories"),
@@ -80,23 +80,29 @@ impl Service {
     }
 
     /// Clears a resource's history on a remote node, through the member that holds its connection.
-    async fn forget_through(&self, host: &NodeName, remote: &NodeName, term: Term, rsc: &RscId) {
+    async fn clear_remote_history(
+        &self,
+        host: &NodeName,
+        remote: &NodeName,
+        term: Term,
+        rsc: &RscId,
+    ) {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
         if *host == self.name {
-            self.links.command(remote, command).await;
+            self.links.send_command(remote, command).await;
             return;
         }
-        let Ok(host) = self.member(host.as_str()) else {
+        let Ok(host) = self.resolve_member(host.as_str()) else {
             return;
         };
         let (newest, lives) = (&self.newest, &self.shared.lives);
         let to = (host, Some(remote.clone()));
-        deliver::order(&self.teller, newest, lives, to, term, command);
+        deliver::deliver_command(&self.teller, newest, lives, to, term, command);
     }
 
     /// Clears a resource's history on a member. An offline node has no state to clear.
-    async fn forget(&self, node: NodeId, term: Term, rsc: &RscId) {
+    async fn clear_member_history(&self, node: NodeId, term: Term, rsc: &RscId) {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
         if node == self.me {
@@ -106,7 +112,7 @@ impl Service {
             return;
         }
         let (newest, lives) = (&self.newest, &self.shared.lives);
-        deliver::order(&self.teller, newest, lives, (node, None), term, command);
+        deliver::deliver_command(&self.teller, newest, lives, (node, None), term, command);
     }
 
     fn nodes(&self) -> Vec<(NodeId, NodeName)> {
@@ -139,7 +145,7 @@ fn is_known(cib: &Cib, rsc: &str) -> bool {
     configured.is_some() || left.next().is_some()
 }
 
-fn signed(name: &NodeName, command: Command) -> Command {
+fn with_origin(name: &NodeName, command: Command) -> Command {
     let origin = cib::Origin {
         node: name.to_string(),
         client: "crm_resource".into(),

@@ -21,18 +21,18 @@ const RUNTIME_ATTRIBUTES: [&str; 5] = [
 ];
 
 /// Rewrites a client's write so that it keeps the live status, or rejects it.
-pub(super) fn preserve(cib: &Cib, command: &mut Command) -> Result<(), Failure> {
+pub(super) fn preserve_live_status(cib: &Cib, command: &mut Command) -> Result<(), Failure> {
     let original = match &command.op {
         Op::CommitTransaction(parts) => parts.clone(),
         _ => vec![command.clone()],
     };
     let (mut parts, mut changed) = (Vec::new(), false);
     for part in original {
-        if let Some(rewritten) = rewrite(cib, &part) {
+        if let Some(rewritten) = to_configuration_only(cib, &part) {
             parts.extend(rewritten);
             changed = true;
         } else {
-            check(&part)?;
+            reject_status_write(&part)?;
             parts.push(part);
         }
     }
@@ -45,7 +45,7 @@ pub(super) fn preserve(cib: &Cib, command: &mut Command) -> Result<(), Failure> 
 }
 
 /// Returns the configuration-only equivalent of a command that acts on a whole CIB.
-fn rewrite(cib: &Cib, command: &Command) -> Option<Vec<Command>> {
+fn to_configuration_only(cib: &Cib, command: &Command) -> Option<Vec<Command>> {
     if command.op == Op::Erase {
         let mut raise = modify_root(Element::new("cib").with("admin_epoch", "admin_epoch++"));
         (raise.flags.score, raise.flags.from_zero) = (true, true);
@@ -77,7 +77,7 @@ fn rewrite(cib: &Cib, command: &Command) -> Option<Vec<Command>> {
 }
 
 /// Rejects a command that writes what only the nodes or the coordinator can know.
-fn check(command: &Command) -> Result<(), Failure> {
+fn reject_status_write(command: &Command) -> Result<(), Failure> {
     let Some(input) = effective_input(command) else {
         return Ok(());
     };
@@ -183,7 +183,7 @@ mod tests {
 
     /// Admits the command on a replica that lags behind, and applies it to the live CIB.
     fn write(mut command: Command) -> Result<Cib, CrmExit> {
-        preserve(&Cib::empty(), &mut command).map_err(|(exit, _)| exit)?;
+        preserve_live_status(&Cib::empty(), &mut command).map_err(|(exit, _)| exit)?;
         let applied = cib::apply(&live(), &command);
         applied.answer.map_err(|error| error.exit())?;
         Ok(applied.cib)
@@ -275,7 +275,7 @@ mod tests {
             Command::delete_xpath("//node_state[@id='2']/lrm"),
         ] {
             let mut admitted = command.clone();
-            assert_eq!(preserve(&live(), &mut admitted), Ok(()));
+            assert_eq!(preserve_live_status(&live(), &mut admitted), Ok(()));
             assert_eq!(admitted, command);
         }
     }

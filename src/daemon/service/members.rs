@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Service;
-use crate::addresses::{listed, own};
-use crate::outcome::{Failure, accepted, unwritten};
+use crate::addresses::{format_addresses, member_addresses};
+use crate::outcome::{Failure, check_accepted, write_failure};
 use crate::raft::{ClusterChange, Member, usable};
-use crate::rpc::{PORT, PartAnswer, PartRequest, parse_address};
+use crate::rpc::{PORT, ReportPartRequest, ReportPartResponse, parse_address};
 use crate::terms::{CrmExit, NodeId};
 
 /// Timeout for a report part request, to which a node responds immediately.
-const ANSWER: Duration = Duration::from_secs(10);
+const REPORT_PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
     /// Implements `crm cluster set-address` and returns the message to print.
@@ -21,9 +21,9 @@ impl Service {
         words: &[String],
         force: bool,
     ) -> Result<String, Failure> {
-        let id = self.member(node)?;
+        let id = self.resolve_member(node)?;
         let state = self.raft.local();
-        let before = own(&state, id);
+        let before = member_addresses(&state, id);
         let port = before.first().map_or(PORT, SocketAddr::port);
         let parsed = words.iter().map(|word| parse_address(word, port));
         let wanted = parsed
@@ -34,7 +34,7 @@ impl Service {
         let name = name.unwrap_or_else(|| node.to_owned());
         let asked = match id == self.me {
             true => self.addresses.prepare(&wanted),
-            false => self.ask_for_addresses(id, &wanted).await,
+            false => self.request_listen_addresses(id, &wanted).await,
         };
         let unsure = asked.is_err();
         match asked {
@@ -55,8 +55,8 @@ impl Service {
             id,
             addresses: wanted.clone(),
         };
-        accepted(&self.raft.change(change).await.map_err(unwritten)?)?;
-        let at = listed(&wanted);
+        check_accepted(&self.raft.change(change).await.map_err(write_failure)?)?;
+        let at = format_addresses(&wanted);
         Ok(match unsure {
             true => format!(
                 "{name} is now expected at {at}: add these addresses to its node.toml before \
@@ -66,13 +66,17 @@ impl Service {
         })
     }
 
-    async fn ask_for_addresses(&self, id: NodeId, wanted: &[SocketAddr]) -> Result<(), String> {
+    async fn request_listen_addresses(
+        &self,
+        id: NodeId,
+        wanted: &[SocketAddr],
+    ) -> Result<(), String> {
         let patience = Duration::from_secs(5);
         self.peers.ask(id, wanted.to_vec(), patience).await
     }
 
     /// Implements `crm cluster rotate-certificate`.
-    pub(super) async fn rotate(
+    pub(super) async fn rotate_certificate(
         &self,
         node: Option<&str>,
         all: bool,
@@ -84,7 +88,7 @@ impl Service {
         let state = self.raft.local();
         let wanted: Vec<NodeId> = match (node, all) {
             (_, true) => state.members.keys().copied().collect(),
-            (Some(node), false) => vec![self.member(node)?],
+            (Some(node), false) => vec![self.resolve_member(node)?],
             (None, false) => vec![self.me],
         };
         let (mut lines, mut failed) = (Vec::new(), false);
@@ -107,12 +111,15 @@ impl Service {
     }
 
     /// Returns a chunk of a member's part of the cluster report, or its progress.
-    pub(super) async fn part(&self, request: PartRequest) -> Result<PartAnswer, Failure> {
-        let id = self.member(&request.node)?;
+    pub(super) async fn report_part(
+        &self,
+        request: ReportPartRequest,
+    ) -> Result<ReportPartResponse, Failure> {
+        let id = self.resolve_member(&request.node)?;
         if id == self.me {
-            return Ok(self.parts.answer(request.ask));
+            return Ok(self.parts.handle_request(request.ask));
         }
-        let answer = self.peers.ask(id, request.ask, ANSWER).await;
+        let answer = self.peers.ask(id, request.ask, REPORT_PART_TIMEOUT).await;
         answer.map_err(|why| (CrmExit::DISCONNECTED, why))
     }
 }

@@ -5,30 +5,30 @@ use std::collections::BTreeMap;
 
 use super::Service;
 use crate::clock::Mono;
-use crate::counts::{self, Family};
+use crate::counts::{self, MetricFamily};
 use crate::process::Usage;
-use crate::rpc::Measured;
+use crate::rpc::MetricsResponse;
 use crate::terms::NodeId;
 
 /// When this node last heard from each peer.
-pub(crate) type Heard = BTreeMap<NodeId, Mono>;
+pub(crate) type LastPeerContact = BTreeMap<NodeId, Mono>;
 
 impl Service {
     /// Collects all of the daemon's metrics.
-    pub(super) fn measured(&self) -> Measured {
+    pub(super) fn collect_metrics(&self) -> MetricsResponse {
         let (state, now) = (self.raft.local(), Mono::now());
-        let cib = self.view();
-        let alone = if self.is_alone() { " alone" } else { "" };
+        let cib = self.local_cib();
+        let alone = if self.is_isolated() { " alone" } else { "" };
         let heard = self.shared.heard.lock().expect("lock is not poisoned");
         let heard = heard.iter().filter_map(|(id, at)| {
             let member = state.members.get(id)?;
             Some((member.name.clone(), now.since(*at)))
         });
-        let lease = Family::gauge(
+        let lease = MetricFamily::gauge(
             "systole_lease_seconds",
             "Duration of this node's lease without renewal.",
         );
-        let mut queues = Family::gauge(
+        let mut queues = MetricFamily::gauge(
             "systole_queue_length",
             "Number of events waiting in a queue of this daemon.",
         );
@@ -56,7 +56,7 @@ impl Service {
             ("daemon", Usage::own()),
             ("guard", guard.and_then(|pid| Usage::of(&pid.to_string()))),
         ]));
-        Measured {
+        MetricsResponse {
             cib: format!("{}{alone}", cib.version()),
             admin_group: self.common.config.admin_group.clone(),
             changed_s: state.history.entries().next_back().map(|it| it.time_s),

@@ -6,18 +6,18 @@ use std::time::Duration;
 use super::Service;
 use crate::cib::status::node_state::NodeState;
 use crate::node::devices;
-use crate::outcome::{Failure, unwritten};
+use crate::outcome::{Failure, write_failure};
 use crate::raft::State;
 use crate::terms::{CrmExit, NodeId};
 
 /// How long to wait for a shutdown or a manual fencing confirmation to be recorded.
-const SETTLE: Duration = Duration::from_secs(3);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
     /// Rejects the removal of a node that is neither cleanly shut down nor proven lost.
     pub(super) async fn check_removal(&self, node: &str) -> Result<(), Failure> {
-        self.raft.barrier().await.map_err(unwritten)?;
-        let id = self.member(node)?;
+        self.raft.barrier().await.map_err(write_failure)?;
+        let id = self.resolve_member(node)?;
         // A peer that was superseded in two-node mode still responds, but takes no part.
         let superseded = self.raft.two_node().is_some_and(|it| it.peer == id)
             && !self.raft.voters().iter().any(|set| set.contains(&id))
@@ -29,7 +29,10 @@ impl Service {
         }
         let mut state = self.raft.watch();
         let released = state.wait_for(|state| is_released(state, id));
-        if matches!(tokio::time::timeout(SETTLE, released).await, Ok(Ok(_))) {
+        if matches!(
+            tokio::time::timeout(RELEASE_TIMEOUT, released).await,
+            Ok(Ok(_))
+        ) {
             return Ok(());
         }
         let message = format!(

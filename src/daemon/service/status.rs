@@ -8,7 +8,7 @@ use crate::rpc::ClusterStatus;
 impl Service {
     /// Describes the state of two-node mode, or gives a hint if the cluster has two voters and the
     /// mode is off.
-    fn two_node(&self) -> Option<serde_json::Value> {
+    fn two_node_status(&self) -> Option<serde_json::Value> {
         let state = self.raft.local();
         let votes: Vec<_> = state.members.values().filter(|m| m.role.votes()).collect();
         let hint = "with two voters and no witness, the loss of either stops the cluster: add a third \
@@ -16,7 +16,7 @@ impl Service {
              run `crm cluster two-node on`";
         match self.raft.two_node() {
             Some(now) => {
-                let text = now.text(self.name_of(now.peer).as_str());
+                let text = now.text(self.member_name(now.peer).as_str());
                 Some(serde_json::json!({ "on": true, "now": now, "text": text }))
             }
             None if votes.len() == 2 && votes.iter().all(|m| m.role.runs_resources()) => {
@@ -27,10 +27,10 @@ impl Service {
     }
 
     /// Returns the cluster level, and why it is below the level that this node supports.
-    fn level(&self) -> serde_json::Value {
+    fn level_status(&self) -> serde_json::Value {
         let picture = self.raft.level();
         let behind = picture.behind.iter().map(|(id, level)| {
-            let name = self.name_of(*id);
+            let name = self.member_name(*id);
             match level {
                 Some(level) => format!("{name} supports level {level}"),
                 None => format!("{name} has not reported its level"),
@@ -68,7 +68,7 @@ impl Service {
             .collect();
         status.quorate = view.held;
         status.more = serde_json::json!({
-            "alone": self.is_alone(),
+            "alone": self.is_isolated(),
             "lease": {
                 "held": view.held,
                 "left_ms": view.left_ms,
@@ -85,12 +85,12 @@ impl Service {
             },
             "timing": self.timing,
             "executor": { "running": running },
-            "leaving": self.stopper.waits_for(),
+            "leaving": self.stopper.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.place()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
-            "two_node": self.two_node(),
-            "level": self.level(),
+            "two_node": self.two_node_status(),
+            "level": self.level_status(),
             "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),
             "fencing": { "history": *self.fencer.history() },
             "version": env!("CARGO_PKG_VERSION"),

@@ -16,42 +16,43 @@ use super::Service;
 use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
 use crate::files;
-use crate::outcome::{Failure, failure};
+use crate::outcome::{Failure, rpc_failure};
 use crate::rpc::{
-    Book, Caller, Entry, Error, Grant, Guest, GuestAsk, GuestTold, Hidden, NoteAsk, Notes, Paths,
-    PeerAnswer, PeerCall, PeerRequest, Register, Scope, Sealer, SecretAsk, Site, SiteAuthority,
-    Taken, Ticket, WebSettings, own_site,
+    AccessGrant, AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, Caller, Error,
+    LoginCodeStore, Paths, PeerCall, PeerRequest, PeerResponse, RedeemLoginCode, RedeemResult,
+    Scope, SecretRequest, TokenLedger, TokenRegistry, TokenSigner, WebAuthRequest, WebAuthResponse,
+    WebCa, WebCertificate, WebSettings, own_site,
 };
 use crate::secrets;
 use crate::terms::{CrmExit, NodeId};
 
 /// How long a login waits for an unreachable member.
-const PATIENCE: Duration = Duration::from_secs(2);
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of API tokens per cluster.
-const TOKENS: usize = 500;
+const MAX_TOKENS: usize = 500;
 /// Maximum token lifetime, in seconds.
-const LONGEST_S: i64 = 3_660 * 86_400;
+const MAX_TOKEN_LIFETIME_S: i64 = 3_660 * 86_400;
 /// The file with the web server's certificate and key.
-const SITE: &str = "web.pem";
+const SERVER_CERTIFICATE_FILE: &str = "web.pem";
 
 /// A member's web authentication state.
-pub(crate) struct Guests {
+pub(crate) struct WebAuthState {
     paths: Paths,
     secrets: PathBuf,
-    pub(super) book: Book,
-    pub(super) notes: Notes,
+    pub(super) book: TokenRegistry,
+    pub(super) notes: LoginCodeStore,
     /// Serializes changes to the stored state.
     turn: Mutex<()>,
 }
 
-impl Guests {
+impl WebAuthState {
     /// Creates the state for the node with these directories.
     pub(crate) fn new(paths: Paths, secrets: PathBuf) -> Self {
         Self {
-            book: Book::new(&secrets),
+            book: TokenRegistry::new(&secrets),
             paths,
             secrets,
-            notes: Notes::default(),
+            notes: LoginCodeStore::default(),
             turn: Mutex::new(()),
         }
     }
@@ -59,31 +60,37 @@ impl Guests {
 
 impl Service {
     /// Handles a web authentication request from a client or the web server.
-    pub(super) async fn guests(
+    pub(super) async fn handle_web_auth(
         &self,
         caller: Caller,
-        grant: Grant,
-        ask: GuestAsk,
-    ) -> Result<GuestTold, Failure> {
+        grant: AccessGrant,
+        ask: WebAuthRequest,
+    ) -> Result<WebAuthResponse, Failure> {
         match ask {
-            GuestAsk::Note => self.note(&caller).await,
-            GuestAsk::Token {
+            WebAuthRequest::Note => self.issue_login_code(&caller).await,
+            WebAuthRequest::Token {
                 name,
                 scope,
                 valid_s,
-            } => self.token(&caller, name, scope, valid_s).await,
-            GuestAsk::List => Ok(GuestTold::Tokens(self.tokens(&caller, grant).await)),
-            GuestAsk::Revoke(name) => self.revoke(&caller, grant, &name).await,
-            GuestAsk::Authority => {
-                let authority = SiteAuthority::from_pem(&self.site_key().await?);
-                let authority = authority.map_err(failure)?;
-                Ok(GuestTold::Text(authority.certificate_pem()))
+            } => self.create_token(&caller, name, scope, valid_s).await,
+            WebAuthRequest::List => Ok(WebAuthResponse::Tokens(
+                self.list_tokens(&caller, grant).await,
+            )),
+            WebAuthRequest::Revoke(name) => self.revoke_token(&caller, grant, &name).await,
+            WebAuthRequest::Authority => {
+                let authority = WebCa::from_pem(&self.web_ca_key().await?);
+                let authority = authority.map_err(rpc_failure)?;
+                Ok(WebAuthResponse::Text(authority.certificate_pem()))
             }
-            GuestAsk::Enter(Hidden(code)) => self.enter(&code).await,
-            GuestAsk::Whose { ticket, active } => self.whose(ticket, active).await,
-            GuestAsk::Leave(ticket) => self.leave(ticket).await,
-            GuestAsk::Site if caller.is_trusted() => Ok(GuestTold::Site(self.site().await?)),
-            GuestAsk::Site => Err((
+            WebAuthRequest::Enter(BearerSecret(code)) => self.redeem_login_code(&code).await,
+            WebAuthRequest::Whose { ticket, active } => {
+                self.authenticate_token(ticket, active).await
+            }
+            WebAuthRequest::Leave(ticket) => self.log_out(ticket).await,
+            WebAuthRequest::Site if caller.is_trusted() => {
+                Ok(WebAuthResponse::Site(self.server_certificate().await?))
+            }
+            WebAuthRequest::Site => Err((
                 CrmExit::INSUFFICIENT_PRIV,
                 format!(
                     "permission denied: the web server's key is available only to root and \
@@ -94,7 +101,7 @@ impl Service {
         }
     }
 
-    async fn note(&self, caller: &Caller) -> Result<GuestTold, Failure> {
+    async fn issue_login_code(&self, caller: &Caller) -> Result<WebAuthResponse, Failure> {
         let settings = self.web_settings()?;
         if !settings.is_open() {
             let file = self.guests.paths.settings();
@@ -109,25 +116,32 @@ impl Service {
                 ),
             ));
         }
-        let fingerprint = self.site().await?.fingerprint().map_err(failure)?;
+        let fingerprint = self
+            .server_certificate()
+            .await?
+            .fingerprint()
+            .map_err(rpc_failure)?;
         let own = self.raft.local().members.get(&self.me).cloned();
         let own = own.and_then(|it| it.addresses.first().map(|at| at.ip()));
-        let url = settings.url(own).map_err(failure)?;
-        let code = self.guests.notes.make(&self.plain(caller), Mono::now());
-        Ok(GuestTold::Note {
+        let url = settings.url(own).map_err(rpc_failure)?;
+        let code = self
+            .guests
+            .notes
+            .make(&self.with_relevant_groups(caller), Mono::now());
+        Ok(WebAuthResponse::Note {
             link: format!("{url}/login?code={code}"),
             code,
             fingerprint,
         })
     }
 
-    async fn token(
+    async fn create_token(
         &self,
         caller: &Caller,
         name: String,
         scope: Scope,
         valid_s: i64,
-    ) -> Result<GuestTold, Failure> {
+    ) -> Result<WebAuthResponse, Failure> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if name.is_empty() || name.len() > 64 || !name.chars().all(is_plain) {
             let why = format!(
@@ -135,13 +149,13 @@ impl Service {
             );
             return Err((CrmExit::USAGE, why));
         }
-        if !(1..=LONGEST_S).contains(&valid_s) {
+        if !(1..=MAX_TOKEN_LIFETIME_S).contains(&valid_s) {
             let why = "a token must be valid for at least one second and at most ten years, for example \
                  --valid 90d";
             return Err((CrmExit::USAGE, why.to_owned()));
         }
-        let sealer = Sealer::new(&self.site_key().await?);
-        let tokens = self.reading(|book| book.tokens(wall_s())).await?;
+        let sealer = TokenSigner::new(&self.web_ca_key().await?);
+        let tokens = self.with_token_store(|book| book.tokens(wall_s())).await?;
         if tokens.iter().any(|it| it.name == name) {
             let why = format!(
                 "token `{name}` already exists: choose another name, or revoke it with `systole \
@@ -149,18 +163,24 @@ impl Service {
             );
             return Err((CrmExit::EXISTS, why));
         }
-        if tokens.len() >= TOKENS {
+        if tokens.len() >= MAX_TOKENS {
             let why = format!(
-                "the limit of {TOKENS} tokens is reached: `systole token --web --list` shows \
+                "the limit of {MAX_TOKENS} tokens is reached: `systole token --web --list` shows \
                  them, `--revoke NAME` revokes one"
             );
             return Err((CrmExit::ERROR, why));
         }
         let now_ms = wall_ms();
-        let ticket = Ticket::program(&self.plain(caller), &name, scope, now_ms, valid_s);
+        let ticket = AccessTokenClaims::program(
+            &self.with_relevant_groups(caller),
+            &name,
+            scope,
+            now_ms,
+            valid_s,
+        );
         let text = sealer.seal(&ticket);
         let text = text.map_err(|why| (CrmExit::ERROR, why))?;
-        let entry = Entry {
+        let entry = ApiTokenInfo {
             name,
             scope,
             user: caller.user.clone(),
@@ -168,25 +188,26 @@ impl Service {
             until_s: ticket.until_s,
         };
         // Offline members learn of the token later, and accept it in the meantime.
-        self.write_down(|register| register.add(entry)).await?;
-        Ok(GuestTold::Text(text.0))
+        self.update_token_register(|register| register.add(entry))
+            .await?;
+        Ok(WebAuthResponse::Text(text.0))
     }
 
     /// Lists the caller's tokens. Administrators see all tokens.
-    async fn tokens(&self, caller: &Caller, grant: Grant) -> Vec<Entry> {
-        let tokens = self.reading(|book| book.tokens(wall_s())).await;
+    async fn list_tokens(&self, caller: &Caller, grant: AccessGrant) -> Vec<ApiTokenInfo> {
+        let tokens = self.with_token_store(|book| book.tokens(wall_s())).await;
         let mut tokens = tokens.unwrap_or_default();
-        tokens.retain(|it| grant == Grant::All || it.user == caller.user);
+        tokens.retain(|it| grant == AccessGrant::All || it.user == caller.user);
         tokens
     }
 
-    async fn revoke(
+    async fn revoke_token(
         &self,
         caller: &Caller,
-        grant: Grant,
+        grant: AccessGrant,
         name: &str,
-    ) -> Result<GuestTold, Failure> {
-        let mut tokens = self.tokens(caller, grant).await;
+    ) -> Result<WebAuthResponse, Failure> {
+        let mut tokens = self.list_tokens(caller, grant).await;
         tokens.retain(|it| it.name == name);
         let latest = tokens
             .iter()
@@ -199,15 +220,15 @@ impl Service {
             (CrmExit::NO_SUCH, why)
         })?;
         let told = self
-            .write_down(|register| register.end(name.to_owned(), made_ms, until_s))
+            .update_token_register(|register| register.end(name.to_owned(), made_ms, until_s))
             .await?;
         let mut late = Vec::new();
         for (id, answer) in told {
             let heard = answer
                 .await
-                .is_ok_and(|told| told.is_ok_and(|answer| answer.read::<SecretAsk>().is_ok()));
+                .is_ok_and(|told| told.is_ok_and(|answer| answer.read::<SecretRequest>().is_ok()));
             if !heard {
-                late.push(self.name_of(id).to_string());
+                late.push(self.member_name(id).to_string());
             }
         }
         let mut said = format!("revoked token `{name}`");
@@ -217,65 +238,72 @@ impl Service {
                 late.join(", ")
             ));
         }
-        Ok(GuestTold::Text(said))
+        Ok(WebAuthResponse::Text(said))
     }
 
     /// Redeems a login code on the member that issued it. Members of an earlier release issue none.
-    async fn enter(&self, code: &str) -> Result<GuestTold, Failure> {
+    async fn redeem_login_code(&self, code: &str) -> Result<WebAuthResponse, Failure> {
         let denied = |why: &str| (CrmExit::INSUFFICIENT_PRIV, why.to_owned());
-        let digest = Notes::digest(code);
+        let digest = LoginCodeStore::digest(code);
         let digest = digest.ok_or_else(|| {
             denied(
                 "a login code has four groups of four letters or digits, like K7QP-2M9X-4DTW-8HRC",
             )
         })?;
         let mut taken = self.guests.notes.take(&digest, Mono::now());
-        if taken == Taken::Unknown {
+        if taken == RedeemResult::Unknown {
             let mut asked: FuturesUnordered<_> = self
-                .others()
+                .other_secret_holders()
                 .into_iter()
                 .map(|id| {
                     let (peers, digest) = (self.peers.clone(), digest.clone());
-                    let call = PeerRequest::from(PeerCall::Note(NoteAsk { digest }));
+                    let call = PeerRequest::from(PeerCall::Note(RedeemLoginCode { digest }));
                     async move {
-                        let answer = tokio::time::timeout(PATIENCE, peers.call(id, &call)).await;
-                        answer.ok()?.ok()?.read::<NoteAsk>().ok()
+                        let answer =
+                            tokio::time::timeout(MEMBER_TIMEOUT, peers.call(id, &call)).await;
+                        answer.ok()?.ok()?.read::<RedeemLoginCode>().ok()
                     }
                 })
                 .collect();
-            while taken == Taken::Unknown
+            while taken == RedeemResult::Unknown
                 && let Some(answer) = asked.next().await
             {
-                taken = answer.unwrap_or(Taken::Unknown);
+                taken = answer.unwrap_or(RedeemResult::Unknown);
             }
         }
         let caller = match taken {
-            Taken::By(caller) => caller,
-            Taken::Used => {
+            RedeemResult::By(caller) => caller,
+            RedeemResult::Used => {
                 return Err(denied(
                     "this code was used already: create a new one with `systole token --web`",
                 ));
             }
-            Taken::Unknown => {
+            RedeemResult::Unknown => {
                 return Err(denied(
                     "unknown login code: it is mistyped, or it expired after five minutes; create \
                      a new one with `systole token --web`",
                 ));
             }
         };
-        let ticket = Ticket::session(&caller, wall_ms());
-        let sealed = Sealer::new(&self.site_key().await?).seal(&ticket);
+        let ticket = AccessTokenClaims::session(&caller, wall_ms());
+        let sealed = TokenSigner::new(&self.web_ca_key().await?).seal(&ticket);
         let sealed = sealed.map_err(|why| (CrmExit::ERROR, why))?;
         tracing::info!("user {} logged in to the web UI", caller.user);
-        Ok(GuestTold::Guest(self.guest(&ticket, Some(sealed))))
+        Ok(WebAuthResponse::Guest(
+            self.web_client(&ticket, Some(sealed)),
+        ))
     }
 
-    async fn whose(&self, Hidden(shown): Hidden, active: bool) -> Result<GuestTold, Failure> {
+    async fn authenticate_token(
+        &self,
+        BearerSecret(shown): BearerSecret,
+        active: bool,
+    ) -> Result<WebAuthResponse, Failure> {
         let now_s = wall_s();
-        let found = self.reading(move |book| {
+        let found = self.with_token_store(move |book| {
             let ticket = book.check(&shown, now_s)?;
             let next = ticket.renewed(now_s).filter(|_| active);
-            let sealer = book.authority().map(|kept| Sealer::new(&kept));
+            let sealer = book.authority().map(|kept| TokenSigner::new(&kept));
             let sealed = next
                 .zip(sealer)
                 .and_then(|(next, sealer)| sealer.seal(&next).ok());
@@ -283,12 +311,12 @@ impl Service {
         });
         let found = found.await?;
         let (ticket, sealed) = found.map_err(|why| (CrmExit::INSUFFICIENT_PRIV, why))?;
-        Ok(GuestTold::Guest(self.guest(&ticket, sealed)))
+        Ok(WebAuthResponse::Guest(self.web_client(&ticket, sealed)))
     }
 
-    async fn leave(&self, Hidden(shown): Hidden) -> Result<GuestTold, Failure> {
+    async fn log_out(&self, BearerSecret(shown): BearerSecret) -> Result<WebAuthResponse, Failure> {
         let found = self
-            .reading(move |book| book.check(&shown, wall_s()))
+            .with_token_store(move |book| book.check(&shown, wall_s()))
             .await?;
         // An invalid session needs no logout.
         if let Ok(ticket) = found
@@ -296,14 +324,18 @@ impl Service {
         {
             let (label, made_ms, until_s) = (ticket.label(), ticket.made_ms, ticket.latest_s());
             // Do not wait for offline members.
-            self.write_down(|register| register.end(label, made_ms, until_s))
+            self.update_token_register(|register| register.end(label, made_ms, until_s))
                 .await?;
         }
-        Ok(GuestTold::Text(String::new()))
+        Ok(WebAuthResponse::Text(String::new()))
     }
 
-    fn guest(&self, ticket: &Ticket, sealed: Option<Hidden>) -> Guest {
-        Guest {
+    fn web_client(
+        &self,
+        ticket: &AccessTokenClaims,
+        sealed: Option<BearerSecret>,
+    ) -> AuthenticatedClient {
+        AuthenticatedClient {
             caller: ticket.caller(&self.common.config.admin_group),
             scope: ticket.scope,
             ticket: sealed,
@@ -312,7 +344,7 @@ impl Service {
 
     /// Returns the caller with only the groups that matter to the cluster. In large organisations
     /// users belong to hundreds.
-    fn plain(&self, caller: &Caller) -> Caller {
+    fn with_relevant_groups(&self, caller: &Caller) -> Caller {
         let mut plain = caller.clone();
         let cib = self.raft.local().cib.clone();
         let admin_group = &self.common.config.admin_group;
@@ -323,11 +355,11 @@ impl Service {
     }
 
     fn web_settings(&self) -> Result<WebSettings, Failure> {
-        WebSettings::load(&self.guests.paths).map_err(failure)
+        WebSettings::load(&self.guests.paths).map_err(rpc_failure)
     }
 
     /// Returns the other members that store secrets.
-    fn others(&self) -> Vec<NodeId> {
+    fn other_secret_holders(&self) -> Vec<NodeId> {
         let members = self.raft.local().members.clone();
         let others = members
             .values()
@@ -335,9 +367,9 @@ impl Service {
         others.map(|it| it.id).collect()
     }
 
-    async fn reading<T: Send + 'static>(
+    async fn with_token_store<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&Book) -> T + Send + 'static,
+        read: impl FnOnce(&TokenRegistry) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let book = self.guests.book.clone();
         let done = tokio::task::spawn_blocking(move || read(&book)).await;
@@ -345,42 +377,43 @@ impl Service {
     }
 
     /// Updates this member's token register and sends it to all others.
-    async fn write_down(
+    async fn update_token_register(
         &self,
-        change: impl FnOnce(&mut Register),
-    ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerAnswer, String>>)>, Failure> {
+        change: impl FnOnce(&mut TokenLedger),
+    ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerResponse, String>>)>, Failure> {
         let _turn = self.guests.turn.lock().await;
         let me = self.me.0;
-        let mut register = self.reading(move |book| book.register(me)).await?;
+        let mut register = self.with_token_store(move |book| book.register(me)).await?;
         register.forget(wall_s());
         change(&mut register);
-        let secret = SecretAsk::Keep(Book::new_register(me, &register));
-        self.keep_everywhere(secrets::dated(secret, &self.guests.secrets))
+        let secret = SecretRequest::Keep(TokenRegistry::new_register(me, &register));
+        self.replicate_secret(secrets::stamp_as_newest(secret, &self.guests.secrets))
             .await
     }
 
     /// Stores a secret locally, then sends it to the other members. Awaiting their results is
     /// optional.
-    async fn keep_everywhere(
+    async fn replicate_secret(
         &self,
-        ask: SecretAsk,
-    ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerAnswer, String>>)>, Failure> {
-        let kept = secrets::answer(self.guests.secrets.clone(), ask.clone()).await;
-        kept.read::<SecretAsk>()
+        ask: SecretRequest,
+    ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerResponse, String>>)>, Failure> {
+        let kept = secrets::handle_request(self.guests.secrets.clone(), ask.clone()).await;
+        kept.read::<SecretRequest>()
             .map_err(|why| (CrmExit::CANNOT_CREATE, why))?;
         let tell = |id| {
             let (peers, ask) = (self.peers.clone(), ask.clone());
-            let told = tokio::spawn(async move { secrets::ask_member(&peers, id, ask).await });
+            let told =
+                tokio::spawn(async move { secrets::request_from_member(&peers, id, ask).await });
             (id, told)
         };
-        Ok(self.others().into_iter().map(tell).collect())
+        Ok(self.other_secret_holders().into_iter().map(tell).collect())
     }
 
     /// Returns the key and certificate of the web CA. It is created on first use, since clusters
     /// from earlier releases have none.
-    async fn site_key(&self) -> Result<String, Failure> {
+    async fn web_ca_key(&self) -> Result<String, Failure> {
         let _turn = self.guests.turn.lock().await;
-        if let Some(kept) = self.reading(Book::authority).await? {
+        if let Some(kept) = self.with_token_store(TokenRegistry::authority).await? {
             return Ok(kept);
         }
         let state = self.raft.local();
@@ -395,23 +428,23 @@ impl Service {
             );
             return Err((CrmExit::UNIMPLEMENTED, why));
         }
-        let others = self.others();
-        let names = Book::names(state.next_id.0);
-        secrets::look(&self.peers, &others, &self.guests.secrets, names.clone()).await;
-        if let Some(kept) = self.reading(Book::authority).await? {
+        let others = self.other_secret_holders();
+        let names = TokenRegistry::names(state.next_id.0);
+        secrets::fetch_from_peers(&self.peers, &others, &self.guests.secrets, names.clone()).await;
+        if let Some(kept) = self.with_token_store(TokenRegistry::authority).await? {
             return Ok(kept);
         }
-        let pem = SiteAuthority::create(&state.name).map_err(failure)?;
-        let secret = Book::new_authority(pem.to_pem(), wall_ms());
-        for (_, told) in self.keep_everywhere(SecretAsk::Keep(secret)).await? {
+        let pem = WebCa::create(&state.name).map_err(rpc_failure)?;
+        let secret = TokenRegistry::new_authority(pem.to_pem(), wall_ms());
+        for (_, told) in self.replicate_secret(SecretRequest::Keep(secret)).await? {
             // Offline members fetch it when they rejoin.
             drop(told.await);
         }
         // Another node may have created a CA concurrently. Sync first, so that no client sees a CA
         // that is about to be replaced.
-        secrets::look(&self.peers, &others, &self.guests.secrets, names).await;
+        secrets::fetch_from_peers(&self.peers, &others, &self.guests.secrets, names).await;
         tracing::info!("created the CA for the web UI");
-        let kept = self.reading(Book::authority).await?;
+        let kept = self.with_token_store(TokenRegistry::authority).await?;
         kept.ok_or_else(|| {
             let why = "the web CA was created but cannot be read back: check the `@web` files among the \
                  node's secrets";
@@ -421,23 +454,23 @@ impl Service {
 
     /// Returns the web server's certificate: the configured one, or a generated one that is renewed
     /// as it ages or when the node's names change.
-    async fn site(&self) -> Result<Site, Failure> {
+    async fn server_certificate(&self) -> Result<WebCertificate, Failure> {
         let settings = self.web_settings()?;
-        if let Some(site) = own_site(&settings).map_err(failure)? {
+        if let Some(site) = own_site(&settings).map_err(rpc_failure)? {
             return Ok(site);
         }
-        let kept = self.site_key().await?;
-        let names = self.site_names(&settings)?;
-        let file = self.guests.paths.data.join(SITE);
+        let kept = self.web_ca_key().await?;
+        let names = self.certificate_names(&settings)?;
+        let file = self.guests.paths.data.join(SERVER_CERTIFICATE_FILE);
         let made = tokio::task::spawn_blocking(move || {
-            let authority = SiteAuthority::from_pem(&kept)?;
+            let authority = WebCa::from_pem(&kept)?;
             let now_s = wall_s();
             let text = std::fs::read_to_string(&file).unwrap_or_default();
             let at = text.find("-----BEGIN CERTIFICATE").unwrap_or(text.len());
             let (key, chain) = text.split_at(at);
-            let site = Site {
+            let site = WebCertificate {
                 chain: chain.to_owned(),
-                key: Hidden(key.to_owned()),
+                key: BearerSecret(key.to_owned()),
             };
             if site.is_good(&authority, &names, now_s) {
                 return Ok(site);
@@ -453,16 +486,16 @@ impl Service {
             Ok::<_, Error>(site)
         });
         let made = made.await.map_err(|e| (CrmExit::ERROR, e.to_string()))?;
-        made.map_err(failure)
+        made.map_err(rpc_failure)
     }
 
     /// Returns the host names and addresses that the certificate must cover.
-    fn site_names(&self, settings: &WebSettings) -> Result<BTreeSet<String>, Failure> {
+    fn certificate_names(&self, settings: &WebSettings) -> Result<BTreeSet<String>, Failure> {
         let state = self.raft.local();
         let member = state.members.get(&self.me);
         let addresses = member.into_iter().flat_map(|it| &it.addresses);
         let mut names: BTreeSet<String> = addresses.map(|at| at.ip().to_string()).collect();
-        let listens = settings.address().map_err(failure)?.map(|at| at.ip());
+        let listens = settings.address().map_err(rpc_failure)?.map(|at| at.ip());
         names.extend(
             listens
                 .filter(|ip| !ip.is_unspecified())
@@ -497,11 +530,11 @@ fn is_in_acls(cib: &Cib, group: &str) -> bool {
 
 /// Whether a request targets web authentication data, which clients must not change as ordinary
 /// secrets.
-pub(super) fn is_reserved(request: &SecretAsk) -> bool {
+pub(super) fn is_reserved(request: &SecretRequest) -> bool {
     let rsc = match request {
-        SecretAsk::Keep(secret) => &secret.rsc,
-        SecretAsk::Forget { rsc, .. } => rsc,
-        SecretAsk::Newer(_) => return false,
+        SecretRequest::Keep(secret) => &secret.rsc,
+        SecretRequest::Forget { rsc, .. } => rsc,
+        SecretRequest::Newer(_) => return false,
     };
     rsc == crate::rpc::OWNER
 }

@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::faults::Device;
-use super::node::TIMING;
-use super::scenario::{EXTERNAL, SLOWEST_STOP_MS, UNMANAGED};
-use super::terms::Terms;
-use super::world::{Word, World};
+use super::faults::FenceDeviceBehavior;
+use super::node::LEASE_TIMING;
+use super::scenario::{EXTERNAL_SERVICE, SLOWEST_STOP_MS, UNMANAGED_RESOURCE};
+use super::terms::TermHistory;
+use super::world::{DaemonEvent, World};
 use crate::cib::Cib;
 use crate::executor::{self, Invocation, RunId};
 use crate::fencer;
@@ -18,7 +18,7 @@ use crate::terms::NodeId;
 use crate::terms::{ExecStatus, OcfExit};
 
 /// The outcome of an agent call.
-enum Fate {
+enum AgentOutcome {
     Works,
     /// The agent returns an error. A failed start may still have started something.
     Fails,
@@ -27,7 +27,7 @@ enum Fate {
 
 /// The result of a log entry on the first node that applied it.
 #[derive(Debug)]
-pub(super) struct Done {
+pub(super) struct AppliedResult {
     pub(super) id: (u64, u64),
     pub(super) before: Cib,
     pub(super) after: Cib,
@@ -47,11 +47,11 @@ pub(super) struct Checks {
     /// Term and CIB by log index, from the first node that applied the entry.
     applied: BTreeMap<usize, (u64, Cib)>,
     /// The result of each applied entry, by index.
-    pub(super) done: BTreeMap<usize, Done>,
+    pub(super) done: BTreeMap<usize, AppliedResult>,
     /// Acknowledged writes, and whether they succeeded.
     pub(super) acknowledged: BTreeMap<(u64, u64), bool>,
     /// The notifications and commands of each term.
-    pub(super) terms: Terms,
+    pub(super) terms: TermHistory,
     /// Whether any agent failed, and whether any was slow.
     agents_failed: bool,
     agents_slow: bool,
@@ -65,11 +65,11 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    pub(super) fn violated(&mut self, what: String) {
+    pub(super) fn record_violation(&mut self, what: String) {
         self.wrong.get_or_insert(what);
     }
 
-    pub(super) fn nodes_of(&self, rsc: &str) -> Vec<usize> {
+    pub(super) fn active_nodes(&self, rsc: &str) -> Vec<usize> {
         let places = (rsc.to_owned(), 0)..=(rsc.to_owned(), usize::MAX);
         self.active.range(places).map(|((_, n), _)| *n).collect()
     }
@@ -77,7 +77,7 @@ impl Checks {
 
 impl World {
     /// Starts an agent call. From now on it may have taken effect.
-    pub(super) fn agent_begins(&mut self, n: usize, run: RunId, call: &Invocation) {
+    pub(super) fn begin_agent_call(&mut self, n: usize, run: RunId, call: &Invocation) {
         let (rsc, task) = (call.rsc.to_string(), call.task.to_string());
         self.trace(format_args!("{} {task} {rsc}", n + 1));
         self.counters.agents += 1;
@@ -86,15 +86,15 @@ impl World {
             .insert(run, (call.rsc.clone(), task.clone()));
         match task.as_str() {
             "start" => {
-                self.may_begin(n, &rsc, &task);
-                self.check_order(n, &rsc, &task);
-                self.in_order(n, &rsc);
+                self.check_may_begin(n, &rsc, &task);
+                self.check_command_is_current(n, &rsc, &task);
+                self.check_group_order(n, &rsc);
                 self.checks.active.insert((rsc.clone(), n), false);
                 self.checks.started.insert((n, rsc.clone()), self.now);
             }
             "promote" => {
-                self.may_begin(n, &rsc, &task);
-                self.check_order(n, &rsc, &task);
+                self.check_may_begin(n, &rsc, &task);
+                self.check_command_is_current(n, &rsc, &task);
                 self.checks.active.insert((rsc.clone(), n), true);
             }
             _ => {}
@@ -102,30 +102,36 @@ impl World {
         self.check_active(&rsc);
         let slow = self.faults.slow_agents && !matches!(task.as_str(), "stop" | "demote");
         self.checks.agents_slow |= slow;
-        let mut after = 5 + self.below(if slow { 3_000 } else { 50 });
+        let mut after = 5 + self.random_below(if slow { 3_000 } else { 50 });
         if matches!(task.as_str(), "stop" | "demote") {
-            self.check_needless(n, &format!("{task} {rsc}"));
+            self.check_needless_disruption(n, &format!("{task} {rsc}"));
             let delay = self.stop_delay(n, &rsc);
             self.checks.agents_slow |= delay > 0;
             after += delay;
         }
-        match self.fate(&task) {
-            Fate::Works => self.tell(n, after, Word::AgentEnds(run, true)),
-            Fate::Fails => self.tell(n, after, Word::AgentEnds(run, false)),
-            Fate::Hangs => self.tell(n, call.timeout_ms, Word::AgentTimesOut(run)),
+        match self.choose_agent_outcome(&task) {
+            AgentOutcome::Works => {
+                self.schedule_daemon_event(n, after, DaemonEvent::AgentEnds(run, true))
+            }
+            AgentOutcome::Fails => {
+                self.schedule_daemon_event(n, after, DaemonEvent::AgentEnds(run, false))
+            }
+            AgentOutcome::Hangs => {
+                self.schedule_daemon_event(n, call.timeout_ms, DaemonEvent::AgentTimesOut(run))
+            }
         }
     }
 
     /// Chooses the outcome of an agent call. Stops never fail without fencing, since nothing could
     /// recover from that.
-    fn fate(&mut self, task: &str) -> Fate {
+    fn choose_agent_outcome(&mut self, task: &str) -> AgentOutcome {
         if !self.faults.failing_agents || task == "stop" && !self.scenario.fencing {
-            return Fate::Works;
+            return AgentOutcome::Works;
         }
-        let fate = match self.below(40) {
-            0 => Fate::Hangs,
-            1..=6 => Fate::Fails,
-            _ => return Fate::Works,
+        let fate = match self.random_below(40) {
+            0 => AgentOutcome::Hangs,
+            1..=6 => AgentOutcome::Fails,
+            _ => return AgentOutcome::Works,
         };
         self.checks.agents_failed = true;
         fate
@@ -133,11 +139,11 @@ impl World {
 
     /// S9: a group member starts only after its predecessors. After an agent failure, a predecessor
     /// may have died without its monitor noticing yet.
-    fn in_order(&mut self, n: usize, rsc: &str) {
+    fn check_group_order(&mut self, n: usize, rsc: &str) {
         let alone = rsc == "vip" && !self.checks.active.contains_key(&("web".to_owned(), n));
         if alone && !self.checks.agents_failed {
             let now = self.now;
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S9: vip is started on h{} at {now}, and web does not run there",
                 n + 1
             ));
@@ -146,7 +152,7 @@ impl World {
 
     /// S10: a command is executed once per incarnation of its node, and each execution has a unique
     /// call ID.
-    pub(super) fn reported(&mut self, n: usize, report: &executor::Report) {
+    pub(super) fn check_report(&mut self, n: usize, report: &executor::Report) {
         let executor::Report::Result(done) = report else {
             return;
         };
@@ -161,7 +167,7 @@ impl World {
             .executions
             .insert((n, done.call_id), what.clone());
         if let Some(before) = before.filter(|before| *before != what) {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S10: h{} reports {what} as number {}, which was {before}",
                 n + 1,
                 done.call_id
@@ -172,7 +178,7 @@ impl World {
             .carried_out
             .insert((n, life, what.clone()), done.call_id);
         if let Some(before) = before.filter(|before| *before != done.call_id) {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S10: h{} has carried out {what} twice, as {before} and {}",
                 n + 1,
                 done.call_id
@@ -181,16 +187,16 @@ impl World {
     }
 
     /// S3, S7 and S8, at the moment a start or promotion begins.
-    fn may_begin(&mut self, n: usize, rsc: &str, task: &str) {
+    fn check_may_begin(&mut self, n: usize, rsc: &str, task: &str) {
         let now = self.now;
         if let Some((of, until)) = self.checks.owed.get(rsc).copied()
             && of != n
             && task == "start"
             && now < until
-            && self.scenario.is_single(rsc)
-            && (rsc != super::scenario::ADDRESS || self.scenario.fencing)
+            && self.scenario.is_singleton(rsc)
+            && (rsc != super::scenario::INDEPENDENT_ADDRESS || self.scenario.fencing)
         {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S3: {rsc} is started on h{} at {now}, but h{} lost power with it and its loss is not proven",
                 n + 1,
                 of + 1
@@ -202,7 +208,7 @@ impl World {
         let term = self.nodes[n].raft.term;
         if term < self.checks.terms.newest_start {
             let newest = self.checks.terms.newest_start;
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} in term {term}, after a node did so in term {newest}",
                 n + 1
             ));
@@ -212,15 +218,15 @@ impl World {
         // first.
         let alone = self.nodes[n].raft.voters() == [NodeId(n as u32 + 1)];
         let last_ok = if alone { now } else { self.nodes[n].last_ok };
-        if now > self.lease_end(last_ok) + SLACK_MS {
-            self.checks.violated(format!(
+        if now > self.lease_expiry(last_ok) + SLACK_MS {
+            self.checks.record_violation(format!(
                 "S8: h{} begins {task} {rsc} at {now}, but is without a majority since {last_ok}",
                 n + 1
             ));
         }
     }
 
-    pub(super) fn agent_ends(&mut self, n: usize, run: RunId, ok: bool) {
+    pub(super) fn finish_agent_call(&mut self, n: usize, run: RunId, ok: bool) {
         let Some((rsc, task)) = self.nodes[n].runs.remove(&run) else {
             return;
         };
@@ -234,7 +240,7 @@ impl World {
             }
             _ if !ok => 1,
             "start" => {
-                self.started(&rsc);
+                self.record_recovered(&rsc);
                 0
             }
             "stop" => {
@@ -257,50 +263,50 @@ impl World {
         let mut outcome = executor::Outcome::done(rc);
         outcome.status = ExecStatus::Done;
         outcome.rc = OcfExit(rc);
-        self.executor(n, executor::Event::Ended(run, outcome));
+        self.step_executor(n, executor::Event::Ended(run, outcome));
     }
 
     /// Starts measuring how long the resources of a node that is about to be lost take to recover
     /// elsewhere.
-    pub(super) fn wait_for_recovery(&mut self, n: usize) {
-        let runs = self.checks.nodes_of_node(n).into_iter();
-        let single = runs.filter(|rsc| self.scenario.is_single(rsc)).collect();
+    pub(super) fn start_recovery_timer(&mut self, n: usize) {
+        let runs = self.checks.active_resources(n).into_iter();
+        let single = runs.filter(|rsc| self.scenario.is_singleton(rsc)).collect();
         self.checks.recovering = (self.now, single);
     }
 
-    fn started(&mut self, rsc: &str) {
+    fn record_recovered(&mut self, rsc: &str) {
         let (since, open) = &mut self.checks.recovering;
         if open.remove(rsc) && open.is_empty() {
             let took = self.now - *since;
             self.counters.recovery_ms = Some(took);
-            if self.scenario.more > 0 && took > LARGE_RECOVERED_MS {
+            if self.scenario.more > 0 && took > LARGE_RECOVERY_LIMIT_MS {
                 let what = format!("L3: what a lost node ran runs elsewhere only after {took} ms");
-                self.checks.violated(what);
+                self.checks.record_violation(what);
             }
         }
     }
 
     /// Kills a hung agent, which has had no effect.
-    pub(super) fn agent_times_out(&mut self, n: usize, run: RunId) {
+    pub(super) fn time_out_agent_call(&mut self, n: usize, run: RunId) {
         if self.nodes[n].runs.remove(&run).is_some() {
             let outcome = executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, "hung");
-            self.executor(n, executor::Event::Ended(run, outcome));
+            self.step_executor(n, executor::Event::Ended(run, outcome));
         }
     }
 
     /// Records that a resource was stopped by force.
-    pub(super) fn truth_stopped(&mut self, n: usize, rsc: &str) {
+    pub(super) fn record_forced_stop(&mut self, n: usize, rsc: &str) {
         self.checks.active.remove(&(rsc.to_owned(), n));
     }
 
-    pub(super) fn truth_power_lost(&mut self, n: usize) {
+    pub(super) fn record_power_loss(&mut self, n: usize) {
         let node = &self.nodes[n];
         let until = if self.scenario.fencing {
             u64::MAX
         } else {
-            node.world(node.brain.lease_until())
+            node.simulation_time(node.brain.lease_until())
         };
-        let ran: Vec<_> = self.checks.nodes_of_node(n);
+        let ran: Vec<_> = self.checks.active_resources(n);
         for rsc in ran {
             self.checks.active.remove(&(rsc.clone(), n));
             self.checks.owed.insert(rsc, (n, until));
@@ -309,16 +315,16 @@ impl World {
 
     /// A restarted daemon is probed again, so the resources that its node ran before are known to
     /// be lost.
-    pub(super) fn truth_daemon_started(&mut self, n: usize) {
+    pub(super) fn record_daemon_start(&mut self, n: usize) {
         self.checks.owed.retain(|_, (of, _)| *of != n);
     }
 
     /// S1 and S2.
     fn check_active(&mut self, rsc: &str) {
-        let nodes = self.checks.nodes_of(rsc);
-        if self.scenario.is_single(rsc) && nodes.len() > 1 {
+        let nodes = self.checks.active_nodes(rsc);
+        if self.scenario.is_singleton(rsc) && nodes.len() > 1 {
             let on: Vec<_> = nodes.iter().map(|n| format!("h{}", n + 1)).collect();
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S1: {rsc} is active on {} at {}",
                 on.join(" and "),
                 self.now
@@ -328,7 +334,7 @@ impl World {
             .filter(|n| self.checks.active.get(&(rsc.to_owned(), **n)) == Some(&true))
             .count();
         if promoted > 1 {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S2: {rsc} is promoted {promoted} times at {}",
                 self.now
             ));
@@ -336,28 +342,28 @@ impl World {
     }
 
     /// S12: an isolated node runs resources for no longer than its lease plus its stop deadline.
-    pub(super) fn check_time(&mut self) {
+    pub(super) fn check_stop_deadlines(&mut self) {
         for n in 0..self.nodes.len() {
-            self.meet(n);
+            self.update_majority_contact(n);
             // The group has two members, and with a fence device nothing is killed before its timeouts.
             let stop_ms = match (self.has_takeover(), self.scenario.fencing) {
-                (false, _) => TIMING.stop_deadline_ms,
+                (false, _) => LEASE_TIMING.stop_deadline_ms,
                 (true, false) => 4_200,
                 (true, true) => 40_200,
             };
-            let due = self.lease_end(self.nodes[n].last_ok) + stop_ms + SLACK_MS;
+            let due = self.lease_expiry(self.nodes[n].last_ok) + stop_ms + SLACK_MS;
             let is_overdue = |rsc: &String| match rsc.as_str() {
-                UNMANAGED => false,
-                EXTERNAL => self.now > due + SLOWEST_STOP_MS,
+                UNMANAGED_RESOURCE => false,
+                EXTERNAL_SERVICE => self.now > due + SLOWEST_STOP_MS,
                 _ => true,
             };
             // In two-node mode, neither node stops resources until it is known which one is dead.
             if self.now > due
                 && !self.scenario.freeze
                 && !self.scenario.two_node
-                && let Some(rsc) = self.checks.nodes_of_node(n).into_iter().find(is_overdue)
+                && let Some(rsc) = self.checks.active_resources(n).into_iter().find(is_overdue)
             {
-                self.checks.violated(format!(
+                self.checks.record_violation(format!(
                     "S12: h{} still runs {rsc} at {}, but is without a majority since {}",
                     n + 1,
                     self.now,
@@ -369,7 +375,7 @@ impl World {
 
     /// Updates when a node last had a majority. The voters need not be reachable simultaneously: a
     /// lease is as old as the oldest grant that it needs.
-    fn meet(&mut self, n: usize) {
+    fn update_majority_contact(&mut self, n: usize) {
         let node = &self.nodes[n];
         if !node.up || !node.powered || node.paused_until > self.now {
             return;
@@ -378,7 +384,7 @@ impl World {
         let voters: Vec<usize> = voters.collect();
         let mut met = std::mem::take(&mut self.nodes[n].met);
         met.resize(self.nodes.len(), 0);
-        for &m in voters.iter().filter(|m| **m == n || self.reaches(n, **m)) {
+        for &m in voters.iter().filter(|m| **m == n || self.can_reach(n, **m)) {
             met[m] = self.now;
         }
         let mut newest_first: Vec<u64> = voters.iter().map(|m| met[*m]).collect();
@@ -390,7 +396,12 @@ impl World {
     }
 
     /// Runs a fence agent. Its effect on the node and its reported result are independent.
-    pub(super) fn fence_agent(&mut self, n: usize, run: fencer::RunId, call: &fencer::AgentRun) {
+    pub(super) fn run_fence_agent(
+        &mut self,
+        n: usize,
+        run: fencer::RunId,
+        call: &fencer::AgentRun,
+    ) {
         let target = call
             .input
             .iter()
@@ -401,31 +412,36 @@ impl World {
         let device = if kills {
             self.faults.device
         } else {
-            Device::Works
+            FenceDeviceBehavior::Works
         };
         if let (true, Some(victim)) = (kills, victim) {
-            self.check_shot(n, victim);
-            self.check_needless(victim, "fencing");
+            self.check_fencing_attempt(n, victim);
+            self.check_needless_disruption(victim, "fencing");
         }
         let is_off = call.action == "status" && victim.is_some_and(|it| !self.nodes[it].powered);
         if let Some(victim) = victim
             && kills
-            && matches!(device, Device::Works | Device::DoneUnknown)
+            && matches!(
+                device,
+                FenceDeviceBehavior::Works | FenceDeviceBehavior::DoneUnknown
+            )
         {
             self.counters.fenced += 1;
             self.power_off(victim, "fenced");
         }
         let (result, after) = match device {
-            Device::Works => (Ok(if is_off { 2 } else { 0 }), 50 + self.below(300)),
-            Device::Fails => (Ok(1), 50 + self.below(300)),
-            Device::DoneUnknown | Device::NotDoneUnknown => (
+            FenceDeviceBehavior::Works => {
+                (Ok(if is_off { 2 } else { 0 }), 50 + self.random_below(300))
+            }
+            FenceDeviceBehavior::Fails => (Ok(1), 50 + self.random_below(300)),
+            FenceDeviceBehavior::DoneUnknown | FenceDeviceBehavior::NotDoneUnknown => (
                 Err(fencer::Failure::TimedOut(
                     "the device did not answer in time".into(),
                 )),
                 call.timeout_ms.min(3_000),
             ),
         };
-        if device == Device::Works
+        if device == FenceDeviceBehavior::Works
             && let Some(victim) = victim
             && kills
         {
@@ -437,7 +453,7 @@ impl World {
             result,
             output: String::new(),
         };
-        self.tell(n, after, Word::Fencer(event));
+        self.schedule_daemon_event(n, after, DaemonEvent::Fencer(event));
     }
 
     /// S6: all nodes have the same CIB at the same log index.
@@ -456,15 +472,15 @@ impl World {
                 first.1.version(),
                 first.0
             );
-            self.checks.violated(what);
+            self.checks.record_violation(what);
         }
-        if at.is_multiple_of(FORGET_EVERY) {
-            self.forget_applied();
+        if at.is_multiple_of(PRUNE_EVERY) {
+            self.prune_applied();
         }
     }
 
     /// Discards records of entries that no node will apply again.
-    fn forget_applied(&mut self) {
+    fn prune_applied(&mut self) {
         let begins = |node: &super::node::Node| node.snapshot.as_ref().map_or(0, |s| s.applied);
         let least = self.nodes.iter().map(begins).min().unwrap_or(0);
         self.checks.applied = self.checks.applied.split_off(&least);
@@ -472,7 +488,7 @@ impl World {
     }
 
     /// Records the acknowledgement of a write.
-    pub(super) fn acknowledged(&mut self, id: (u64, u64), ok: bool) {
+    pub(super) fn record_acknowledgement(&mut self, id: (u64, u64), ok: bool) {
         self.counters.writes += 1;
         self.checks.acknowledged.insert(id, ok);
     }
@@ -483,13 +499,14 @@ impl World {
         let wrong = graph::check(graph, cib.configuration());
         if let Some(wrong) = wrong.iter().find(|w| !w.rule.only_blocks()) {
             self.checks
-                .violated(format!("S9: a graph breaks a rule: {wrong}"));
+                .record_violation(format!("S9: a graph breaks a rule: {wrong}"));
         }
-        if self.counters.plans.is_multiple_of(AFRESH_EVERY)
+        if self.counters.plans.is_multiple_of(UNCACHED_RUN_EVERY)
             && policy::schedule(cib.root(), input).graph != *graph
         {
-            self.checks
-                .violated("S11: the policy decides differently when it keeps something".into());
+            self.checks.record_violation(
+                "S11: the policy decides differently when it keeps something".into(),
+            );
         }
     }
 
@@ -497,20 +514,20 @@ impl World {
     /// daemon, or for a resource started just as the node was isolated, which may be missing from
     /// its local CIB. In two-node mode a node keeps running until it knows which one is dead, and
     /// may learn too late that it has to stop.
-    pub(super) fn guard_acts(&mut self, n: usize, stops: &[String]) {
+    pub(super) fn check_guard_action(&mut self, n: usize, stops: &[String]) {
         let node = &self.nodes[n];
-        let long = |since: u64| self.now >= since + WELL_MS;
+        let long = |since: u64| self.now >= since + HEALTHY_AFTER_MS;
         let well = node.up && node.well_since.is_some_and(long);
         let known = |rsc: &&String| {
             let started = self.checks.started.get(&(n, (*rsc).clone()));
             started.is_some_and(|since| long(*since))
         };
         let left = stops.iter().find(known);
-        let in_time = self.now >= node.alone_since + TIMING.stop_deadline_ms * 4 / 5;
+        let in_time = self.now >= node.alone_since + LEASE_TIMING.stop_deadline_ms * 4 / 5;
         let too_late = self.scenario.two_node && !in_time;
         let excused = self.checks.agents_failed || self.checks.agents_slow || too_late;
         if let (true, false, Some(rsc)) = (well, excused, left) {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S12: the guard of h{} has to stop {rsc} at {}, and its daemon is well",
                 n + 1,
                 self.now
@@ -520,7 +537,7 @@ impl World {
 }
 
 impl Checks {
-    fn nodes_of_node(&self, n: usize) -> Vec<String> {
+    fn active_resources(&self, n: usize) -> Vec<String> {
         self.active
             .keys()
             .filter(|(_, m)| *m == n)
@@ -530,13 +547,13 @@ impl Checks {
 }
 
 /// Maximum time to recover a lost node's resources in a large, otherwise healthy cluster.
-const LARGE_RECOVERED_MS: u64 = 2_000;
+const LARGE_RECOVERY_LIMIT_MS: u64 = 2_000;
 /// Number of log entries after which old records are discarded.
-const FORGET_EVERY: usize = 512;
+const PRUNE_EVERY: usize = 512;
 /// Every this many scheduler runs, one is repeated without the cache.
-const AFRESH_EVERY: u64 = 32;
+const UNCACHED_RUN_EVERY: u64 = 32;
 /// A daemon counts as healthy this long after a pause or start. By then it has its first lease or
 /// has timed out, and the previous daemon's lease has expired.
-const WELL_MS: u64 = 2_000;
+const HEALTHY_AFTER_MS: u64 = 2_000;
 /// Allowance for latency, clock drift, the guard's silence timeout and the duration of its stops.
 const SLACK_MS: u64 = 1_000;

@@ -3,7 +3,9 @@
 //! succeeds.
 
 use super::node::Waiter;
-use super::requests::{count, is_taken_back, moved, standby, take_back};
+use super::requests::{
+    are_changes_reverted, increment_counter, move_resource, revert_changes, set_standby,
+};
 use super::scenario::Takeover;
 use super::world::World;
 use crate::cib::Command;
@@ -12,44 +14,52 @@ impl World {
     /// Runs one client action through a random node that is up.
     pub(super) fn on_client(&mut self) {
         let over = !self.faults.is_busy(self.now);
-        let after = if over { 1_000 } else { 100 + self.below(700) };
-        let n = self.below(self.nodes.len() as u64) as usize;
-        let what = self.below(8);
+        let after = if over {
+            1_000
+        } else {
+            100 + self.random_below(700)
+        };
+        let n = self.random_below(self.nodes.len() as u64) as usize;
+        let what = self.random_below(8);
         let node = &self.nodes[n];
         let here = node.up && node.paused_until <= self.now && !node.brain.is_alone();
-        self.client_again(after);
+        self.schedule_client_action(after);
         // A node that has just started may not have seen the changes to revert yet, so the check is
         // repeated later.
-        let done = over && (self.operator_is_done(n) || self.writes_are_open());
+        let done = over && (self.operator_changes_reverted(n) || self.has_pending_writes());
         if done || !here {
             return;
         }
         let command = match what {
-            _ if over => take_back(),
-            0 => self.standby(),
-            1 => self.moved(),
+            _ if over => revert_changes(),
+            0 => self.standby_command(),
+            1 => self.move_command(),
             2 | 3 if self.scenario.takeover == Takeover::Mixed => {
-                self.status_write(n).unwrap_or_else(count)
+                self.status_write(n).unwrap_or_else(increment_counter)
             }
-            _ => count(),
+            _ => increment_counter(),
         };
         self.client_write(n, command);
     }
 
-    fn standby(&mut self) -> Command {
-        let n = self.below(u64::from(self.scenario.hosts())) as usize;
-        let value = if self.below(2) == 0 { "on" } else { "off" };
-        standby(n, value)
+    fn standby_command(&mut self) -> Command {
+        let n = self.random_below(u64::from(self.scenario.host_count())) as usize;
+        let value = if self.random_below(2) == 0 {
+            "on"
+        } else {
+            "off"
+        };
+        set_standby(n, value)
     }
 
-    fn moved(&mut self) -> Command {
-        let rsc = ["alpha", "beta", "grp"][self.below(3) as usize];
-        let n = self.below(u64::from(self.scenario.hosts())) as usize;
-        moved(rsc, n)
+    fn move_command(&mut self) -> Command {
+        let rsc = ["alpha", "beta", "grp"][self.random_below(3) as usize];
+        let n = self.random_below(u64::from(self.scenario.host_count())) as usize;
+        move_resource(rsc, n)
     }
 
     /// Whether a client is waiting for a response.
-    fn writes_are_open(&self) -> bool {
+    fn has_pending_writes(&self) -> bool {
         let mut up = self.nodes.iter().filter(|node| node.up);
         up.any(|node| {
             node.open
@@ -59,7 +69,7 @@ impl World {
     }
 
     /// Whether all operator changes have been reverted, as seen by this node.
-    pub(super) fn operator_is_done(&self, n: usize) -> bool {
-        is_taken_back(&self.nodes[n].state)
+    pub(super) fn operator_changes_reverted(&self, n: usize) -> bool {
+        are_changes_reverted(&self.nodes[n].state)
     }
 }

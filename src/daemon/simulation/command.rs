@@ -11,7 +11,7 @@ use crate::seeded::{Bug, seed};
 
 /// Options of `systole lab sim`.
 #[derive(Debug, Args)]
-pub struct Sim {
+pub struct SimArgs {
     /// Number of seeds to run
     #[arg(long, default_value_t = 100)]
     seeds: u64,
@@ -44,7 +44,7 @@ pub struct Sim {
 }
 
 /// Runs the seeds. Exits with 1 if an invariant was violated.
-pub fn lab(sim: &Sim) -> ExitCode {
+pub fn lab(sim: &SimArgs) -> ExitCode {
     let scenario = match &sim.scenario {
         None => None,
         Some(name) => match Scenario::named(name) {
@@ -76,7 +76,7 @@ pub fn lab(sim: &Sim) -> ExitCode {
         },
     };
     if sim.hunt {
-        return hunt_all(sim, bug);
+        return find_seeded_bugs(sim, bug);
     }
     let minutes = sim.minutes.unwrap_or(if bug.is_some() { 0 } else { 30 });
     let scenario = scenario.or_else(|| Scenario::for_bug(bug?));
@@ -116,7 +116,7 @@ pub fn lab(sim: &Sim) -> ExitCode {
 }
 
 /// Prints the first seed that detects each bug (or the given one), and the violation.
-fn hunt_all(sim: &Sim, only: Option<Bug>) -> ExitCode {
+fn find_seeded_bugs(sim: &SimArgs, only: Option<Bug>) -> ExitCode {
     let mut out = std::io::stdout().lock();
     let (mut all, mut found) = (0, 0);
     for bug in Bug::ALL

@@ -2,35 +2,38 @@
 
 use std::collections::BTreeSet;
 
-use super::requests::{COUNTER, counts};
+use super::requests::{COUNTER_PROPERTY, is_counter_increment};
 use super::world::World;
-use crate::coordinator::Authority;
+use crate::coordinator::CommandAuthority;
 use crate::policy;
 use crate::raft::two_node::Phase;
 
 impl World {
     /// Returns all nodes except a permanently lost one.
-    pub(super) fn living(&self) -> impl Iterator<Item = &super::node::Node> {
+    pub(super) fn surviving_nodes(&self) -> impl Iterator<Item = &super::node::Node> {
         let living = self
             .nodes
             .iter()
             .enumerate()
-            .filter(|(n, _)| !self.is_gone(*n));
+            .filter(|(n, _)| !self.is_permanently_lost(*n));
         living.map(|(_, node)| node)
     }
 
     /// Returns why the cluster has not settled, or `None` if it has.
-    pub(super) fn unsettled(&self) -> Option<String> {
+    pub(super) fn unsettled_reason(&self) -> Option<String> {
         let leaders: Vec<_> = (0..self.nodes.len())
             .filter(|n| {
                 self.nodes[*n].up
-                    && matches!(self.nodes[*n].brain.authority(), Authority::Leader(_))
+                    && matches!(
+                        self.nodes[*n].brain.authority(),
+                        CommandAuthority::Leader(_)
+                    )
             })
             .collect();
         let [leader] = leaders[..] else {
             return Some(format!("L1: {} nodes coordinate", leaders.len()));
         };
-        for node in self.living() {
+        for node in self.surviving_nodes() {
             if !node.up || node.brain.held() != Some(true) {
                 return Some(format!("L1: {} holds no lease", node.name));
             }
@@ -43,7 +46,7 @@ impl World {
                 return Some(format!("L1: {} is {phase:?}, not {wanted:?}", node.name));
             }
         }
-        if !self.operator_is_done(leader) {
+        if !self.operator_changes_reverted(leader) {
             return Some("L4: what the operator takes back is not taken back".into());
         }
         if self.nodes[leader].coordinator.picture().busy {
@@ -53,8 +56,8 @@ impl World {
                 self.nodes[leader].name
             ));
         }
-        for rsc in self.scenario.singles() {
-            let on = self.checks.nodes_of(&rsc).len();
+        for rsc in self.scenario.singletons() {
+            let on = self.checks.active_nodes(&rsc).len();
             if on != 1 {
                 return Some(format!("L2: {rsc} is active {on} times"));
             }
@@ -67,8 +70,11 @@ impl World {
                 .filter(|((r, _), _)| r == "db")
                 .collect();
             let promoted = on.iter().filter(|(_, p)| **p).count();
-            let hosts = self.scenario.hosts();
-            let hosts = self.living().filter(|node| node.id.0 <= hosts).count();
+            let hosts = self.scenario.host_count();
+            let hosts = self
+                .surviving_nodes()
+                .filter(|node| node.id.0 <= hosts)
+                .count();
             if on.len() != hosts || promoted != 1 {
                 return Some(format!(
                     "L2: db is active {} times, promoted {promoted} times",
@@ -80,16 +86,16 @@ impl World {
     }
 
     /// Checks S5, S6 and L2 once the cluster has settled.
-    pub(super) fn check_end(&mut self) -> Option<String> {
-        let any = self.living().next()?;
-        let longest = self.living().map(|n| n.applied).max()?;
-        if let Some(node) = self.living().find(|n| n.applied != longest) {
+    pub(super) fn check_final_state(&mut self) -> Option<String> {
+        let any = self.surviving_nodes().next()?;
+        let longest = self.surviving_nodes().map(|n| n.applied).max()?;
+        if let Some(node) = self.surviving_nodes().find(|n| n.applied != longest) {
             return Some(format!(
                 "L2: {} has not applied what others have",
                 node.name
             ));
         }
-        for node in self.living() {
+        for node in self.surviving_nodes() {
             if let Some((id, _)) = node.open.iter().next() {
                 return Some(format!("L4: {} waits for the answer to {id:?}", node.name));
             }
@@ -100,7 +106,7 @@ impl World {
                 ));
             }
         }
-        for node in self.living() {
+        for node in self.surviving_nodes() {
             let log = node.raft.log.iter().filter_map(|e| e.write.as_ref());
             let seen: BTreeSet<_> = log.map(|write| (write.client, write.seq)).collect();
             if let Some(lost) = self
@@ -121,11 +127,13 @@ impl World {
         let log = any.raft.log.iter();
         let counted: BTreeSet<_> = log
             .filter_map(|entry| entry.write.as_ref())
-            .filter(|write| counts(&write.command))
+            .filter(|write| is_counter_increment(&write.command))
             .map(|write| (write.client, write.seq))
             .collect();
         let root = any.state.root();
-        let value = root.descendants().find(|e| e.id() == Some(COUNTER));
+        let value = root
+            .descendants()
+            .find(|e| e.id() == Some(COUNTER_PROPERTY));
         let value = value.and_then(|pair| pair.get("value")).unwrap_or("0");
         if value != counted.len().to_string() {
             return Some(format!(
@@ -134,7 +142,7 @@ impl World {
             ));
         }
         let digest = any.state.digest();
-        if let Some(node) = self.living().find(|n| n.state.digest() != digest) {
+        if let Some(node) = self.surviving_nodes().find(|n| n.state.digest() != digest) {
             return Some(format!("S6: {} has another document in the end", node.name));
         }
         let input = policy::Input {

@@ -2,10 +2,10 @@
 //! node state machine; the simulated world replaces the daemon's tokio loop. Retried requests are
 //! in `writes`.
 
-use super::node::{Waiter, index};
-use super::world::{Ends, Net, Word, World};
+use super::node::{Waiter, node_index};
+use super::world::{DaemonEvent, DaemonExit, NetMessage, World};
 use crate::cib::{self, Command};
-use crate::coordinator::{self, Peer};
+use crate::coordinator::{self, PeerLiveness};
 use crate::executor;
 use crate::fencer;
 use crate::guard;
@@ -18,9 +18,9 @@ use crate::terms::{ExecStatus, OcfExit, Verb};
 
 impl World {
     /// Steps the node state machine with one event and performs its effects.
-    pub(super) fn brain(&mut self, n: usize, event: Event) {
+    pub(super) fn step_node(&mut self, n: usize, event: Event) {
         let node = &self.nodes[n];
-        let mono = node.mono(self.now);
+        let mono = node.local_time(self.now);
         let two_node = node.two_node.as_ref();
         let now = node::Now {
             mono,
@@ -37,7 +37,7 @@ impl World {
         let mut effects = Vec::new();
         self.nodes[n].brain.step(&now, event, &mut effects);
         for effect in effects {
-            self.look_at_effect(n, &effect);
+            self.observe_effect(n, &effect);
             self.perform(n, effect);
         }
     }
@@ -45,13 +45,15 @@ impl World {
     fn perform(&mut self, n: usize, effect: node::Effect) {
         use node::Effect;
         match effect {
-            Effect::Coordinator(event) => self.coordinator(n, event),
-            Effect::Executor(event) => self.executor(n, event),
-            Effect::Fencer(event) => self.fencer(n, event),
-            Effect::Presence(event) => self.presence(n, event),
+            Effect::Coordinator(event) => self.step_coordinator(n, event),
+            Effect::Executor(event) => self.step_executor(n, event),
+            Effect::Fencer(event) => self.step_fencer(n, event),
+            Effect::Presence(event) => self.step_presence(n, event),
             Effect::Guard(lease) => {
-                let mono = self.nodes[n].mono(self.now);
-                let _ = self.nodes[n].watch.hear(mono, guard::Word::Lease(lease));
+                let mono = self.nodes[n].local_time(self.now);
+                let _ = self.nodes[n]
+                    .watch
+                    .handle_message(mono, guard::GuardMessage::Lease(lease));
             }
             Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
             Effect::TakeOrders(taken) => self.nodes[n].takes_orders = taken,
@@ -59,22 +61,24 @@ impl World {
             Effect::Life(id, None) => drop(self.nodes[n].lives.remove(&id)),
             Effect::Order {
                 to, term, command, ..
-            } => self.order(n, to, term, command),
-            Effect::NotDone { key, why, alone } => self.will_not_be_done(n, key, why, alone),
+            } => self.send_command(n, to, term, command),
+            Effect::NotDone { key, why, alone } => self.schedule_not_run_notice(n, key, why, alone),
             Effect::Write(id, term, command) => {
                 self.write(n, command, term, Waiter::Coordinator(id));
             }
-            Effect::Record(life, reports) => self.record(n, life, reports),
-            Effect::Abandon => self.abandon(n),
+            Effect::Record(life, reports) => self.queue_reports(n, life, reports),
+            Effect::Abandon => self.discard_pending_reports(n),
             Effect::CatchUp(term) => {
-                let after = 1 + self.below(4);
-                self.tell(n, after, Word::Brain(Event::CaughtUp(term)));
+                let after = 1 + self.random_below(4);
+                self.schedule_daemon_event(n, after, DaemonEvent::Brain(Event::CaughtUp(term)));
             }
             Effect::PeerFenced(number, result, human) => {
-                self.peer_fenced(n, number, result, human);
+                self.on_peer_fenced(n, number, result, human);
             }
             Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
-            Effect::MayLeave => self.tell(n, 0, Word::Ends(Ends::Left)),
+            Effect::MayLeave => {
+                self.schedule_daemon_event(n, 0, DaemonEvent::Ends(DaemonExit::Left))
+            }
             // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
             // alerts or tools. A leader that cannot hand over fences itself; two-node mode keeps
             // its own timeout here.
@@ -92,38 +96,43 @@ impl World {
     }
 
     /// Passes an input of the node state machine to the invariant checks.
-    pub(super) fn look_at(&mut self, n: usize, event: &Event) {
+    pub(super) fn observe_event(&mut self, n: usize, event: &Event) {
         match event {
             Event::Reports(reports) => {
                 for report in reports {
-                    self.reported(n, report);
+                    self.check_report(n, report);
                 }
             }
             Event::Fenced(request, outcome)
                 if outcome.result.is_ok()
                     && request.action.kills()
-                    && two_node::ended(request, outcome).is_none() =>
+                    && two_node::raft_fencing_result(request, outcome).is_none() =>
             {
-                self.told_dead(n, &request.target);
+                self.record_death_notice(n, &request.target);
             }
             _ => {}
         }
     }
 
     /// Passes an effect of the node state machine to the invariant checks.
-    fn look_at_effect(&mut self, n: usize, effect: &node::Effect) {
+    fn observe_effect(&mut self, n: usize, effect: &node::Effect) {
         use node::Effect;
         match effect {
             Effect::Coordinator(coordinator::Event::Authority(authority, _)) => {
                 self.trace(format_args!("{} {authority:?}", n + 1));
-                self.forgets_deaths(n);
+                self.clear_death_notices(n);
             }
-            Effect::Coordinator(coordinator::Event::Peer(id, Peer::Alive { incarnation })) => {
-                self.heard_life(n, index(*id), *incarnation);
+            Effect::Coordinator(coordinator::Event::Peer(
+                id,
+                PeerLiveness::Alive { incarnation },
+            )) => {
+                self.record_incarnation(n, node_index(*id), *incarnation);
             }
             Effect::Executor(executor::Event::Alone) => self.nodes[n].alone_since = self.now,
-            Effect::Executor(executor::Event::Command(command)) => self.ordered(n, n, command),
-            Effect::Order { to, command, .. } => self.ordered(n, index(*to), command),
+            Effect::Executor(executor::Event::Command(command)) => {
+                self.record_command(n, n, command)
+            }
+            Effect::Order { to, command, .. } => self.record_command(n, node_index(*to), command),
             Effect::Fencer(fencer::Event::Command(command)) => {
                 let fencer::Command::Fence(request) = &**command else {
                     return;
@@ -131,21 +140,21 @@ impl World {
                 let (target, action) = (&request.target, &request.action);
                 self.trace(format_args!("{} fence {target} {action}", n + 1));
                 if let Some(term) = request.term.filter(|_| action.kills()) {
-                    self.fencing_ordered(term, target);
+                    self.record_fencing_request(term, target);
                 }
             }
             _ => {}
         }
     }
 
-    pub(super) fn coordinator(&mut self, n: usize, event: coordinator::Event) {
-        let (mono, wall) = (self.nodes[n].mono(self.now), self.wall_s());
+    pub(super) fn step_coordinator(&mut self, n: usize, event: coordinator::Event) {
+        let (mono, wall) = (self.nodes[n].local_time(self.now), self.wall_s());
         let mut effects = Vec::new();
-        let begun = self.work_of_leader(n);
+        let begun = self.start_leader_cpu_timer(n);
         self.nodes[n]
             .coordinator
             .step(mono, wall, event, &mut effects);
-        self.work_ends(begun, |work| &mut work.coordinator_us);
+        self.stop_cpu_timer(begun, |work| &mut work.coordinator_us);
         self.nodes[n].wakes.coordinator = self.nodes[n].coordinator.wake_at(mono);
         for effect in effects {
             if let coordinator::Effect::Plan { plan, cib, .. } = effect {
@@ -153,10 +162,10 @@ impl World {
                     causes: false,
                     ..policy::Input::at(wall)
                 };
-                let begun = self.work_of_leader(n);
+                let begun = self.start_leader_cpu_timer(n);
                 let kept = &mut self.nodes[n].kept;
                 let outcome = policy::schedule_again(cib.root(), &input, kept);
-                self.work_ends(begun, |work| &mut work.policy_us);
+                self.stop_cpu_timer(begun, |work| &mut work.policy_us);
                 self.counters.plans += 1;
                 self.check_graph(&cib, &input, &outcome.graph);
                 let planned = coordinator::Event::Planned {
@@ -164,8 +173,8 @@ impl World {
                     graph: Box::new(outcome.graph),
                 };
                 // Scheduling takes longer in a large cluster.
-                let after = 2 + self.below(8) + u64::from(self.scenario.more / 10);
-                self.tell(n, after, Word::Coordinator(planned));
+                let after = 2 + self.random_below(8) + u64::from(self.scenario.more / 10);
+                self.schedule_daemon_event(n, after, DaemonEvent::Coordinator(planned));
                 continue;
             }
             // Record the decision now, with the current knowledge. Events that arrive before it is
@@ -173,55 +182,59 @@ impl World {
             if let coordinator::Effect::Fence { target, action, .. } = &effect
                 && action.kills()
             {
-                self.fencing_decided(n, target);
+                self.record_fencing_decision(n, target);
             }
-            self.tell(n, 0, Word::Brain(Event::Coordinator(effect)));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Coordinator(effect)));
         }
     }
 
-    pub(super) fn presence(&mut self, n: usize, event: presence::Event) {
-        let mono = self.nodes[n].mono(self.now);
+    pub(super) fn step_presence(&mut self, n: usize, event: presence::Event) {
+        let mono = self.nodes[n].local_time(self.now);
         let mut effects = Vec::new();
-        let begun = self.work_of_leader(n);
+        let begun = self.start_leader_cpu_timer(n);
         self.nodes[n].presence.step(mono, event, &mut effects);
-        self.work_ends(begun, |work| &mut work.presence_us);
+        self.stop_cpu_timer(begun, |work| &mut work.presence_us);
         self.nodes[n].wakes.presence = self.nodes[n].presence.wake_at(mono);
         if self.has_takeover() {
             let view = self.nodes[n].presence.view(mono);
             if view.held {
-                let renewed = guard::Word::Renewed(view.until.0, view.heard.0);
-                let _ = self.nodes[n].watch.hear(mono, renewed);
+                let renewed = guard::GuardMessage::Renewed(view.until.0, view.heard.0);
+                let _ = self.nodes[n].watch.handle_message(mono, renewed);
             }
         }
         for effect in effects {
             match effect {
                 presence::Effect::Ask(to, renewal) => {
-                    self.send(n, index(to), Net::Renewal(renewal));
+                    self.send(n, node_index(to), NetMessage::Renewal(renewal));
                 }
-                presence::Effect::Answer(to, grant) => self.send(n, index(to), Net::Grant(grant)),
+                presence::Effect::Answer(to, grant) => {
+                    self.send(n, node_index(to), NetMessage::Grant(grant))
+                }
                 presence::Effect::Question(to, question) => {
-                    self.send(n, index(to), Net::Question(question));
+                    self.send(n, node_index(to), NetMessage::Question(question));
                 }
                 presence::Effect::Reply(to, answer) => {
-                    self.send(n, index(to), Net::Promise(answer));
+                    self.send(n, node_index(to), NetMessage::Promise(answer));
                 }
                 presence::Effect::Note(note) => {
                     // If the daemon exits before the confirmation, the write may or may not have
                     // reached the disk.
-                    if self.below(2) == 0 {
+                    if self.random_below(2) == 0 {
                         self.nodes[n].note = Some(note);
                     }
                     let written = self.fsync_ms();
-                    self.tell(n, written, Word::Noted(note));
+                    self.schedule_daemon_event(n, written, DaemonEvent::Noted(note));
                 }
                 // The failure detector has its own thread, so its effect arrives after the current
                 // step.
-                effect => self.tell(n, 0, Word::Brain(Event::Presence(effect))),
+                effect => {
+                    self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Presence(effect)))
+                }
             }
         }
     }
 
-    pub(super) fn signed(&self, n: usize, command: Command, client: &str) -> Command {
+    pub(super) fn with_origin(&self, n: usize, command: Command, client: &str) -> Command {
         let origin = cib::Origin {
             node: self.nodes[n].name.to_string(),
             client: client.into(),
@@ -230,18 +243,18 @@ impl World {
         command.from(origin).at(self.wall_s())
     }
 
-    pub(super) fn executor(&mut self, n: usize, event: executor::Event) {
+    pub(super) fn step_executor(&mut self, n: usize, event: executor::Event) {
         let now = executor::Now {
-            mono: self.nodes[n].mono(self.now),
+            mono: self.nodes[n].local_time(self.now),
             wall_s: self.wall_s(),
         };
-        let asked = self.asked(n, &event);
+        let asked = self.requested_operation(n, &event);
         let mut effects = Vec::new();
         self.nodes[n].executor.step(now, event, &mut effects);
         if let Some(asked) = asked
             && !(effects.iter()).any(|e| matches!(e, executor::Effect::Refused(..)))
         {
-            self.taken(asked);
+            self.record_command_accepted(asked);
         }
         self.nodes[n].calls = self.nodes[n].executor.last_call();
         let mut reports = Vec::new();
@@ -249,59 +262,73 @@ impl World {
             use executor::Effect;
             match effect {
                 Effect::Report(report) => reports.push(*report),
-                Effect::Run(run, call) => self.agent_begins(n, run, &call),
-                Effect::Device(run, task) => {
-                    self.tell(n, 0, Word::Fencer(devices::call(run, &task)))
-                }
+                Effect::Run(run, call) => self.begin_agent_call(n, run, &call),
+                Effect::Device(run, task) => self.schedule_daemon_event(
+                    n,
+                    0,
+                    DaemonEvent::Fencer(devices::device_call_event(run, &task)),
+                ),
                 // The simulated cluster has no remote nodes.
                 Effect::Link(run, _) => {
                     let outcome = executor::Outcome::done(OcfExit::NOT_RUNNING.0);
-                    self.tell(n, 1, Word::Executor(executor::Event::Ended(run, outcome)));
+                    self.schedule_daemon_event(
+                        n,
+                        1,
+                        DaemonEvent::Executor(executor::Event::Ended(run, outcome)),
+                    );
                 }
                 Effect::Kill(run) => {
                     if self.nodes[n].runs.remove(&run).is_some() {
                         let mut outcome =
                             executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, "killed");
                         outcome.killed = true;
-                        self.tell(n, 1, Word::Executor(executor::Event::Ended(run, outcome)));
+                        self.schedule_daemon_event(
+                            n,
+                            1,
+                            DaemonEvent::Executor(executor::Event::Ended(run, outcome)),
+                        );
                     }
                 }
                 Effect::ReadMetadata(agent) => {
                     let metadata = executor::Metadata::default();
                     let event =
                         executor::Event::Metadata(agent, Some(std::sync::Arc::new(metadata)));
-                    self.tell(n, 1, Word::Executor(event));
+                    self.schedule_daemon_event(n, 1, DaemonEvent::Executor(event));
                 }
                 Effect::Refused(op, why) => {
                     self.trace(format_args!("{} refused {op} {why}", n + 1))
                 }
-                Effect::KillGroup(rsc) => self.kill_group(n, rsc.as_str()),
+                Effect::KillGroup(rsc) => self.kill_cgroup(n, rsc.as_str()),
                 Effect::MayRun(stop) => {
-                    let mono = self.nodes[n].mono(self.now);
+                    let mono = self.nodes[n].local_time(self.now);
                     if !seeded(Bug::GuardNotTold) {
-                        let role =
-                            guard::Word::Promoted(stop.rsc.clone(), stop.task == Verb::Demote);
-                        let _ = self.nodes[n].watch.hear(mono, role);
-                        let word = guard::Word::MayRun(guard::StopCall::from(&stop));
-                        let _ = self.nodes[n].watch.hear(mono, word);
+                        let role = guard::GuardMessage::Promoted(
+                            stop.rsc.clone(),
+                            stop.task == Verb::Demote,
+                        );
+                        let _ = self.nodes[n].watch.handle_message(mono, role);
+                        let word = guard::GuardMessage::MayRun(guard::StopCall::from(&stop));
+                        let _ = self.nodes[n].watch.handle_message(mono, word);
                     }
                 }
                 Effect::Gone(rsc) => {
-                    let mono = self.nodes[n].mono(self.now);
-                    let _ = self.nodes[n].watch.hear(mono, guard::Word::Gone(rsc));
+                    let mono = self.nodes[n].local_time(self.now);
+                    let _ = self.nodes[n]
+                        .watch
+                        .handle_message(mono, guard::GuardMessage::Gone(rsc));
                 }
             }
         }
         if !reports.is_empty() {
-            self.tell(n, 0, Word::Brain(Event::Reports(reports)));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Reports(reports)));
         }
     }
 
-    pub(super) fn fencer(&mut self, n: usize, event: fencer::Event) {
-        let random = self.draw();
+    pub(super) fn step_fencer(&mut self, n: usize, event: fencer::Event) {
+        let random = self.next_random();
         let node = &mut self.nodes[n];
         let now = fencer::Now {
-            mono: node.mono(self.now),
+            mono: node.local_time(self.now),
             wall_ms: 1_800_000_000_000 + self.now as i64,
             random,
         };
@@ -310,28 +337,32 @@ impl World {
         for effect in effects {
             use fencer::Effect;
             match effect {
-                Effect::Run(run, call) => self.fence_agent(n, run, &call),
+                Effect::Run(run, call) => self.run_fence_agent(n, run, &call),
                 Effect::ReadFeatures(agent) => {
                     let actions = ["on", "off", "reboot", "monitor", "status", "metadata"];
-                    let features = fencer::Features {
+                    let features = fencer::FenceAgentFeatures {
                         actions: actions.map(String::from).into(),
                         plug: true,
-                        ..fencer::Features::default()
+                        ..fencer::FenceAgentFeatures::default()
                     };
-                    self.tell(
+                    self.schedule_daemon_event(
                         n,
                         1,
-                        Word::Fencer(fencer::Event::Features(agent, Some(features))),
+                        DaemonEvent::Fencer(fencer::Event::Features(agent, Some(features))),
                     );
                 }
                 Effect::Send(name, message) => {
                     let Some(to) = self.nodes.iter().position(|m| m.name == name) else {
                         continue;
                     };
-                    if self.reaches(n, to) {
-                        self.send(n, to, Net::Fencer(message));
+                    if self.can_reach(n, to) {
+                        self.send(n, to, NetMessage::Fencer(message));
                     } else {
-                        self.tell(n, 300, Word::Fencer(fencer::Event::Unreachable(name)));
+                        self.schedule_daemon_event(
+                            n,
+                            300,
+                            DaemonEvent::Fencer(fencer::Event::Unreachable(name)),
+                        );
                     }
                 }
                 Effect::Done(request, _, outcome) => {
@@ -340,15 +371,29 @@ impl World {
                         n + 1,
                         request.target
                     ));
-                    self.tell(n, 0, Word::Brain(Event::Fenced(request, outcome)));
+                    self.schedule_daemon_event(
+                        n,
+                        0,
+                        DaemonEvent::Brain(Event::Fenced(request, outcome)),
+                    );
                 }
                 Effect::DeviceDone { call, result } => {
-                    self.tell(n, 0, Word::Executor(devices::ended(call, result)));
+                    self.schedule_daemon_event(
+                        n,
+                        0,
+                        DaemonEvent::Executor(devices::device_result_event(call, result)),
+                    );
                 }
                 Effect::Ended(record) => {
-                    self.tell(n, 0, Word::Brain(Event::FencingEnded(record)));
+                    self.schedule_daemon_event(
+                        n,
+                        0,
+                        DaemonEvent::Brain(Event::FencingEnded(record)),
+                    );
                 }
-                Effect::PoweredOff(name) => self.tell(n, 0, Word::Brain(Event::PoweredOff(name))),
+                Effect::PoweredOff(name) => {
+                    self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::PoweredOff(name)))
+                }
                 Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
                 Effect::Panic(_) => self.power_off(n, "panic"),
             }

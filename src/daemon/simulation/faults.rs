@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use super::raft::Entry;
 use super::scenario::Takeover;
-use super::world::{Ends, Happens, Word, World};
-use crate::guard::Watch;
+use super::world::{DaemonEvent, DaemonExit, SimEvent, World};
+use crate::guard::GuardState;
 use crate::node;
 use crate::terms::NodeId;
 
 /// The behaviour of the fence device.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Device {
+pub(super) enum FenceDeviceBehavior {
     #[default]
     Works,
     Fails,
@@ -24,7 +24,7 @@ pub(super) enum Device {
 
 /// The mix of faults in a burst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Theme {
+enum FaultMix {
     /// All fault classes are about equally likely.
     #[default]
     Anything,
@@ -37,7 +37,7 @@ enum Theme {
 }
 
 #[derive(Debug)]
-enum Lasting {
+enum OngoingFault {
     Cut(Vec<(usize, usize)>),
     Loss,
     Delay,
@@ -74,7 +74,7 @@ enum Fault {
     Voter,
 }
 
-const ANYTHING: [Fault; 19] = [
+const GENERAL_FAULTS: [Fault; 19] = [
     Fault::Kill,
     Fault::Kill,
     Fault::Pause,
@@ -95,7 +95,7 @@ const ANYTHING: [Fault; 19] = [
     Fault::Agents,
     Fault::Voter,
 ];
-const ELECTIONS: [Fault; 12] = [
+const ELECTION_FAULTS: [Fault; 12] = [
     Fault::Kill,
     Fault::PowerOff,
     Fault::PowerOff,
@@ -109,7 +109,7 @@ const ELECTIONS: [Fault; 12] = [
     Fault::Storage,
     Fault::Voter,
 ];
-const FENCING: [Fault; 9] = [
+const FENCING_FAULTS: [Fault; 9] = [
     Fault::Pause,
     Fault::PowerOff,
     Fault::CutSymmetric,
@@ -120,7 +120,7 @@ const FENCING: [Fault; 9] = [
     Fault::Device,
     Fault::Device,
 ];
-const LATE: [Fault; 8] = [
+const LATE_MESSAGE_FAULTS: [Fault; 8] = [
     Fault::Late,
     Fault::Late,
     Fault::Kill,
@@ -137,7 +137,7 @@ pub(super) struct Faults {
     /// Start and end of the current burst.
     pub(super) from: u64,
     pub(super) to: u64,
-    theme: Theme,
+    theme: FaultMix,
     /// Number of faults that block each directed link.
     pub(super) cuts: BTreeMap<(usize, usize), u32>,
     pub(super) loss: u64,
@@ -151,29 +151,29 @@ pub(super) struct Faults {
     pub(super) still_until: u64,
     pub(super) slow_agents: bool,
     pub(super) failing_agents: bool,
-    pub(super) device: Device,
+    pub(super) device: FenceDeviceBehavior,
     /// The node whose vote an administrator has removed.
     voteless: Option<usize>,
-    lasting: BTreeMap<u64, Lasting>,
+    lasting: BTreeMap<u64, OngoingFault>,
     /// When a fault last began or ended.
     pub(super) changed_at: u64,
 }
 
 /// Upper bounds on the delay of late duplicates and of delayed messages.
-pub(super) const LATE_MS: u64 = 6_200;
-pub(super) const HELD_UP_MS: u64 = 5_000;
+pub(super) const MAX_DUPLICATE_DELAY_MS: u64 = 6_200;
+pub(super) const MAX_MESSAGE_DELAY_MS: u64 = 5_000;
 /// A daemon that has not exited this long after a shutdown request is killed.
-const STOP_MS: u64 = 20_000;
+const SHUTDOWN_TIMEOUT_MS: u64 = 20_000;
 /// The first burst begins when the cluster has had time to form.
 const FAULTS_FROM_MS: u64 = 5_000;
 const FIRST_BURST_MS: u64 = 25_000;
 /// A lost node's resources must be recovered elsewhere, and the cluster must have settled, within
 /// this time.
-pub(super) const RECOVERED_MS: u64 = 30_000;
+pub(super) const RECOVERY_LIMIT_MS: u64 = 30_000;
 
 impl Faults {
     /// Whether the network has no loss, delay or duplication.
-    pub(super) fn network_is_well(&self, now: u64) -> bool {
+    pub(super) fn is_network_healthy(&self, now: u64) -> bool {
         self.loss == 0 && self.delay == 0 && !self.late && now >= self.echo_until
     }
 
@@ -184,41 +184,41 @@ impl Faults {
 }
 
 impl World {
-    pub(super) fn first_burst(&mut self) {
+    pub(super) fn schedule_first_burst(&mut self) {
         if self.scenario.more > 0 {
             return;
         }
         if self.scenario.takeover == Takeover::Interruptions {
-            return self.burst(3 * FAULTS_FROM_MS, 2 * FIRST_BURST_MS);
+            return self.schedule_burst(3 * FAULTS_FROM_MS, 2 * FIRST_BURST_MS);
         }
-        self.burst(
+        self.schedule_burst(
             FAULTS_FROM_MS,
             FIRST_BURST_MS * (1 + u64::from(self.has_takeover())),
         );
-        self.client_again(FAULTS_FROM_MS - 2_000);
+        self.schedule_client_action(FAULTS_FROM_MS - 2_000);
     }
 
     /// Schedules the next burst after a quiet period.
-    pub(super) fn next_burst(&mut self) {
-        let from = self.now + 20_000 + self.below(80_000);
-        let long = 10_000 + self.below(30_000);
-        self.burst(from, long);
+    pub(super) fn schedule_next_burst(&mut self) {
+        let from = self.now + 20_000 + self.random_below(80_000);
+        let long = 10_000 + self.random_below(30_000);
+        self.schedule_burst(from, long);
     }
 
-    fn burst(&mut self, from: u64, long: u64) {
+    fn schedule_burst(&mut self, from: u64, long: u64) {
         (self.faults.from, self.faults.to) = (from, from + long);
-        self.faults.theme = match self.below(6) {
-            0 | 1 => Theme::Anything,
-            2 => Theme::Elections,
-            3 | 4 if self.scenario.fencing => Theme::Fencing,
-            _ => Theme::Late,
+        self.faults.theme = match self.random_below(6) {
+            0 | 1 => FaultMix::Anything,
+            2 => FaultMix::Elections,
+            3 | 4 if self.scenario.fencing => FaultMix::Fencing,
+            _ => FaultMix::Late,
         };
-        self.at(from, Happens::Fault);
+        self.schedule_at(from, SimEvent::Fault);
     }
 
     /// Whether voters may lose power right after voting.
-    pub(super) fn voters_are_hunted(&self) -> bool {
-        self.faults.theme == Theme::Elections
+    pub(super) fn may_crash_after_voting(&self) -> bool {
+        self.faults.theme == FaultMix::Elections
             && self.faults.is_busy(self.now)
             && self.scenario.takeover != Takeover::Interruptions
     }
@@ -226,24 +226,24 @@ impl World {
     /// Returns how long a machine takes to reboot.
     pub(super) fn boot_ms(&mut self) -> u64 {
         match self.faults.theme {
-            Theme::Elections => 300 + self.below(1_500),
-            _ => 2_000 + self.below(5_000),
+            FaultMix::Elections => 300 + self.random_below(1_500),
+            _ => 2_000 + self.random_below(5_000),
         }
     }
 
     /// One node or all of them lose the network for 0.1 to 4 s.
-    fn interrupt(&mut self) {
+    fn interrupt_network(&mut self) {
         let (n, long) = (
-            self.below(self.nodes.len() as u64) as usize,
-            100 + self.below(3_900),
+            self.random_below(self.nodes.len() as u64) as usize,
+            100 + self.random_below(3_900),
         );
-        let of_all = self.below(2) == 0;
+        let of_all = self.random_below(2) == 0;
         for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
-            self.inflict(Fault::CutSymmetric, m, long);
+            self.inject_fault(Fault::CutSymmetric, m, long);
         }
         // Leases must not depend on the disk.
-        if self.below(3) == 0 {
-            self.inflict(Fault::Storage, n, HELD_UP_MS);
+        if self.random_below(3) == 0 {
+            self.inject_fault(Fault::Storage, n, MAX_MESSAGE_DELAY_MS);
         }
         self.faults.changed_at = self.now;
         *self
@@ -252,48 +252,48 @@ impl World {
             .entry("network: interruption".into())
             .or_default() += 1;
         self.trace(format_args!("interruption of {long} ms"));
-        let next = self.now + long + 1_000 + self.below(2_000);
+        let next = self.now + long + 1_000 + self.random_below(2_000);
         if next < self.faults.to {
-            self.at(next, Happens::Fault);
+            self.schedule_at(next, SimEvent::Fault);
         }
     }
 
     pub(super) fn on_fault(&mut self) {
         if self.scenario.takeover == Takeover::Interruptions {
-            return self.interrupt();
+            return self.interrupt_network();
         }
         let theme = self.faults.theme;
         // Leases are longer at cluster level 3, and so are the faults.
         let stretch = if self.has_takeover() { 3 } else { 1 };
         let pause = stretch
-            * if theme == Theme::Elections {
+            * if theme == FaultMix::Elections {
                 900
             } else {
                 2_500
             };
-        let next = self.now + 200 + self.below(pause);
+        let next = self.now + 200 + self.random_below(pause);
         if next < self.faults.to {
-            self.at(next, Happens::Fault);
+            self.schedule_at(next, SimEvent::Fault);
         }
         let all: &[Fault] = match theme {
-            Theme::Anything => &ANYTHING,
-            Theme::Elections => &ELECTIONS,
-            Theme::Fencing => &FENCING,
-            Theme::Late => &LATE,
+            FaultMix::Anything => &GENERAL_FAULTS,
+            FaultMix::Elections => &ELECTION_FAULTS,
+            FaultMix::Fencing => &FENCING_FAULTS,
+            FaultMix::Late => &LATE_MESSAGE_FAULTS,
         };
-        let fault = all[self.below(all.len() as u64) as usize];
-        let n = self.below(self.nodes.len() as u64) as usize;
-        let long = 200 + self.below(stretch * 6_000);
+        let fault = all[self.random_below(all.len() as u64) as usize];
+        let n = self.random_below(self.nodes.len() as u64) as usize;
+        let long = 200 + self.random_below(stretch * 6_000);
         self.faults.changed_at = self.now;
-        let class = self.inflict(fault, n, long);
+        let class = self.inject_fault(fault, n, long);
         *self.counters.faults.entry(class.into()).or_default() += 1;
         self.trace(format_args!("fault {class} {}", n + 1));
     }
 
-    fn inflict(&mut self, fault: Fault, n: usize, long: u64) -> &'static str {
+    fn inject_fault(&mut self, fault: Fault, n: usize, long: u64) -> &'static str {
         match fault {
             Fault::Kill => {
-                self.ends(n, Ends::Killed);
+                self.stop_and_restart_daemon(n, DaemonExit::Killed);
                 "process: killed"
             }
             Fault::Pause => {
@@ -309,91 +309,98 @@ impl World {
             Fault::PowerOffMany => {
                 // A whole rack: logs that were acknowledged too early are lost together.
                 for n in 0..self.nodes.len() {
-                    if self.below(3) > 0 {
+                    if self.random_below(3) > 0 {
                         self.power_off(n, "fault of many");
                     }
                 }
                 "node: power-off of many"
             }
             Fault::Partition => {
-                let side = 1 + self.below((1 << self.nodes.len().min(63)) - 2);
+                let side = 1 + self.random_below((1 << self.nodes.len().min(63)) - 2);
                 let there = |m: usize| side >> (m % 63) & 1 == 1;
                 let all = (0..self.nodes.len())
-                    .flat_map(|n| self.others(n).into_iter().map(move |m| (n, m)));
+                    .flat_map(|n| self.other_nodes(n).into_iter().map(move |m| (n, m)));
                 let cut = all.filter(|(n, m)| there(*n) != there(*m)).collect();
-                self.cut(cut, long);
+                self.cut_links(cut, long);
                 "network: partition"
             }
             Fault::Leave if !self.scenario.two_node => {
                 // Its graceful shutdown request gets no response; the network may be back by the
                 // time it shuts down on its own.
-                self.inflict(Fault::CutSymmetric, n, long);
-                let at = 1_000 + self.below(long);
-                self.tell(n, at, Word::Brain(node::Event::LeaveAlone));
-                self.tell(n, at + STOP_MS, Word::Ends(Ends::Killed));
+                self.inject_fault(Fault::CutSymmetric, n, long);
+                let at = 1_000 + self.random_below(long);
+                self.schedule_daemon_event(n, at, DaemonEvent::Brain(node::Event::LeaveAlone));
+                self.schedule_daemon_event(
+                    n,
+                    at + SHUTDOWN_TIMEOUT_MS,
+                    DaemonEvent::Ends(DaemonExit::Killed),
+                );
                 "node: leaves alone"
             }
             Fault::CutSymmetric | Fault::Leave => {
-                let others = self.others(n).into_iter();
-                self.cut(others.flat_map(|m| [(n, m), (m, n)]).collect(), long);
+                let others = self.other_nodes(n).into_iter();
+                self.cut_links(others.flat_map(|m| [(n, m), (m, n)]).collect(), long);
                 "network: symmetric cut"
             }
             Fault::CutAsymmetric => {
-                let inward = self.below(2) == 0;
-                let cut = self.others(n).into_iter();
+                let inward = self.random_below(2) == 0;
+                let cut = self.other_nodes(n).into_iter();
                 let cut = cut.map(|m| if inward { (m, n) } else { (n, m) }).collect();
-                self.cut(cut, long);
+                self.cut_links(cut, long);
                 "network: asymmetric cut"
             }
             Fault::Loss => {
-                self.faults.loss = 5 + self.below(25);
-                self.lasts(long, Lasting::Loss);
+                self.faults.loss = 5 + self.random_below(25);
+                self.start_ongoing_fault(long, OngoingFault::Loss);
                 "network: loss and duplication"
             }
             Fault::Delay => {
-                self.faults.delay = 20 + self.below(400);
-                self.lasts(long, Lasting::Delay);
+                self.faults.delay = 20 + self.random_below(400);
+                self.start_ongoing_fault(long, OngoingFault::Delay);
                 "network: delay and reordering"
             }
             Fault::Late => {
                 self.faults.late = true;
-                self.lasts(long, Lasting::Late);
+                self.start_ongoing_fault(long, OngoingFault::Late);
                 "network: late duplicates"
             }
             Fault::Disk => {
                 self.faults.slow_disk = true;
-                self.lasts(long, Lasting::Disk);
+                self.start_ongoing_fault(long, OngoingFault::Disk);
                 "disk: slow"
             }
             Fault::Storage => {
                 let long = long.min(5_000);
                 self.faults.still_until = self.now + long;
-                self.lasts(long, Lasting::Storage);
+                self.start_ongoing_fault(long, OngoingFault::Storage);
                 "disk: all stand still"
             }
             Fault::Device if self.scenario.fencing => {
-                self.faults.device = [Device::Fails, Device::DoneUnknown, Device::NotDoneUnknown]
-                    [self.below(3) as usize];
-                self.lasts(2 * long, Lasting::Device);
-                if self.faults.theme == Theme::Fencing && self.below(2) == 0 {
+                self.faults.device = [
+                    FenceDeviceBehavior::Fails,
+                    FenceDeviceBehavior::DoneUnknown,
+                    FenceDeviceBehavior::NotDoneUnknown,
+                ][self.random_below(3) as usize];
+                self.start_ongoing_fault(2 * long, OngoingFault::Device);
+                if self.faults.theme == FaultMix::Fencing && self.random_below(2) == 0 {
                     // The node and its fence device are connected to the same switch.
-                    self.inflict(Fault::CutSymmetric, n, long);
+                    self.inject_fault(Fault::CutSymmetric, n, long);
                 }
                 "fencing: device"
             }
             Fault::Device | Fault::Agents => {
                 self.faults.slow_agents = true;
-                self.lasts(long, Lasting::Agents);
+                self.start_ongoing_fault(long, OngoingFault::Agents);
                 "agent: slow"
             }
             Fault::Voter if self.may_lose_a_vote(n) => {
                 self.faults.voteless = Some(n);
-                self.lasts(2 * long, Lasting::Voter);
+                self.start_ongoing_fault(2 * long, OngoingFault::Voter);
                 "cluster: other voters"
             }
             Fault::Failures | Fault::Voter => {
                 self.faults.failing_agents = true;
-                self.lasts(long, Lasting::Failures);
+                self.start_ongoing_fault(long, OngoingFault::Failures);
                 "agent: failures"
             }
         }
@@ -406,7 +413,7 @@ impl World {
     }
 
     /// The leader proposes the intended voter set. It never removes its own vote.
-    pub(super) fn seat_voters(&mut self, n: usize) {
+    pub(super) fn propose_voters(&mut self, n: usize) {
         if self.scenario.two_node {
             return;
         }
@@ -416,49 +423,49 @@ impl World {
             .filter(|m| Some(*m) != voteless)
             .map(|m| self.nodes[m].id)
             .collect();
-        if self.nodes[n].raft.may_seat(&wanted) {
+        if self.nodes[n].raft.can_change_voters(&wanted) {
             let mut out = Vec::new();
             self.nodes[n].raft.propose(Entry::voters(wanted), &mut out);
-            self.raft_out(n, out);
-            self.after(n);
+            self.handle_raft_output(n, out);
+            self.deliver_raft_updates(n);
         }
     }
 
     /// Stops a daemon and schedules its restart.
-    pub(super) fn ends(&mut self, n: usize, how: Ends) {
+    pub(super) fn stop_and_restart_daemon(&mut self, n: usize, how: DaemonExit) {
         self.faults.changed_at = self.now;
-        if how == Ends::Left {
+        if how == DaemonExit::Left {
             self.trace(format_args!("{} has left", n + 1));
             // Its guard exits too.
-            let mono = self.nodes[n].mono(self.now);
-            self.nodes[n].watch = Watch::new(mono);
+            let mono = self.nodes[n].local_time(self.now);
+            self.nodes[n].watch = GuardState::new(mono);
         }
         self.kill_daemon(n);
-        let at = self.now + 100 + self.below(3_000);
-        self.at(at, Happens::Daemon(n));
+        let at = self.now + 100 + self.random_below(3_000);
+        self.schedule_at(at, SimEvent::Daemon(n));
     }
 
-    fn cut(&mut self, pairs: Vec<(usize, usize)>, long: u64) {
+    fn cut_links(&mut self, pairs: Vec<(usize, usize)>, long: u64) {
         for pair in &pairs {
             *self.faults.cuts.entry(*pair).or_default() += 1;
         }
-        self.lasts(long, Lasting::Cut(pairs));
+        self.start_ongoing_fault(long, OngoingFault::Cut(pairs));
     }
 
-    fn lasts(&mut self, ms: u64, what: Lasting) {
+    fn start_ongoing_fault(&mut self, ms: u64, what: OngoingFault) {
         let id = self.next_id();
         self.faults.lasting.insert(id, what);
         let at = (self.now + ms).min(self.faults.to);
-        self.at(at, Happens::Heals(id));
+        self.schedule_at(at, SimEvent::Heals(id));
     }
 
-    pub(super) fn heals(&mut self, id: u64) {
+    pub(super) fn heal_fault(&mut self, id: u64) {
         let what = self.faults.lasting.remove(&id);
         self.trace(format_args!("heals {what:?}"));
         let faults = &mut self.faults;
         faults.changed_at = self.now;
         match what {
-            Some(Lasting::Cut(pairs)) => {
+            Some(OngoingFault::Cut(pairs)) => {
                 for pair in pairs {
                     if let Some(count) = faults.cuts.get_mut(&pair) {
                         *count -= 1;
@@ -468,36 +475,36 @@ impl World {
                     }
                 }
             }
-            Some(Lasting::Loss) => faults.loss = 0,
-            Some(Lasting::Delay) => {
+            Some(OngoingFault::Loss) => faults.loss = 0,
+            Some(OngoingFault::Delay) => {
                 faults.delay = 0;
-                faults.echo_until = faults.echo_until.max(self.now + HELD_UP_MS);
+                faults.echo_until = faults.echo_until.max(self.now + MAX_MESSAGE_DELAY_MS);
             }
-            Some(Lasting::Late) => {
+            Some(OngoingFault::Late) => {
                 faults.late = false;
-                faults.echo_until = self.now + LATE_MS;
+                faults.echo_until = self.now + MAX_DUPLICATE_DELAY_MS;
             }
-            Some(Lasting::Disk) => faults.slow_disk = false,
-            Some(Lasting::Storage) | None => {}
-            Some(Lasting::Agents) => faults.slow_agents = false,
-            Some(Lasting::Failures) => faults.failing_agents = false,
-            Some(Lasting::Device) => faults.device = Device::Works,
-            Some(Lasting::Voter) => faults.voteless = None,
+            Some(OngoingFault::Disk) => faults.slow_disk = false,
+            Some(OngoingFault::Storage) | None => {}
+            Some(OngoingFault::Agents) => faults.slow_agents = false,
+            Some(OngoingFault::Failures) => faults.failing_agents = false,
+            Some(OngoingFault::Device) => faults.device = FenceDeviceBehavior::Works,
+            Some(OngoingFault::Voter) => faults.voteless = None,
         }
     }
 
     /// Permanently removes a node from a quiet cluster, possibly during an administrator's request.
     /// With no other faults, recovery must be fast.
-    pub(super) fn lose_one(&mut self) {
-        let n = self.below(self.nodes.len() as u64) as usize;
-        self.gone = Some((n, self.now + RECOVERED_MS));
-        if self.scenario.more == 0 && self.runs_resources(n) && self.below(2) == 0 {
-            let others = self.others(n);
-            let by = others[self.below(others.len() as u64) as usize];
-            let standby = super::requests::leaves(n);
+    pub(super) fn lose_node_permanently(&mut self) {
+        let n = self.random_below(self.nodes.len() as u64) as usize;
+        self.gone = Some((n, self.now + RECOVERY_LIMIT_MS));
+        if self.scenario.more == 0 && self.runs_resources(n) && self.random_below(2) == 0 {
+            let others = self.other_nodes(n);
+            let by = others[self.random_below(others.len() as u64) as usize];
+            let standby = super::requests::set_permanent_standby(n);
             self.client_write(by, standby);
         }
-        let at = self.now + self.below(300);
-        self.at(at, Happens::Lost(n));
+        let at = self.now + self.random_below(300);
+        self.schedule_at(at, SimEvent::Lost(n));
     }
 }

@@ -23,16 +23,16 @@ mod two_node;
 mod world;
 mod writes;
 
-pub use command::{Sim, lab};
+pub use command::{SimArgs, lab};
 pub use scenario::{SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover};
-pub use world::{Counters, Work};
+pub use world::{Counters, LeaderCpuTime};
 
 use crate::seeded::{self, Bug};
 use world::World;
 
 /// The result of one seed.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct Report {
+pub struct SeedReport {
     /// The seed.
     pub seed: u64,
     /// The scenario's name.
@@ -48,13 +48,13 @@ pub struct Report {
     /// Event counts.
     pub counters: Counters,
     /// The leader's CPU time during recovery, in a large cluster.
-    pub work: Option<Work>,
+    pub work: Option<LeaderCpuTime>,
     /// The event trace, if requested.
     #[serde(skip)]
     pub trace: Vec<String>,
 }
 
-impl Report {
+impl SeedReport {
     /// Returns the command that reproduces this run.
     pub fn command_line(&self) -> String {
         format!(
@@ -66,11 +66,11 @@ impl Report {
 
 /// Runs one seed with bursts of faults for `minutes`, at least one burst. Without a scenario the
 /// seed picks one.
-pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> Report {
+pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> SeedReport {
     let scenario = scenario.unwrap_or(SCENARIOS[(seed % SCENARIOS.len() as u64) as usize]);
     let mut world = World::new(seed, scenario, minutes, traced);
     let wrong = world.run();
-    Report {
+    SeedReport {
         seed,
         scenario: scenario.name,
         minutes,
@@ -85,7 +85,7 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
 
 /// Returns the report of the first seed that detects a seeded bug, if any. Seeds that also fail
 /// without the bug are skipped.
-pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<Report> {
+pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<SeedReport> {
     let scenario = Scenario::for_bug(bug);
     let wrong = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);
@@ -98,3 +98,11 @@ pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Opt
         .filter_map(|seed| wrong(Some(bug), seed))
         .find(|report| wrong(None, report.seed).is_none())
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::LeaderCpuTime as Work;
+#[doc(hidden)]
+pub use self::SeedReport as Report;
+#[doc(hidden)]
+pub use self::SimArgs as Sim;

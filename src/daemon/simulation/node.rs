@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 use super::raft::{Msg, Raft, Write};
 use super::scenario::Takeover;
 use super::two_node::TwoNode;
-use super::world::{Net, Word, World};
+use super::world::{DaemonEvent, NetMessage, World};
 use crate::cib::Cib;
 use crate::clock::Mono;
 use crate::coordinator;
 use crate::deliver;
 use crate::executor;
 use crate::fencer;
-use crate::guard::{self, Watch};
-use crate::node::reports::{Batch, Waiting};
+use crate::guard::{self, GuardState};
+use crate::node::reports::{ReportBatch, ReportQueue};
 use crate::node::{self, Event, Member};
 use crate::policy;
 use crate::presence;
 use crate::raft::Leadership;
-use crate::raft::two_node::{Place, Seat};
+use crate::raft::two_node::{LogPosition, VotingStatus};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, NodeName, RscId, Term};
 
@@ -27,13 +27,13 @@ use crate::terms::{NodeId, NodeName, RscId, Term};
 #[derive(Debug)]
 pub(super) enum Waiter {
     Coordinator(coordinator::WriteId),
-    Reports(Batch),
+    Reports(ReportBatch),
     Client,
 }
 
 /// A write that has no response yet.
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct PendingWrite {
     pub(super) write: Write,
     pub(super) again_at: u64,
     pub(super) waiter: Waiter,
@@ -68,10 +68,10 @@ pub(super) struct Node {
     pub(super) raft: Raft,
     /// State of two-node mode (no witness).
     pub(super) two_node: Option<TwoNode>,
-    pub(super) seat: Option<(Seat, Place)>,
+    pub(super) seat: Option<(VotingStatus, LogPosition)>,
     /// The log position of the voter set last sent to the failure detector.
-    pub(super) roll: presence::Roll,
-    pub(super) watch: Watch,
+    pub(super) roll: presence::VoterConfigId,
+    pub(super) watch: GuardState,
     pub(super) guard_busy: bool,
     /// Number of boots of the machine.
     pub(super) boot: u64,
@@ -83,8 +83,8 @@ pub(super) struct Node {
     pub(super) last_ok: u64,
     pub(super) presence: presence::Machine,
     /// The persisted lease state.
-    pub(super) note: Option<presence::Note>,
-    pub(super) coordinator: coordinator::Machine,
+    pub(super) note: Option<presence::VoterRecord>,
+    pub(super) coordinator: coordinator::CoordinatorMachine,
     pub(super) executor: executor::Machine,
     pub(super) fencer: fencer::Machine,
     /// The node state machine, which connects the others.
@@ -103,15 +103,15 @@ pub(super) struct Node {
     /// The leadership last sent to the node state machine.
     pub(super) leadership: Leadership,
     pub(super) lives: BTreeMap<NodeId, u64>,
-    pub(super) open: BTreeMap<(u64, u64), Open>,
+    pub(super) open: BTreeMap<(u64, u64), PendingWrite>,
     /// Reports that are not written yet.
-    pub(super) unwritten: Waiting,
+    pub(super) unwritten: ReportQueue,
     pub(super) seq: u64,
     pub(super) deliveries: BTreeMap<u64, Delivery>,
     pub(super) runs: BTreeMap<executor::RunId, (RscId, String)>,
     /// The policy engine's cache between runs.
-    pub(super) kept: policy::Kept,
-    pub(super) wakes: Wakes,
+    pub(super) kept: policy::SchedulerCache,
+    pub(super) wakes: WakeTimes,
     /// The node is idle until this time, unless an event arrives.
     pub(super) idle_until: u64,
 }
@@ -125,20 +125,20 @@ pub(super) struct Snapshot {
 
 /// The next wake-up of each state machine, in the node's clock.
 #[derive(Debug, Default)]
-pub(super) struct Wakes {
+pub(super) struct WakeTimes {
     pub(super) presence: Mono,
     pub(super) coordinator: Option<Mono>,
     pub(super) tick: Mono,
 }
 
 /// Lease timing in the simulation: the production default.
-pub(super) const TIMING: presence::Timing = presence::Timing::NORMAL;
+pub(super) const LEASE_TIMING: presence::Timing = presence::Timing::NORMAL;
 
 impl Node {
     pub(super) fn new(id: u32, (voters, members): (&[NodeId], &[NodeId]), cib: &Cib) -> Self {
         let id = NodeId(id);
         let name = NodeName::from(format!("h{id}"));
-        let settings = settings(id, 0);
+        let settings = coordinator_settings(id, 0);
         Self {
             id,
             powered: true,
@@ -153,19 +153,19 @@ impl Node {
             raft: Raft::new(id, voters.to_vec(), members.to_vec()),
             two_node: None,
             seat: None,
-            roll: presence::Roll::default(),
-            watch: Watch::new(Mono(0)),
+            roll: presence::VoterConfigId::default(),
+            watch: GuardState::new(Mono(0)),
             guard_busy: false,
             boot: 0,
             local: None,
             met: Vec::new(),
             last_ok: 0,
-            presence: presence::Machine::new(id, 0, TIMING),
+            presence: presence::Machine::new(id, 0, LEASE_TIMING),
             note: None,
-            coordinator: coordinator::Machine::new(settings),
+            coordinator: coordinator::CoordinatorMachine::new(settings),
             executor: executor::Machine::new(16, 1),
             fencer: fencer::Machine::new(name.clone(), 0),
-            brain: node::Machine::new(brain(id, &name, true), Mono(0), cib.clone(), 0),
+            brain: node::Machine::new(node_settings(id, &name, true), Mono(0), cib.clone(), 0),
             takes_orders: false,
             state: cib.clone(),
             applied: 0,
@@ -175,31 +175,31 @@ impl Node {
             leadership: Leadership::default(),
             lives: BTreeMap::new(),
             open: BTreeMap::new(),
-            unwritten: Waiting::new(id, &name),
+            unwritten: ReportQueue::new(id, &name),
             name,
             seq: 0,
             deliveries: BTreeMap::new(),
             runs: BTreeMap::new(),
-            kept: policy::Kept::default(),
-            wakes: Wakes::default(),
+            kept: policy::SchedulerCache::default(),
+            wakes: WakeTimes::default(),
             idle_until: 0,
         }
     }
 
-    pub(super) fn mono(&self, now: u64) -> Mono {
+    pub(super) fn local_time(&self, now: u64) -> Mono {
         let drift = (now as i64 * self.ppm / 1_000_000) as u64;
         Mono(self.offset.wrapping_add(now).wrapping_add(drift))
     }
 
     /// Converts this node's time to simulation time.
-    pub(super) fn world(&self, at: Mono) -> u64 {
+    pub(super) fn simulation_time(&self, at: Mono) -> u64 {
         let passed = at.0.saturating_sub(self.offset);
         (passed as i64 * 1_000_000 / (1_000_000 + self.ppm)) as u64
     }
 
     /// Returns the next timer expiry in simulation time. The node's clock may run slightly fast.
     fn next_wake(&self, now: u64) -> u64 {
-        let mono = self.mono(now);
+        let mono = self.local_time(now);
         // Pending retries are checked on every tick.
         if self.two_node.is_some() || !self.open.is_empty() || !self.deliveries.is_empty() {
             return 0;
@@ -213,15 +213,15 @@ impl Node {
         ];
         let wake = wakes.into_iter().flatten().min().unwrap_or(mono);
         let left = wake.since(mono);
-        (now + left - left / 1_000).min(self.raft.wakes_at())
+        (now + left - left / 1_000).min(self.raft.next_wake())
     }
 
-    pub(super) fn client(&self) -> u64 {
+    pub(super) fn client_id(&self) -> u64 {
         u64::from(self.id.0) * 100_000 + self.life
     }
 }
 
-fn settings(me: NodeId, seed: u128) -> coordinator::Settings {
+fn coordinator_settings(me: NodeId, seed: u128) -> coordinator::Settings {
     coordinator::Settings {
         me,
         seed,
@@ -230,19 +230,23 @@ fn settings(me: NodeId, seed: u128) -> coordinator::Settings {
     }
 }
 
-fn brain(me: NodeId, name: &NodeName, runs_resources: bool) -> node::Settings {
+fn node_settings(me: NodeId, name: &NodeName, runs_resources: bool) -> node::Settings {
     node::Settings {
         me,
         name: name.clone(),
         runs_resources,
-        timing: TIMING,
+        timing: LEASE_TIMING,
     }
 }
 
 impl World {
     /// Starts a daemon on a machine that is powered on.
     pub(super) fn start_daemon(&mut self, n: usize, power_lost: bool) {
-        let (incarnation, seed, jitter) = (self.draw(), self.draw(), self.below(40));
+        let (incarnation, seed, jitter) = (
+            self.next_random(),
+            self.next_random(),
+            self.random_below(40),
+        );
         let (now, first) = (self.now, self.first.clone());
         let runs_resources = self.runs_resources(n);
         let node = &mut self.nodes[n];
@@ -251,15 +255,17 @@ impl World {
         if node.up || !node.powered || node.guard_busy {
             return;
         }
-        let mono = node.mono(now);
+        let mono = node.local_time(now);
         node.up = true;
         self.faults.changed_at = now;
         // A pause applied to the previous process only.
         (node.paused_until, node.well_since) = (0, Some(now));
         node.life += 1;
         node.raft.restart(now, jitter, power_lost);
-        let _ = node.watch.hear(mono, guard::Word::Hello(1));
-        let presence = presence::Machine::new(node.id, incarnation, TIMING);
+        let _ = node
+            .watch
+            .handle_message(mono, guard::GuardMessage::Hello(1));
+        let presence = presence::Machine::new(node.id, incarnation, LEASE_TIMING);
         node.presence = presence.with_note(node.note);
         let is_raised_later = self.scenario.raised
             && (self.scenario.takeover == Takeover::Off || now < self.raised_at);
@@ -267,7 +273,8 @@ impl World {
             let level = presence::Event::Level(presence::PROMISES);
             node.presence.step(mono, level, &mut Vec::new());
         }
-        node.coordinator = coordinator::Machine::new(settings(node.id, u128::from(seed)));
+        node.coordinator =
+            coordinator::CoordinatorMachine::new(coordinator_settings(node.id, u128::from(seed)));
         node.executor = executor::Machine::new(16, node.calls + 1);
         node.fencer = fencer::Machine::new(node.name.clone(), incarnation);
         node.takes_orders = false;
@@ -282,35 +289,35 @@ impl World {
         (node.state, node.applied) = (start.state, start.applied);
         node.answers.retain(|_, (at, _)| *at <= start.applied);
         node.brain = node::Machine::new(
-            brain(node.id, &node.name, runs_resources),
+            node_settings(node.id, &node.name, runs_resources),
             mono,
             node.state.clone(),
             node.applied as u64,
         );
         node.term_told = Term(0);
         node.leadership = Leadership::default();
-        node.roll = presence::Roll::default();
+        node.roll = presence::VoterConfigId::default();
         node.lives.clear();
         node.open.clear();
-        node.unwritten = Waiting::new(node.id, &node.name);
+        node.unwritten = ReportQueue::new(node.id, &node.name);
         node.deliveries.clear();
         node.runs.clear();
-        node.kept = policy::Kept::default();
-        node.wakes = Wakes::default();
+        node.kept = policy::SchedulerCache::default();
+        node.wakes = WakeTimes::default();
         node.idle_until = 0;
         if is_raised_later {
             // The daemon learns the cluster level once it has applied enough of its log.
-            let rises = self.raised_at.saturating_sub(now) + self.below(1_500);
-            self.tell(n, rises, Word::Level);
+            let rises = self.raised_at.saturating_sub(now) + self.random_below(1_500);
+            self.schedule_daemon_event(n, rises, DaemonEvent::Level);
         }
-        self.truth_daemon_started(n);
+        self.record_daemon_start(n);
         // Every component knows the persisted term before it sends anything.
-        self.term_seen(n);
+        self.on_term_seen(n);
         if self.scenario.two_node {
-            let life = self.draw();
+            let life = self.next_random();
             let node = &mut self.nodes[n];
             (node.two_node, node.seat) = (Some(TwoNode::new(life, now)), None);
-            self.reseat(n);
+            self.update_voter_role(n);
         }
         let members = self.nodes.iter().enumerate().map(|(m, node)| Member {
             id: node.id,
@@ -318,21 +325,21 @@ impl World {
             runs_resources: self.runs_resources(m),
         });
         let members = members.collect();
-        self.brain(n, Event::Members(members));
+        self.step_node(n, Event::Members(members));
         if self.has_takeover() {
             self.start_takeover(n, power_lost);
             if !is_raised_later {
-                self.brain(n, Event::OwnershipKept);
+                self.step_node(n, Event::OwnershipKept);
             }
         }
         self.leadership_changed(n);
-        self.brain(n, Event::Began);
+        self.step_node(n, Event::Began);
         self.apply_committed(n);
     }
 
     /// Whether a node runs resources, which a witness does not.
     pub(super) fn runs_resources(&self, n: usize) -> bool {
-        n < self.scenario.hosts() as usize
+        n < self.scenario.host_count() as usize
     }
 
     /// Kills the daemon immediately, without a shutdown.
@@ -343,182 +350,190 @@ impl World {
         self.nodes[n].up = false;
         self.nodes[n].life += 1;
         if self.nodes[n].powered {
-            for to in self.others(n) {
-                self.send(n, to, Net::HungUp);
+            for to in self.other_nodes(n) {
+                self.send(n, to, NetMessage::HungUp);
             }
         }
     }
 
     /// Delivers an event to a node.
-    pub(super) fn word(&mut self, n: usize, word: Word) {
+    pub(super) fn deliver_event(&mut self, n: usize, word: DaemonEvent) {
         self.nodes[n].idle_until = 0;
         match word {
-            Word::Brain(event) => {
-                self.look_at(n, &event);
-                self.brain(n, event);
+            DaemonEvent::Brain(event) => {
+                self.observe_event(n, &event);
+                self.step_node(n, event);
             }
-            Word::Coordinator(event) => self.coordinator(n, event),
-            Word::Executor(event) => self.executor(n, event),
-            Word::NotDone { key, why, times } => self.not_done(n, key, why, times),
-            Word::Fencer(event) => self.fencer(n, event),
-            Word::Synced(generation, done) => {
+            DaemonEvent::Coordinator(event) => self.step_coordinator(n, event),
+            DaemonEvent::Executor(event) => self.step_executor(n, event),
+            DaemonEvent::NotDone { key, why, times } => self.notify_not_run(n, key, why, times),
+            DaemonEvent::Fencer(event) => self.step_fencer(n, event),
+            DaemonEvent::Synced(generation, done) => {
                 let mut out = Vec::new();
-                self.nodes[n].raft.synced(generation, done, &mut out);
-                self.raft_out(n, out);
+                self.nodes[n].raft.on_synced(generation, done, &mut out);
+                self.handle_raft_output(n, out);
             }
-            Word::Flush => {
+            DaemonEvent::Flush => {
                 let now = self.now;
                 let mut out = Vec::new();
                 self.nodes[n].raft.flush(now, &mut out);
-                self.raft_out(n, out);
+                self.handle_raft_output(n, out);
             }
-            Word::AgentEnds(run, ok) => self.agent_ends(n, run, ok),
-            Word::AgentTimesOut(run) => self.agent_times_out(n, run),
-            Word::FencePeer(number) => self.fence_peer(n, number),
-            Word::ProofWritten(proof) => self.proof_written(n, proof),
-            Word::Noted(note) => {
+            DaemonEvent::AgentEnds(run, ok) => self.finish_agent_call(n, run, ok),
+            DaemonEvent::AgentTimesOut(run) => self.time_out_agent_call(n, run),
+            DaemonEvent::FencePeer(number) => self.fence_peer(n, number),
+            DaemonEvent::ProofWritten(proof) => self.on_proof_written(n, proof),
+            DaemonEvent::Noted(note) => {
                 self.nodes[n].note = Some(note);
-                self.presence(n, presence::Event::Noted);
+                self.step_presence(n, presence::Event::Noted);
             }
-            Word::GoOnAlone => self.go_on_alone(n),
-            Word::Ends(how) => self.ends(n, how),
-            Word::Level => {
-                self.presence(n, presence::Event::Level(presence::PROMISES));
+            DaemonEvent::GoOnAlone => self.continue_as_sole_voter(n),
+            DaemonEvent::Ends(how) => self.stop_and_restart_daemon(n, how),
+            DaemonEvent::Level => {
+                self.step_presence(n, presence::Event::Level(presence::PROMISES));
                 if self.has_takeover() {
-                    self.brain(n, Event::OwnershipKept);
+                    self.step_node(n, Event::OwnershipKept);
                 }
             }
-            Word::Net(from, net) => self.heard(n, from, net),
+            DaemonEvent::Net(from, net) => self.on_network_message(n, from, net),
         }
-        self.after(n);
+        self.deliver_raft_updates(n);
     }
 
-    fn heard(&mut self, n: usize, from: NodeId, net: Net) {
+    fn on_network_message(&mut self, n: usize, from: NodeId, net: NetMessage) {
         match net {
-            Net::Raft(_) if self.nodes[n].raft.shut => {}
-            Net::Hello(word) => self.heard_hello(n, from, word),
-            Net::Raft(msg) => {
+            NetMessage::Raft(_) if self.nodes[n].raft.shut => {}
+            NetMessage::Hello(word) => self.on_hello(n, from, word),
+            NetMessage::Raft(msg) => {
                 if matches!(msg, Msg::Append { .. } | Msg::Appended { .. }) {
-                    self.raft_hears(n);
+                    self.record_peer_contact(n);
                 }
-                let (now, jitter) = (self.now, self.below(40));
+                let (now, jitter) = (self.now, self.random_below(40));
                 let mut out = Vec::new();
                 self.nodes[n].raft.step(now, jitter, from, msg, &mut out);
                 // All local components learn of a newer term before the vote response is sent.
-                self.term_seen(n);
-                self.raft_out(n, out);
+                self.on_term_seen(n);
+                self.handle_raft_output(n, out);
             }
-            Net::Renewal(renewal) => self.presence(n, presence::Event::Renewal(renewal)),
-            Net::Grant(grant) => self.presence(n, presence::Event::Grant { from, grant }),
-            Net::Question(question) => self.presence(n, presence::Event::Question(question)),
-            Net::Promise(answer) => self.presence(n, presence::Event::Answer { from, answer }),
-            Net::HungUp => self.presence(n, presence::Event::HungUp(from)),
-            Net::Execute { id, life, command } => {
+            NetMessage::Renewal(renewal) => {
+                self.step_presence(n, presence::Event::Renewal(renewal))
+            }
+            NetMessage::Grant(grant) => {
+                self.step_presence(n, presence::Event::Grant { from, grant })
+            }
+            NetMessage::Question(question) => {
+                self.step_presence(n, presence::Event::Question(question))
+            }
+            NetMessage::Promise(answer) => {
+                self.step_presence(n, presence::Event::Answer { from, answer })
+            }
+            NetMessage::HungUp => self.step_presence(n, presence::Event::HungUp(from)),
+            NetMessage::Execute { id, life, command } => {
                 let node = &self.nodes[n];
-                let mut me = node.presence.view(node.mono(self.now));
+                let mut me = node.presence.view(node.local_time(self.now));
                 me.held &= node.takes_orders;
-                let taken = deliver::taken(&me, life);
+                let taken = deliver::check_can_accept(&me, life);
                 match taken {
                     Ok(()) => {
-                        self.executor(n, executor::Event::Command(Box::new(command)));
-                        self.send(n, index(from), Net::Taken(id));
+                        self.step_executor(n, executor::Event::Command(Box::new(command)));
+                        self.send(n, node_index(from), NetMessage::Taken(id));
                     }
-                    Err(_) => self.send(n, index(from), Net::Refused(id)),
+                    Err(_) => self.send(n, node_index(from), NetMessage::Refused(id)),
                 }
             }
-            Net::Refused(id) => self.refused(n, id),
-            Net::NotDone { key, why } => {
+            NetMessage::Refused(id) => self.on_command_rejected(n, id),
+            NetMessage::NotDone { key, why } => {
                 if self.nodes[n].leadership.mine {
                     let event = coordinator::Event::NotDone { key, why };
-                    self.tell(n, 0, Word::Coordinator(event));
+                    self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
                 }
             }
-            Net::Taken(id) => drop(self.nodes[n].deliveries.remove(&id)),
-            Net::Fencer(message) => {
-                let name = self.nodes[index(from)].name.clone();
-                self.fencer(n, fencer::Event::Message(name, message));
+            NetMessage::Taken(id) => drop(self.nodes[n].deliveries.remove(&id)),
+            NetMessage::Fencer(message) => {
+                let name = self.nodes[node_index(from)].name.clone();
+                self.step_fencer(n, fencer::Event::Message(name, message));
             }
-            Net::Submit(write) => self.submit(n, from, write),
-            Net::Done { id, result } => self.write_done(n, id, result),
+            NetMessage::Submit(write) => self.submit(n, from, write),
+            NetMessage::Done { id, result } => self.on_write_done(n, id, result),
         }
     }
 
     /// Fires the due timers of the state machines, Raft and the daemon's tick. Usually none is due.
-    pub(super) fn grid(&mut self, n: usize) {
+    pub(super) fn fire_timers(&mut self, n: usize) {
         let now = self.now;
         if now < self.nodes[n].idle_until {
             return;
         }
-        let jitter = self.below(40);
-        let mono = self.nodes[n].mono(now);
+        let jitter = self.random_below(40);
+        let mono = self.nodes[n].local_time(now);
         self.two_node_tick(n);
         let mut out = Vec::new();
         self.nodes[n].raft.tick(now, jitter, &mut out);
-        self.term_seen(n);
-        self.raft_out(n, out);
+        self.on_term_seen(n);
+        self.handle_raft_output(n, out);
         if mono >= self.nodes[n].wakes.presence {
-            self.presence(n, presence::Event::Tick);
+            self.step_presence(n, presence::Event::Tick);
         }
         if self.nodes[n].wakes.coordinator.is_some_and(|at| mono >= at) {
-            self.coordinator(n, coordinator::Event::Tick);
+            self.step_coordinator(n, coordinator::Event::Tick);
         }
         if self.nodes[n]
             .executor
             .next_wake()
             .is_some_and(|at| mono >= at)
         {
-            self.executor(n, executor::Event::Tick);
+            self.step_executor(n, executor::Event::Tick);
         }
         if self.nodes[n]
             .fencer
             .next_wake(mono)
             .is_some_and(|at| mono >= at)
         {
-            self.fencer(n, fencer::Event::Tick);
+            self.step_fencer(n, fencer::Event::Tick);
         }
         if mono >= self.nodes[n].wakes.tick {
             self.nodes[n].wakes.tick = mono.plus(100);
             self.tick(n);
         }
         self.retry(n);
-        self.after(n);
+        self.deliver_raft_updates(n);
         self.nodes[n].idle_until = self.nodes[n].next_wake(now);
     }
 
     fn tick(&mut self, n: usize) {
         if self.has_takeover() {
-            self.tell_local_resources(n);
+            self.send_local_resources(n);
         }
         let node = &self.nodes[n];
         let active = !node.executor.active().is_empty();
         let busy = node.executor.busy() || node.coordinator.picture().busy;
-        self.brain(n, Event::Tick { active, busy });
+        self.step_node(n, Event::Tick { active, busy });
     }
 
-    fn term_seen(&mut self, n: usize) {
+    fn on_term_seen(&mut self, n: usize) {
         let term = Term(self.nodes[n].raft.term);
         if term > self.nodes[n].term_told {
             self.nodes[n].term_told = term;
-            self.presence(n, presence::Event::TermSeen(term));
-            self.brain(n, Event::TermSeen(term));
+            self.step_presence(n, presence::Event::TermSeen(term));
+            self.step_node(n, Event::TermSeen(term));
         }
     }
 
     /// Delivers Raft's applied entries and leadership changes to the daemon's loop.
-    pub(super) fn after(&mut self, n: usize) {
+    pub(super) fn deliver_raft_updates(&mut self, n: usize) {
         if !self.nodes[n].up {
             return;
         }
         self.apply_committed(n);
-        self.reseat(n);
+        self.update_voter_role(n);
         let node = &self.nodes[n];
-        let roll = roll(&node.raft);
+        let roll = voter_set_position(&node.raft);
         if node.raft.leadership() != node.leadership || roll != node.roll {
             self.leadership_changed(n);
             self.nodes[n].roll = roll;
             // Send these after the voter set.
             for event in [presence::Event::RollSeen(roll), presence::Event::Roll(roll)] {
-                self.presence(n, event);
+                self.step_presence(n, event);
             }
         }
         self.check_leader(n);
@@ -540,20 +555,20 @@ impl World {
         node.leadership = now;
         node.open.values_mut().for_each(|open| open.again_at = at);
         let voters = vec![node.raft.voters().iter().copied().collect()];
-        self.brain(n, Event::Leadership(now, voters));
+        self.step_node(n, Event::Leadership(now, voters));
     }
 }
 
 /// Returns the log position of the current voter set. The initial set precedes all entries.
-fn roll(raft: &Raft) -> presence::Roll {
+fn voter_set_position(raft: &Raft) -> presence::VoterConfigId {
     let (term, at) = raft.voters_since();
-    presence::Roll {
+    presence::VoterConfigId {
         term,
         index: at as u64 + 1,
     }
 }
 
 /// Converts a node ID (from 1) to an index (from 0).
-pub(super) fn index(id: NodeId) -> usize {
+pub(super) fn node_index(id: NodeId) -> usize {
     id.0 as usize - 1
 }

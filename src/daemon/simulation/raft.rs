@@ -125,7 +125,7 @@ pub(super) struct Raft {
 
 /// An output of a step.
 #[derive(Debug)]
-pub(super) enum Out {
+pub(super) enum RaftOutput {
     Send(NodeId, Msg),
     /// Persist the log up to this length.
     Sync(usize),
@@ -189,23 +189,23 @@ impl Raft {
             self.synced = self.log.len();
         }
         self.commit = self.noted.min(self.log.len());
-        self.begin(now, jitter);
+        self.reset_to_follower(now, jitter);
     }
 
     /// Resets to a follower without a leader, and invalidates disk writes in flight.
-    fn begin(&mut self, now: u64, jitter: u64) {
+    fn reset_to_follower(&mut self, now: u64, jitter: u64) {
         self.generation += 1;
         self.role = Role::Follower;
         self.leader = None;
         self.owed = None;
         self.soon = false;
         self.heard_at = now;
-        self.later(now, jitter);
+        self.reset_election_timer(now, jitter);
     }
 
     /// Appends an entry that makes this node the sole voter, atomically with a previously unused
     /// term.
-    pub(super) fn go_on_alone(&mut self, now: u64, jitter: u64, peers_term: u64) {
+    pub(super) fn become_sole_voter(&mut self, now: u64, jitter: u64, peers_term: u64) {
         self.term = two_node::next_term(self.term, peers_term);
         self.voted = Some(self.me);
         let entry = Entry {
@@ -215,7 +215,7 @@ impl Raft {
         };
         self.push(Arc::new(entry));
         self.synced = self.log.len();
-        self.begin(now, jitter);
+        self.reset_to_follower(now, jitter);
     }
 
     fn push(&mut self, entry: Arc<Entry>) {
@@ -254,7 +254,7 @@ impl Raft {
 
     /// Whether this leader may change the voter set: the previous change and an entry of its own
     /// term must be committed.
-    pub(super) fn may_seat(&self, wanted: &[NodeId]) -> bool {
+    pub(super) fn can_change_voters(&self, wanted: &[NodeId]) -> bool {
         self.leadership().mine && self.commit >= self.voters_at && self.voters != wanted
     }
 
@@ -268,13 +268,13 @@ impl Raft {
     }
 
     /// Describes the state, for debugging a violation.
-    pub(super) fn told(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!(
             "{:?} of term {}, shut {}, log {:?} with {} on disk and {} committed, voters {:?} since {:?}, elects at {}",
             self.role,
             self.term,
             self.shut,
-            self.last(),
+            self.last_log_id(),
             self.synced,
             self.commit,
             self.voters,
@@ -284,7 +284,7 @@ impl Raft {
     }
 
     /// Returns the leader's match index for another node.
-    pub(super) fn has(&self, node: NodeId) -> Option<usize> {
+    pub(super) fn match_index(&self, node: NodeId) -> Option<usize> {
         self.matched.get(&node).copied()
     }
 
@@ -297,7 +297,7 @@ impl Raft {
     }
 
     /// Returns the next timer expiry.
-    pub(super) fn wakes_at(&self) -> u64 {
+    pub(super) fn next_wake(&self) -> u64 {
         match self.role {
             Role::Leader => self.beat_at,
             _ => self.elect_at,
@@ -309,19 +309,19 @@ impl Raft {
     }
 
     /// Returns this node's term if it considers itself the leader.
-    pub(super) fn reigns(&self) -> Option<u64> {
+    pub(super) fn leader_term(&self) -> Option<u64> {
         (self.role == Role::Leader && !self.shut).then_some(self.term)
     }
 
-    fn later(&mut self, now: u64, jitter: u64) {
+    fn reset_election_timer(&mut self, now: u64, jitter: u64) {
         let stagger = self.timing.stagger_ms * u64::from(self.me.0 - 1);
-        self.elect_at = match self.may_stand() {
+        self.elect_at = match self.can_campaign() {
             true => now + self.timing.election_ms + stagger + jitter,
             false => u64::MAX,
         };
     }
 
-    fn last(&self) -> (u64, usize) {
+    fn last_log_id(&self) -> (u64, usize) {
         (self.log.last().map_or(0, |e| e.term), self.log.len())
     }
 
@@ -329,7 +329,7 @@ impl Raft {
         self.voters.len() / 2 + 1
     }
 
-    fn raise(&mut self, term: u64) {
+    fn update_term(&mut self, term: u64) {
         if term > self.term {
             self.term = term;
             self.voted = None;
@@ -338,26 +338,26 @@ impl Raft {
         }
     }
 
-    pub(super) fn tick(&mut self, now: u64, jitter: u64, out: &mut Vec<Out>) {
+    pub(super) fn tick(&mut self, now: u64, jitter: u64, out: &mut Vec<RaftOutput>) {
         if self.shut {
             return;
         }
         if self.role == Role::Leader {
             if now >= self.beat_at {
-                self.beat(now, out);
+                self.broadcast_append(now, out);
             }
-        } else if now >= self.elect_at && !self.may_stand() {
-            self.later(now, jitter);
+        } else if now >= self.elect_at && !self.can_campaign() {
+            self.reset_election_timer(now, jitter);
         } else if now >= self.elect_at {
-            self.raise(self.term + 1);
+            self.update_term(self.term + 1);
             self.role = Role::Candidate;
             self.voted = Some(self.me);
             self.votes = BTreeSet::from([self.me]);
-            self.later(now, jitter);
-            let (term, last) = (self.term, self.last());
+            self.reset_election_timer(now, jitter);
+            let (term, last) = (self.term, self.last_log_id());
             let me = self.me;
             for to in self.voters.iter().copied().filter(|v| *v != me) {
-                out.push(Out::Send(to, Msg::Vote { term, last }));
+                out.push(RaftOutput::Send(to, Msg::Vote { term, last }));
             }
             self.lead_if_elected(out);
         }
@@ -366,26 +366,26 @@ impl Raft {
     /// Whether this node may stand for election. Non-voters do not, as in openraft. Without joint
     /// consensus, however, a node that has appended its own removal may be the only one with the
     /// newest log, and is needed until that entry commits.
-    fn may_stand(&self) -> bool {
+    fn can_campaign(&self) -> bool {
         let said = self.voters_at.checked_sub(1).map(|at| &self.log[at]);
         let is_needed = self.commit < self.voters_at && said.is_some_and(|entry| !entry.is_alone);
         is_needed || self.voters.contains(&self.me)
     }
 
-    fn lead_if_elected(&mut self, out: &mut Vec<Out>) {
+    fn lead_if_elected(&mut self, out: &mut Vec<RaftOutput>) {
         let votes = self.votes.iter().filter(|v| self.voters.contains(v));
         if votes.count() < self.majority() {
             return;
         }
         self.role = Role::Leader;
         self.leader = Some(self.me);
-        self.next = self.others().iter().map(|v| (*v, self.log.len())).collect();
+        self.next = self.peers().iter().map(|v| (*v, self.log.len())).collect();
         self.matched = BTreeMap::from([(self.me, self.synced)]);
         self.began_at = self.log.len() + 1;
         self.propose(Entry::default(), out);
     }
 
-    fn others(&self) -> Vec<NodeId> {
+    fn peers(&self) -> Vec<NodeId> {
         self.members
             .iter()
             .copied()
@@ -393,9 +393,9 @@ impl Raft {
             .collect()
     }
 
-    fn beat(&mut self, now: u64, out: &mut Vec<Out>) {
+    fn broadcast_append(&mut self, now: u64, out: &mut Vec<RaftOutput>) {
         self.beat_at = now + self.timing.heartbeat_ms;
-        for to in self.others() {
+        for to in self.peers() {
             let from = self.next.get(&to).copied().unwrap_or(0).min(self.log.len());
             let prev = (from.checked_sub(1).map_or(0, |i| self.log[i].term), from);
             let entries = self.log[from..].to_vec();
@@ -405,12 +405,12 @@ impl Raft {
                 entries,
                 commit: self.commit,
             };
-            out.push(Out::Send(to, msg));
+            out.push(RaftOutput::Send(to, msg));
         }
     }
 
     /// Appends an entry if this node is the leader.
-    pub(super) fn propose(&mut self, entry: Entry, out: &mut Vec<Out>) -> bool {
+    pub(super) fn propose(&mut self, entry: Entry, out: &mut Vec<RaftOutput>) -> bool {
         if self.role != Role::Leader || self.shut {
             return false;
         }
@@ -418,26 +418,26 @@ impl Raft {
         self.push(Arc::new(Entry { term, ..entry }));
         // Concurrent proposals are sent in one batch.
         if !std::mem::replace(&mut self.soon, true) {
-            out.push(Out::Soon);
+            out.push(RaftOutput::Soon);
         }
         true
     }
 
     /// Persists and sends the pending proposals.
-    pub(super) fn flush(&mut self, now: u64, out: &mut Vec<Out>) {
+    pub(super) fn flush(&mut self, now: u64, out: &mut Vec<RaftOutput>) {
         self.soon = false;
         if self.role == Role::Leader && !self.shut {
-            out.push(Out::Sync(self.log.len()));
-            self.beat(now, out);
+            out.push(RaftOutput::Sync(self.log.len()));
+            self.broadcast_append(now, out);
         }
     }
 
     /// Handles a completed disk write, which also persisted the commit index `committed`.
-    pub(super) fn synced(
+    pub(super) fn on_synced(
         &mut self,
         generation: u64,
         (upto, committed): (usize, usize),
-        out: &mut Vec<Out>,
+        out: &mut Vec<RaftOutput>,
     ) {
         if generation != self.generation {
             return;
@@ -446,11 +446,11 @@ impl Raft {
         self.synced = self.synced.max(upto.min(self.log.len()));
         if self.role == Role::Leader {
             self.matched.insert(self.me, self.synced);
-            self.advance();
+            self.advance_commit();
         }
         if let Some((to, upto)) = self.owed.filter(|(_, upto)| *upto <= self.synced) {
             self.owed = None;
-            out.push(Out::Send(
+            out.push(RaftOutput::Send(
                 to,
                 Msg::Appended {
                     term: self.term,
@@ -460,7 +460,7 @@ impl Raft {
         }
     }
 
-    fn advance(&mut self) {
+    fn advance_commit(&mut self) {
         let need = if seeded(Bug::CommitAlone) {
             1
         } else {
@@ -482,7 +482,7 @@ impl Raft {
         jitter: u64,
         from: NodeId,
         msg: Msg,
-        out: &mut Vec<Out>,
+        out: &mut Vec<RaftOutput>,
     ) {
         match msg {
             Msg::Vote { term, last } => {
@@ -493,16 +493,16 @@ impl Raft {
                 if bound && !seeded(Bug::VoteWithinLease) {
                     return;
                 }
-                self.raise(term);
-                let newer = last >= self.last() || seeded(Bug::VoteForShortLog);
+                self.update_term(term);
+                let newer = last >= self.last_log_id() || seeded(Bug::VoteForShortLog);
                 let granted = term == self.term
                     && newer
                     && (self.voted.is_none_or(|v| v == from) || seeded(Bug::VoteTwice));
                 if granted {
                     self.voted = Some(from);
-                    self.later(now, jitter);
+                    self.reset_election_timer(now, jitter);
                 }
-                out.push(Out::Send(
+                out.push(RaftOutput::Send(
                     from,
                     Msg::Voted {
                         term: self.term,
@@ -511,7 +511,7 @@ impl Raft {
                 ));
             }
             Msg::Voted { term, granted } => {
-                self.raise(term);
+                self.update_term(term);
                 if term == self.term && granted && self.role == Role::Candidate {
                     self.votes.insert(from);
                     self.lead_if_elected(out);
@@ -528,18 +528,18 @@ impl Raft {
                         term: self.term,
                         matched: None,
                     };
-                    out.push(Out::Send(from, answer));
+                    out.push(RaftOutput::Send(from, answer));
                     return;
                 }
-                self.raise(term);
+                self.update_term(term);
                 self.role = Role::Follower;
                 self.leader = Some(from);
                 self.heard_at = now;
-                self.later(now, jitter);
+                self.reset_election_timer(now, jitter);
                 let fits =
                     prev.1 == 0 || self.log.get(prev.1 - 1).is_some_and(|e| e.term == prev.0);
                 if !fits {
-                    out.push(Out::Send(
+                    out.push(RaftOutput::Send(
                         from,
                         Msg::Appended {
                             term,
@@ -563,14 +563,14 @@ impl Raft {
                     }
                 }
                 // The entries may have added or removed this node's vote.
-                self.later(now, jitter);
+                self.reset_election_timer(now, jitter);
                 if self.log.len() > upto && seeded(Bug::TruncateOnAppend) {
                     self.truncate(upto);
                     self.synced = self.synced.min(upto);
                 }
                 self.commit = self.commit.max(commit.min(upto));
                 if self.synced >= upto || seeded(Bug::AckBeforeFsync) {
-                    out.push(Out::Send(
+                    out.push(RaftOutput::Send(
                         from,
                         Msg::Appended {
                             term,
@@ -581,11 +581,11 @@ impl Raft {
                     self.owed = Some((from, upto));
                 }
                 if self.synced < self.log.len() {
-                    out.push(Out::Sync(self.log.len()));
+                    out.push(RaftOutput::Sync(self.log.len()));
                 }
             }
             Msg::Appended { term, matched } => {
-                self.raise(term);
+                self.update_term(term);
                 if term != self.term || self.role != Role::Leader {
                     return;
                 }
@@ -594,7 +594,7 @@ impl Raft {
                         let have = self.matched.entry(from).or_default();
                         *have = (*have).max(upto);
                         self.next.insert(from, *have);
-                        self.advance();
+                        self.advance_commit();
                     }
                     None => {
                         let next = self.next.entry(from).or_default();
@@ -629,7 +629,7 @@ mod tests {
         let mut out = Vec::new();
         raft.tick(now, 0, &mut out);
         out.iter()
-            .any(|out| matches!(out, Out::Send(_, Msg::Vote { .. })))
+            .any(|out| matches!(out, RaftOutput::Send(_, Msg::Vote { .. })))
     }
 
     #[test]
@@ -650,7 +650,7 @@ mod tests {
     fn superseded_peer_does_not_stand_for_election() {
         let both = [LEADER, NodeId(2)];
         let mut alone = Raft::new(LEADER, both.to_vec(), both.to_vec());
-        alone.go_on_alone(0, 0, 0);
+        alone.become_sole_voter(0, 0, 0);
         let mut raft = Raft::new(NodeId(2), both.to_vec(), both.to_vec());
         let mut out = Vec::new();
         raft.restart(0, 0, false);

@@ -54,7 +54,7 @@ impl Takeover {
 }
 
 /// The base scenario: three voters.
-const THREE: Scenario = Scenario {
+const THREE_VOTERS: Scenario = Scenario {
     name: "three",
     nodes: 3,
     voters: 3,
@@ -70,29 +70,29 @@ const THREE: Scenario = Scenario {
 
 /// All scenarios; a seed picks one of them unless one is named.
 pub const SCENARIOS: [Scenario; 13] = [
-    THREE,
+    THREE_VOTERS,
     Scenario {
         name: "three-fencing",
         fencing: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "three-stateful",
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "three-freeze",
         fencing: true,
         freeze: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "five",
         nodes: 5,
         voters: 5,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "five-fencing",
@@ -100,19 +100,19 @@ pub const SCENARIOS: [Scenario; 13] = [
         voters: 5,
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "two-witness",
         witness: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "two-witness-fencing",
         witness: true,
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "two-node",
@@ -121,26 +121,26 @@ pub const SCENARIOS: [Scenario; 13] = [
         two_node: true,
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "three-raised",
         raised: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "three-fencing-raised",
         fencing: true,
         stateful: true,
         raised: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "five-raised",
         nodes: 5,
         voters: 5,
         raised: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "two-node-raised",
@@ -150,7 +150,7 @@ pub const SCENARIOS: [Scenario; 13] = [
         fencing: true,
         stateful: true,
         raised: true,
-        ..THREE
+        ..THREE_VOTERS
     },
 ];
 
@@ -160,79 +160,79 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
         name: "takeover",
         takeover: Takeover::Faults,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-fencing",
         takeover: Takeover::Faults,
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-five",
         takeover: Takeover::Faults,
         nodes: 5,
         voters: 5,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-witness",
         takeover: Takeover::Faults,
         witness: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-mixed",
         takeover: Takeover::Mixed,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "takeover-raised",
         takeover: Takeover::Faults,
         fencing: true,
         raised: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "interruptions",
         takeover: Takeover::Interruptions,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
     Scenario {
         name: "interruptions-fencing",
         takeover: Takeover::Interruptions,
         fencing: true,
         stateful: true,
-        ..THREE
+        ..THREE_VOTERS
     },
 ];
 
 /// An address that can move by itself, in scenarios with [`Takeover::Faults`].
-pub(super) const ADDRESS: &str = "address";
+pub(super) const INDEPENDENT_ADDRESS: &str = "address";
 
 /// The longest stop of a service: three times the default grace.
 pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
 
 /// With [`Takeover::Mixed`]: a service of another daemon, which only its agent can stop.
-pub(super) const EXTERNAL: &str = "external";
+pub(super) const EXTERNAL_SERVICE: &str = "external";
 
 /// With [`Takeover::Mixed`]: an unmanaged resource that runs on the first node from the beginning.
-pub(super) const UNMANAGED: &str = "unmanaged";
+pub(super) const UNMANAGED_RESOURCE: &str = "unmanaged";
 
 /// A large cluster; no seed picks it.
-const HUNDRED: Scenario = Scenario {
+const LARGE_CLUSTER: Scenario = Scenario {
     name: "hundred",
     nodes: 100,
     voters: 5,
     fencing: true,
     more: 996,
-    ..THREE
+    ..THREE_VOTERS
 };
 
 /// Resources that must never be active on more than one node.
-const SINGLE: [&str; 4] = ["alpha", "beta", "web", "vip"];
+const SINGLETON_RESOURCES: [&str; 4] = ["alpha", "beta", "web", "vip"];
 
 impl Scenario {
     /// Returns the scenario with this name.
@@ -240,7 +240,7 @@ impl Scenario {
         let mut all = SCENARIOS
             .into_iter()
             .chain(TAKEOVER_SCENARIOS)
-            .chain([HUNDRED]);
+            .chain([LARGE_CLUSTER]);
         all.find(|s| s.name == name)
     }
 
@@ -260,21 +260,23 @@ impl Scenario {
     }
 
     /// Returns the number of nodes that run resources, which are the first nodes.
-    pub(super) fn hosts(&self) -> u32 {
+    pub(super) fn host_count(&self) -> u32 {
         self.nodes - u32::from(self.witness)
     }
 
     /// Whether a resource must never be active on more than one node.
-    pub(super) fn is_single(&self, rsc: &str) -> bool {
-        SINGLE.contains(&rsc) || [ADDRESS, EXTERNAL].contains(&rsc) || rsc.starts_with("more")
+    pub(super) fn is_singleton(&self, rsc: &str) -> bool {
+        SINGLETON_RESOURCES.contains(&rsc)
+            || [INDEPENDENT_ADDRESS, EXTERNAL_SERVICE].contains(&rsc)
+            || rsc.starts_with("more")
     }
 
     /// Returns all single-instance resources.
-    pub(super) fn singles(&self) -> impl Iterator<Item = String> + use<> {
+    pub(super) fn singletons(&self) -> impl Iterator<Item = String> + use<> {
         let more = (0..self.more).map(|n| format!("more{n}"));
-        let address = self.takeover.has_faults().then_some(ADDRESS);
-        let external = (self.takeover == Takeover::Mixed).then_some(EXTERNAL);
-        SINGLE
+        let address = self.takeover.has_faults().then_some(INDEPENDENT_ADDRESS);
+        let external = (self.takeover == Takeover::Mixed).then_some(EXTERNAL_SERVICE);
+        SINGLETON_RESOURCES
             .into_iter()
             .chain(address)
             .chain(external)
@@ -307,11 +309,11 @@ impl Scenario {
         let _ = write!(resources, r#"<group id="grp">{group}</group>"#);
         resources.extend((0..self.more).map(|n| primitive(&format!("more{n}"), "Dummy")));
         if self.takeover.has_faults() {
-            resources += &primitive(ADDRESS, "IPaddr2");
+            resources += &primitive(INDEPENDENT_ADDRESS, "IPaddr2");
         }
         if self.takeover == Takeover::Mixed {
-            resources += &third_party(EXTERNAL);
-            resources += &primitive(UNMANAGED, "Dummy").replace(
+            resources += &third_party(EXTERNAL_SERVICE);
+            resources += &primitive(UNMANAGED_RESOURCE, "Dummy").replace(
                 "<operations>",
                 r#"<meta_attributes id="um"><nvpair id="um-m" name="is-managed" value="false"/>
                 </meta_attributes><operations>"#,
@@ -336,7 +338,7 @@ impl Scenario {
         }
         let mut constraints = String::new();
         if self.stateful {
-            for n in 1..=self.hosts() {
+            for n in 1..=self.host_count() {
                 let _ = write!(
                     constraints,
                     r##"<rsc_location id="lp{n}" rsc="db-clone"><rule id="lr{n}" role="Promoted" score="{}">
@@ -345,7 +347,7 @@ impl Scenario {
                 );
             }
         }
-        let nodes: String = (1..=self.hosts())
+        let nodes: String = (1..=self.host_count())
             .map(|n| format!(r#"<node id="{n}" uname="h{n}"/>"#))
             .collect();
         format!(

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use super::scenario::{ADDRESS, EXTERNAL, SLOWEST_STOP_MS, Takeover, UNMANAGED};
-use super::world::{Happens, World};
+use super::scenario::{
+    EXTERNAL_SERVICE, INDEPENDENT_ADDRESS, SLOWEST_STOP_MS, Takeover, UNMANAGED_RESOURCE,
+};
+use super::world::{SimEvent, World};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};
 use crate::coordinator::{self, ownership};
@@ -16,12 +18,12 @@ use crate::presence;
 use crate::xml::Element;
 
 /// The transient attribute that the operator sets. Its value is the boot in which it was set.
-const MARKER: &str = "marker";
+const MARKER_ATTRIBUTE: &str = "marker";
 
-fn marker(state: &Element) -> Option<&str> {
+fn marker_value(state: &Element) -> Option<&str> {
     let mut pairs = state.child("transient_attributes")?.descendants();
     pairs
-        .find(|it| it.get("name") == Some(MARKER))?
+        .find(|it| it.get("name") == Some(MARKER_ATTRIBUTE))?
         .get("value")
 }
 
@@ -33,7 +35,9 @@ impl World {
     pub(super) fn start_takeover(&mut self, n: usize, power_lost: bool) {
         let node = &mut self.nodes[n];
         if n == 0 && node.boot == 0 && self.scenario.takeover == Takeover::Mixed {
-            self.checks.active.insert((UNMANAGED.to_owned(), n), false);
+            self.checks
+                .active
+                .insert((UNMANAGED_RESOURCE.to_owned(), n), false);
         }
         node.boot += u64::from(power_lost || node.boot == 0);
         node.local = None;
@@ -41,15 +45,17 @@ impl World {
             boot: node.boot,
             resumed: !power_lost,
         };
-        self.presence(n, presence::Event::Startup(startup));
+        self.step_presence(n, presence::Event::Startup(startup));
     }
 
     pub(super) fn set_stop_plan(&mut self, n: usize, plan: &StopPlan, rules: Arc<StopRules>) {
         let node = &mut self.nodes[n];
-        let mono = node.mono(self.now);
+        let mono = node.local_time(self.now);
         for (rsc, step) in plan {
-            node.watch
-                .hear(mono, guard::Word::Step(rsc.clone(), Some(step.clone())));
+            node.watch.handle_message(
+                mono,
+                guard::GuardMessage::Step(rsc.clone(), Some(step.clone())),
+            );
         }
         node.unwritten.rules = Some(rules);
         self.check_stop_plan(n);
@@ -61,15 +67,15 @@ impl World {
         let record = &newest.expect("a cluster has nodes").state;
         let node_id = self.nodes[n].id.to_string();
         for owner in ownership::owners_on(record, &node_id) {
-            let rsc = owner.base();
+            let rsc = owner.base_resource();
             let is_running = self.checks.active.contains_key(&(rsc.to_owned(), n));
-            let step = self.nodes[n].watch.step(&rsc.into());
-            if let (Some(recorded), Some(step)) = (owner.open_undertaking(), step)
+            let step = self.nodes[n].watch.stop_step(&rsc.into());
+            if let (Some(recorded), Some(step)) = (owner.pending_commitment(), step)
                 && is_running
                 && step.undertaking.strictest(recorded) != step.undertaking
             {
                 let (node, now) = (n + 1, self.now);
-                self.checks.violated(format!(
+                self.checks.record_violation(format!(
                     "S19: the guard of h{node} has a weaker plan for {rsc} than the record at {now}"
                 ));
             }
@@ -78,91 +84,98 @@ impl World {
 
     /// S20: once the cluster has settled, the CIB names the current boot of every node.
     pub(super) fn unrecorded_boot(&self) -> Option<String> {
-        let mut nodes = self.living().filter(|_| self.has_takeover());
+        let mut nodes = self.surviving_nodes().filter(|_| self.has_takeover());
         let node = nodes.find(|node| {
             let state = coordinator::state_of(&node.state, node.id);
-            state.is_some_and(|it| it.get(coordinator::BOOT) != Some(&node.boot.to_string()))
+            state.is_some_and(|it| {
+                it.get(coordinator::BOOT_ID_ATTRIBUTE) != Some(&node.boot.to_string())
+            })
         })?;
         Some(format!("S20: the boot of {} is not recorded", node.name))
     }
 
-    pub(super) fn tell_local_resources(&mut self, n: usize) {
+    pub(super) fn send_local_resources(&mut self, n: usize) {
         let node = &mut self.nodes[n];
         let local: LocalResources = node
             .watch
-            .stops()
+            .stop_calls()
             .into_iter()
-            .map(|it| (it.rsc.clone(), it.rsc.as_str() != EXTERNAL))
+            .map(|it| (it.rsc.clone(), it.rsc.as_str() != EXTERNAL_SERVICE))
             .collect();
         if node.local.as_ref() != Some(&local) {
             node.local = Some(local.clone());
-            self.brain(n, Event::LocalResources(local));
+            self.step_node(n, Event::LocalResources(local));
         }
     }
 
     /// How long a stop or demotion takes beyond the usual.
     pub(super) fn stop_delay(&mut self, n: usize, rsc: &str) -> u64 {
         self.check_unmanaged(n, rsc);
-        if rsc == EXTERNAL {
+        if rsc == EXTERNAL_SERVICE {
             // It goes on stopping even if its agent is killed.
-            let stopped = Happens::GuardStopped(n, self.nodes[n].boot, rsc.to_owned());
-            self.at(self.now + SLOWEST_STOP_MS, stopped);
+            let stopped = SimEvent::GuardStopped(n, self.nodes[n].boot, rsc.to_owned());
+            self.schedule_at(self.now + SLOWEST_STOP_MS, stopped);
             return SLOWEST_STOP_MS;
         }
-        let is_slow = self.scenario.takeover.has_faults() && rsc != ADDRESS && self.below(2) == 0;
+        let is_slow = self.scenario.takeover.has_faults()
+            && rsc != INDEPENDENT_ADDRESS
+            && self.random_below(2) == 0;
         if is_slow {
-            self.below(SLOWEST_STOP_MS)
+            self.random_below(SLOWEST_STOP_MS)
         } else {
             0
         }
     }
 
     /// The guard stops each resource cleanly or kills it at its deadline. Returns when the last one ends.
-    pub(super) fn guard_stops(&mut self, n: usize) -> u64 {
+    pub(super) fn run_guard_stops(&mut self, n: usize) -> u64 {
         let mut last = self.now;
-        for task in self.nodes[n].watch.tasks(self.nodes[n].mono(self.now)) {
+        for task in self.nodes[n]
+            .watch
+            .tasks(self.nodes[n].local_time(self.now))
+        {
             let rsc = task.call.rsc.to_string();
             let clean = self.now + 20 + self.stop_delay(n, &rsc);
             let killed = task
                 .kill_at
-                .filter(|_| rsc != EXTERNAL)
-                .map(|at| self.nodes[n].world(at).max(self.now) + 20);
+                .filter(|_| rsc != EXTERNAL_SERVICE)
+                .map(|at| self.nodes[n].simulation_time(at).max(self.now) + 20);
             let at = killed.map_or(clean, |killed| killed.min(clean));
             last = last.max(at);
-            self.at(at, Happens::GuardStopped(n, self.nodes[n].boot, rsc));
+            self.schedule_at(at, SimEvent::GuardStopped(n, self.nodes[n].boot, rsc));
         }
         last
     }
 
     pub(super) fn guard_removes_addresses(&mut self, n: usize) {
-        for task in self.nodes[n].watch.take_addresses() {
+        for task in self.nodes[n].watch.take_address_tasks() {
             self.trace(format_args!("{} guard removes {}", n + 1, task.call.rsc));
-            self.truth_stopped(n, task.call.rsc.as_str());
+            self.record_forced_stop(n, task.call.rsc.as_str());
         }
     }
 
     /// A node kills the processes in a resource's cgroup.
-    pub(super) fn kill_group(&mut self, n: usize, rsc: &str) {
+    pub(super) fn kill_cgroup(&mut self, n: usize, rsc: &str) {
         self.check_unmanaged(n, rsc);
-        if rsc != EXTERNAL {
-            self.truth_stopped(n, rsc);
+        if rsc != EXTERNAL_SERVICE {
+            self.record_forced_stop(n, rsc);
         }
     }
 
     /// What the operator of [`Takeover::Mixed`] writes to the status section, through node `n`.
     pub(super) fn status_write(&mut self, n: usize) -> Option<Command> {
-        let target = self.below(self.nodes.len() as u64) as usize;
+        let target = self.random_below(self.nodes.len() as u64) as usize;
         let (id, boot) = (self.nodes[target].id, self.nodes[target].boot.to_string());
-        if self.below(4) == 0 {
+        if self.random_below(4) == 0 {
             // The effect of pushing a CIB that was saved before the node ran anything.
             let history = Element::new("lrm").with("id", id.to_string());
             return Some(Command::delete("status", history));
         }
         coordinator::state_of(&self.nodes[n].state, id)
-            .filter(|state| state.get(coordinator::BOOT) == Some(&boot))?;
+            .filter(|state| state.get(coordinator::BOOT_ID_ATTRIBUTE) == Some(&boot))?;
         let pair = Element::new("nvpair")
-            .with("id", format!("status-{id}-{MARKER}"))
-            .with("name", MARKER)
+            .with("id", format!("status-{id}-{MARKER_ATTRIBUTE}"))
+            .with("name", MARKER_ATTRIBUTE)
             .with("value", boot);
         let set = Element::new("instance_attributes").with("id", format!("status-{id}"));
         let attributes = Element::new("transient_attributes").with("id", id.to_string());
@@ -173,10 +186,10 @@ impl World {
 
     /// S17: an unmanaged resource is never stopped or killed.
     fn check_unmanaged(&mut self, n: usize, rsc: &str) {
-        if rsc == UNMANAGED {
+        if rsc == UNMANAGED_RESOURCE {
             let (node, now) = (n + 1, self.now);
             self.checks
-                .violated(format!("S17: h{node} stops an unmanaged resource at {now}"));
+                .record_violation(format!("S17: h{node} stops an unmanaged resource at {now}"));
         }
     }
 
@@ -190,22 +203,22 @@ impl World {
             let had = state(before).is_some_and(|state| {
                 NodeState::read(state).is_active()
                     && state.get("expected") != Some("down")
-                    && marker(state) == Some(&node.boot.to_string())
+                    && marker_value(state) == Some(&node.boot.to_string())
             });
-            if had && state(after).and_then(marker).is_none() {
+            if had && state(after).and_then(marker_value).is_none() {
                 let (name, now) = (&node.name, self.now);
                 self.checks
-                    .violated(format!("S18: {name} loses its attributes at {now}"));
+                    .record_violation(format!("S18: {name} loses its attributes at {now}"));
             }
         }
     }
 
     /// S16: an interruption shorter than the loss timeout stops nothing and fences nobody.
-    pub(super) fn check_needless(&mut self, n: usize, what: &str) {
+    pub(super) fn check_needless_disruption(&mut self, n: usize, what: &str) {
         let is_calm = self.scenario.takeover == Takeover::Interruptions && self.gone.is_none();
         if is_calm && self.now >= self.faults.from {
             let (node, now) = (n + 1, self.now);
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S16: {what} on h{node} at {now}, after a short interruption"
             ));
         }

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::raft::Msg;
 use super::world::World;
-use crate::coordinator::Authority;
+use crate::coordinator::CommandAuthority;
 use crate::executor;
 use crate::terms::{NodeName, Term};
 
 /// A command for an executor: its node, resource and task, its term, and the node's incarnation
 /// when it was issued.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct IssuedCommand {
     place: (usize, String, String),
     term: u64,
     life: u64,
@@ -20,7 +20,7 @@ pub(super) struct Asked {
 
 /// The observed history of terms and incarnations.
 #[derive(Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct TermHistory {
     /// The leader of each term.
     leaders: BTreeMap<u64, usize>,
     /// When each node was last the leader.
@@ -46,18 +46,18 @@ pub(super) struct Terms {
 }
 
 /// Time after the last network change by which all nodes know the leader.
-const CALM_MS: u64 = 1_500;
+const LEADER_KNOWN_WITHIN_MS: u64 = 1_500;
 /// Maximum log growth in ten seconds.
-const MOST_ENTRIES: usize = 4_000;
+const MAX_LOG_GROWTH: usize = 4_000;
 
 impl World {
     /// S7: a node never sends a message with an older term than before, even after a crash.
-    pub(super) fn check_spoken(&mut self, n: usize, msg: &Msg) {
+    pub(super) fn check_sent_term(&mut self, n: usize, msg: &Msg) {
         let spoken = self.checks.terms.spoken.entry(n).or_default();
         let (before, now) = (*spoken, msg.term());
         *spoken = before.max(now);
         if now < before {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S7: h{} speaks in term {now} at {}, and has spoken in term {before}",
                 n + 1,
                 self.now
@@ -70,12 +70,14 @@ impl World {
         let raft = &self.nodes[n].raft;
         if raft.log.len() < raft.commit {
             let (have, commit) = (raft.log.len(), raft.commit);
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S5: h{} has {have} entries, of which {commit} were committed",
                 n + 1
             ));
         }
-        let Some(term) = raft.reigns() else { return };
+        let Some(term) = raft.leader_term() else {
+            return;
+        };
         let terms = &mut self.checks.terms;
         let before = terms.leaders.range(..term).next_back();
         let before = before.map(|(_, leader)| *leader);
@@ -84,7 +86,7 @@ impl World {
         let leader = *terms.leaders.entry(term).or_insert(n);
         terms.led_at.insert(n, self.now);
         if leader != n {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S7: h{} and h{} both lead in term {term}",
                 leader + 1,
                 n + 1
@@ -99,17 +101,17 @@ impl World {
     fn check_deposed(&mut self, (before, led_at): (usize, u64), n: usize, term: u64) {
         let now = self.now;
         // By then a network change has had its full effect on the leader.
-        let calm = |since: u64| since + CALM_MS < led_at;
-        let all_calm = self.faults.network_is_well(led_at)
+        let calm = |since: u64| since + LEADER_KNOWN_WITHIN_MS < led_at;
+        let all_calm = self.faults.is_network_healthy(led_at)
             && calm(self.faults.changed_at)
             && (self.nodes.iter()).all(|node| calm(node.paused_until));
         // In two-node mode, the leader continues in a new term without its peer.
         if all_calm
             && !self.scenario.two_node
-            && now < led_at + CALM_MS
+            && now < led_at + LEADER_KNOWN_WITHIN_MS
             && self.reaches_majority(before)
         {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "L1: h{} leads in term {term} at {now}, but nothing was wrong with h{}",
                 n + 1,
                 before + 1
@@ -121,7 +123,7 @@ impl World {
     pub(super) fn reaches_majority(&self, n: usize) -> bool {
         let voters = self.nodes[n].raft.voters();
         let reached = voters.iter().map(|id| id.0 as usize - 1);
-        let reached = reached.filter(|m| *m == n || self.reaches(n, *m));
+        let reached = reached.filter(|m| *m == n || self.can_reach(n, *m));
         reached.count() > voters.len() / 2
     }
 
@@ -130,8 +132,8 @@ impl World {
         let longest = self.nodes.iter().map(|node| node.raft.log.len()).max();
         let longest = longest.unwrap_or(0);
         let (len, at) = self.checks.terms.log;
-        if longest > len + MOST_ENTRIES {
-            self.checks.violated(format!(
+        if longest > len + MAX_LOG_GROWTH {
+            self.checks.record_violation(format!(
                 "L5: the log has grown by {} entries since {at}",
                 longest - len
             ));
@@ -142,7 +144,7 @@ impl World {
     }
 
     /// Records that a coordinator issued a command.
-    pub(super) fn given(&mut self, to: usize, command: &executor::Command) {
+    pub(super) fn record_command_issued(&mut self, to: usize, command: &executor::Command) {
         if let executor::Command::Execute(order) = command {
             let life = self.nodes[to].life;
             let name = order.key.to_string();
@@ -151,7 +153,11 @@ impl World {
     }
 
     /// Returns the non-recurring operation that an executor event requests, if any.
-    pub(super) fn asked(&self, n: usize, event: &executor::Event) -> Option<Asked> {
+    pub(super) fn requested_operation(
+        &self,
+        n: usize,
+        event: &executor::Event,
+    ) -> Option<IssuedCommand> {
         let executor::Event::Command(command) = event else {
             return None;
         };
@@ -159,7 +165,7 @@ impl World {
             return None;
         };
         let life = self.checks.terms.given.get(&order.key.to_string())?;
-        (order.op.interval_ms == 0).then(|| Asked {
+        (order.op.interval_ms == 0).then(|| IssuedCommand {
             place: (n, order.op.rsc.to_string(), order.op.task.to_string()),
             term: order.term.0,
             life: *life,
@@ -167,7 +173,7 @@ impl World {
     }
 
     /// Records that the executor accepted a command.
-    pub(super) fn taken(&mut self, asked: Asked) {
+    pub(super) fn record_command_accepted(&mut self, asked: IssuedCommand) {
         let (term, life) = (asked.term, asked.life);
         // Of two commands for the same operation, keep the newer term and incarnation.
         let have = self.checks.terms.taken.entry(asked.place);
@@ -177,7 +183,7 @@ impl World {
 
     /// S7 and S10: no operation starts on a command from a deposed coordinator, or for an earlier
     /// incarnation.
-    pub(super) fn check_order(&mut self, n: usize, rsc: &str, task: &str) {
+    pub(super) fn check_command_is_current(&mut self, n: usize, rsc: &str, task: &str) {
         let key = (n, rsc.to_owned(), task.to_owned());
         let Some((term, life)) = self.checks.terms.taken.remove(&key) else {
             return;
@@ -185,14 +191,14 @@ impl World {
         let (newest, now) = (self.checks.terms.newest_start, self.now);
         // An isolated node follows its own commands.
         if term < newest && !self.nodes[n].brain.is_alone() {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} on an order of term {}, after a node did so in term {newest}",
                 n + 1,
                 term
             ));
         }
         if life < self.nodes[n].life {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S10: h{} begins {task} {rsc} at {now}, which an earlier life of it was told",
                 n + 1
             ));
@@ -200,7 +206,7 @@ impl World {
     }
 
     /// Records that a coordinator sent a fencing request.
-    pub(super) fn fencing_ordered(&mut self, term: Term, target: &NodeName) {
+    pub(super) fn record_fencing_request(&mut self, term: Term, target: &NodeName) {
         if let Some(victim) = self.nodes.iter().position(|m| m.name == *target) {
             let newest = self.checks.terms.fencing.entry(victim).or_default();
             *newest = (*newest).max(term.0);
@@ -209,14 +215,14 @@ impl World {
 
     /// Records a fencing decision. S4: a coordinator does not fence a node that was reported dead
     /// to it and has not restarted since.
-    pub(super) fn fencing_decided(&mut self, n: usize, target: &NodeName) {
+    pub(super) fn record_fencing_decision(&mut self, n: usize, target: &NodeName) {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
         };
         self.checks.terms.asked_for.insert((n, victim));
         let told = self.checks.terms.told_dead.get(&(n, victim)).copied();
         if told == Some(self.nodes[victim].life) && !self.nodes[victim].powered {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S4: h{} has {target} fenced at {}, and was told of its death before",
                 n + 1,
                 self.now
@@ -226,8 +232,8 @@ impl World {
 
     /// Records that a coordinator was correctly notified of a node's death. Requests made under an
     /// earlier authority do not count.
-    pub(super) fn told_dead(&mut self, n: usize, target: &NodeName) {
-        let leads = matches!(self.nodes[n].brain.authority(), Authority::Leader(_));
+    pub(super) fn record_death_notice(&mut self, n: usize, target: &NodeName) {
+        let leads = matches!(self.nodes[n].brain.authority(), CommandAuthority::Leader(_));
         let asked_for = &self.checks.terms.asked_for;
         if let Some(victim) = self.nodes.iter().position(|m| m.name == *target)
             && !self.nodes[victim].powered
@@ -241,7 +247,7 @@ impl World {
 
     /// Clears a coordinator's recorded deaths and incarnations when its authority changes, since it
     /// forgets them too.
-    pub(super) fn forgets_deaths(&mut self, n: usize) {
+    pub(super) fn clear_death_notices(&mut self, n: usize) {
         self.checks.terms.heard.retain(|(m, _), _| *m != n);
         self.checks.terms.told_dead.retain(|(m, _), _| *m != n);
         self.checks.terms.asked_for.retain(|(m, _)| *m != n);
@@ -249,7 +255,7 @@ impl World {
 
     /// Records that a coordinator was notified of a live node. The last messages of a previously
     /// unseen incarnation may arrive after its death.
-    pub(super) fn heard_life(&mut self, n: usize, from: usize, incarnation: u64) {
+    pub(super) fn record_incarnation(&mut self, n: usize, from: usize, incarnation: u64) {
         let terms = &mut self.checks.terms;
         if terms.heard.insert((n, from), incarnation) != Some(incarnation) {
             terms.told_dead.remove(&(n, from));
@@ -259,7 +265,7 @@ impl World {
     }
 
     /// S4: a fence device acts only for the current coordinator.
-    pub(super) fn check_shot(&mut self, n: usize, victim: usize) {
+    pub(super) fn check_fencing_attempt(&mut self, n: usize, victim: usize) {
         if self.scenario.two_node {
             return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_sole`.
         }
@@ -268,7 +274,7 @@ impl World {
         let ordered = self.checks.terms.fencing.get(&victim).copied();
         let term = knows.min(ordered.unwrap_or(0));
         if term < newest {
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S4: h{} fences h{} at {} in term {term}, after something was started in term {newest}",
                 n + 1,
                 victim + 1,

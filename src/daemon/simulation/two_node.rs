@@ -3,18 +3,20 @@
 //! the tokio and openraft driver in `raft/survivor`.
 
 use super::raft::Entry;
-use super::world::{Net, Word, World};
+use super::world::{DaemonEvent, NetMessage, World};
 use crate::node;
-use crate::raft::two_node::{Effect, Event, Hello, Machine, Phase, Place, Proof, Seat};
-use crate::raft::{Loss, Timing, Want};
+use crate::raft::two_node::{
+    Effect, Event, Hello, LogPosition, Machine, PeerDownProof, Phase, VotingStatus,
+};
+use crate::raft::{PeerLoss, Timing, TwoNodeRequest};
 use crate::terms::NodeId;
 
 /// Delay before a failed fencing is retried.
-const AGAIN_MS: u64 = 5_000;
+const FENCE_RETRY_MS: u64 = 5_000;
 /// A peer regains its vote only if it has responded within this time.
-const FRESH_MS: u64 = 1_000;
+const PEER_RESPONSIVE_MS: u64 = 1_000;
 /// A learner this close behind the leader's log may vote.
-const CLOSE: usize = 100;
+const MAX_LEARNER_LAG: usize = 100;
 
 /// A node's two-node state, in addition to Raft. Other scenarios have none.
 #[derive(Debug)]
@@ -30,7 +32,7 @@ pub(super) struct TwoNode {
     /// Whether the peer was the leader when it was last heard from.
     led: bool,
     failed_at: Option<u64>,
-    proof: Option<Proof>,
+    proof: Option<PeerDownProof>,
     losses: u64,
 }
 
@@ -58,30 +60,30 @@ impl TwoNode {
 
 /// A hello request or response between the two nodes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Greeting {
+pub(super) struct HelloMessage {
     hello: Hello,
     /// For a response: the incarnation that sent the request, and when.
     answers: Option<(u64, u64)>,
     asked_at: u64,
 }
 
-fn silence_ms(timing: &Timing) -> u64 {
+fn peer_timeout_ms(timing: &Timing) -> u64 {
     timing.lease_ms + timing.election_ms
 }
 
 impl World {
     /// Returns a node's role in the voter set of its log, and the position of that entry.
-    fn seat(&self, n: usize) -> (Seat, Place) {
+    fn voter_role(&self, n: usize) -> (VotingStatus, LogPosition) {
         let raft = &self.nodes[n].raft;
         let me = self.nodes[n].id;
         let (place, voters) = (raft.voters_since(), raft.voters());
         let others = voters.iter().any(|id| *id != me);
         let seat = match (voters.contains(&me), others) {
-            (true, true) => Seat::Both,
-            (true, false) => Seat::Sole,
-            (false, _) => Seat::Outside,
+            (true, true) => VotingStatus::Both,
+            (true, false) => VotingStatus::Sole,
+            (false, _) => VotingStatus::Outside,
         };
-        let place = Place {
+        let place = LogPosition {
             term: place.0,
             index: place.1 as u64,
         };
@@ -89,28 +91,28 @@ impl World {
     }
 
     /// Builds a node's hello message.
-    fn hello(&self, n: usize) -> Option<Hello> {
+    fn build_hello(&self, n: usize) -> Option<Hello> {
         let raft = &self.nodes[n].raft;
         let mut hello = self.nodes[n].two_node.as_ref()?.machine.hello(raft.term);
         if !raft.voters_are_on_disk() {
-            hello = hello.unwritten();
+            hello = hello.before_durable();
         }
         Some(hello)
     }
 
     /// Notifies the state machine if the node's role in the voter set has changed.
-    pub(super) fn reseat(&mut self, n: usize) {
+    pub(super) fn update_voter_role(&mut self, n: usize) {
         if self.nodes[n].two_node.is_none() {
             return;
         }
-        let seat = self.seat(n);
+        let seat = self.voter_role(n);
         if self.nodes[n].seat != Some(seat) {
             self.nodes[n].seat = Some(seat);
-            self.two_step(n, Event::Seated(seat.0, seat.1));
+            self.step_two_node(n, Event::Seated(seat.0, seat.1));
         }
     }
 
-    fn two_step(&mut self, n: usize, event: Event) {
+    fn step_two_node(&mut self, n: usize, event: Event) {
         let now = self.now;
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
@@ -123,7 +125,7 @@ impl World {
         if after == Phase::Together && before != Phase::Fencing {
             two.answered_at = now;
         }
-        let shut = !two.machine.open();
+        let shut = !two.machine.is_raft_enabled();
         self.nodes[n].raft.shut = shut;
         if before != after {
             self.nodes[n].idle_until = 0;
@@ -132,14 +134,16 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Say(text) => self.trace(format_args!("{} says {text}", n + 1)),
-                Effect::Fence(number) => self.tell(n, 1, Word::FencePeer(number)),
+                Effect::Fence(number) => {
+                    self.schedule_daemon_event(n, 1, DaemonEvent::FencePeer(number))
+                }
                 Effect::WriteProof(proof) => {
                     let after = self.fsync_ms();
-                    self.tell(n, after, Word::ProofWritten(proof));
+                    self.schedule_daemon_event(n, after, DaemonEvent::ProofWritten(proof));
                 }
                 Effect::GoOnAlone => {
                     let after = self.fsync_ms();
-                    self.tell(n, after, Word::GoOnAlone);
+                    self.schedule_daemon_event(n, after, DaemonEvent::GoOnAlone);
                 }
             }
         }
@@ -150,12 +154,12 @@ impl World {
         let (peer, two) = (self.nodes[1 - n].id, self.nodes[n].two_node.as_ref());
         let led = two.is_some_and(|two| two.led);
         self.trace(format_args!("{} has its peer fenced: shot {number}", n + 1));
-        let want = Want::Fence { number, peer, led };
-        self.brain(n, node::Event::Want(want));
+        let want = TwoNodeRequest::Fence { number, peer, led };
+        self.step_node(n, node::Event::Want(want));
     }
 
     /// Handles the result of a fencing that Raft requested.
-    pub(super) fn peer_fenced(
+    pub(super) fn on_peer_fenced(
         &mut self,
         n: usize,
         number: u64,
@@ -167,31 +171,33 @@ impl World {
             two.failed_at = result.is_err().then_some(now);
         }
         let proof = |by| match human {
-            true => Proof::Human(by),
-            false => Proof::Device(by),
+            true => PeerDownProof::Human(by),
+            false => PeerDownProof::Device(by),
         };
         let result = result.map(proof);
-        self.two_step(n, Event::Fenced { number, result });
+        self.step_two_node(n, Event::Fenced { number, result });
     }
 
-    pub(super) fn proof_written(&mut self, n: usize, proof: Proof) {
+    pub(super) fn on_proof_written(&mut self, n: usize, proof: PeerDownProof) {
         if let Some(two) = &mut self.nodes[n].two_node {
             (two.proof, two.losses) = (Some(proof), two.losses + 1);
         }
-        self.two_step(n, Event::ProofWritten);
+        self.step_two_node(n, Event::ProofWritten);
     }
 
     /// Restarts Raft as the sole voter once the decision is persisted.
-    pub(super) fn go_on_alone(&mut self, n: usize) {
-        let (now, jitter) = (self.now, self.below(40));
+    pub(super) fn continue_as_sole_voter(&mut self, n: usize) {
+        let (now, jitter) = (self.now, self.random_below(40));
         let Some(two) = &self.nodes[n].two_node else {
             return;
         };
         let peers_term = two.peers_term;
-        self.nodes[n].raft.go_on_alone(now, jitter, peers_term);
+        self.nodes[n]
+            .raft
+            .become_sole_voter(now, jitter, peers_term);
         self.trace(format_args!("{} votes alone", n + 1));
-        self.check_sole(n);
-        self.reseat(n);
+        self.check_single_sole_voter(n);
+        self.update_voter_role(n);
     }
 
     /// Sends a hello to the peer and checks whether it has timed out.
@@ -204,57 +210,59 @@ impl World {
             return;
         }
         // A loop that stalled could not receive responses, so it must not declare a timeout.
-        if now - two.looked_at > silence_ms(&timing) / 2 {
+        if now - two.looked_at > peer_timeout_ms(&timing) / 2 {
             two.answered_at = now;
         }
         two.looked_at = now;
-        self.reseat(n);
-        let Some(hello) = self.hello(n) else { return };
-        let word = Greeting {
+        self.update_voter_role(n);
+        let Some(hello) = self.build_hello(n) else {
+            return;
+        };
+        let word = HelloMessage {
             hello,
             answers: None,
             asked_at: now,
         };
-        self.send(n, 1 - n, Net::Hello(word));
+        self.send(n, 1 - n, NetMessage::Hello(word));
         let leads = self.nodes[n].raft.leader() == Some(self.nodes[1 - n].id);
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
         };
-        if now < two.answered_at.max(two.heard_at) + silence_ms(&timing) {
+        if now < two.answered_at.max(two.heard_at) + peer_timeout_ms(&timing) {
             two.led = leads;
             if two.phase() == Phase::Together {
                 two.failed_at = None;
             }
-        } else if two.failed_at.is_none_or(|at| now >= at + AGAIN_MS) {
-            self.two_step(n, Event::Silent);
+        } else if two.failed_at.is_none_or(|at| now >= at + FENCE_RETRY_MS) {
+            self.step_two_node(n, Event::Silent);
         }
-        self.take_in(n);
+        self.restore_peer_vote(n);
     }
 
     /// A leading sole voter restores its peer's vote once the peer is responsive and has caught up.
-    fn take_in(&mut self, n: usize) {
+    fn restore_peer_vote(&mut self, n: usize) {
         let (me, peer) = (self.nodes[n].id, self.nodes[1 - n].id);
         let raft = &self.nodes[n].raft;
         let fresh = (self.nodes[n].two_node.as_ref()).is_some_and(|two| {
-            two.phase() == Phase::Alone && self.now < two.answered_at + FRESH_MS
+            two.phase() == Phase::Alone && self.now < two.answered_at + PEER_RESPONSIVE_MS
         });
         let near = raft
-            .has(peer)
-            .is_some_and(|has| has + CLOSE >= raft.log.len());
+            .match_index(peer)
+            .is_some_and(|has| has + MAX_LEARNER_LAG >= raft.log.len());
         if fresh && near && raft.leadership().mine && raft.voters() == [me] {
             let mut both = vec![me, peer];
             both.sort();
             let mut out = Vec::new();
             self.nodes[n].raft.propose(Entry::voters(both), &mut out);
-            self.raft_out(n, out);
-            self.reseat(n);
+            self.handle_raft_output(n, out);
+            self.update_voter_role(n);
         }
     }
 
     /// Handles a hello request or response from the peer.
-    pub(super) fn heard_hello(&mut self, n: usize, from: NodeId, word: Greeting) {
+    pub(super) fn on_hello(&mut self, n: usize, from: NodeId, word: HelloMessage) {
         let now = self.now;
-        self.reseat(n);
+        self.update_voter_role(n);
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
         };
@@ -266,32 +274,32 @@ impl World {
             two.answered_at = now;
         }
         two.peers_term = two.peers_term.max(word.hello.term);
-        let dead = two.machine.peer_life();
+        let dead = two.machine.peer_incarnation();
         let event = match word.answers {
             Some(_) => Event::Answered(word.hello),
             None => Event::Asked(word.hello),
         };
-        self.two_step(n, event);
+        self.step_two_node(n, event);
         if let Some(two) = &mut self.nodes[n].two_node
             && two.phase() == Phase::Alone
-            && two.machine.peer_life() != dead
+            && two.machine.peer_incarnation() != dead
         {
             two.proof = None;
         }
         if word.answers.is_none()
-            && let Some(hello) = self.hello(n)
+            && let Some(hello) = self.build_hello(n)
         {
-            let answer = Greeting {
+            let answer = HelloMessage {
                 hello,
                 answers: Some((word.hello.life, word.asked_at)),
                 asked_at: now,
             };
-            self.send(n, from.0 as usize - 1, Net::Hello(answer));
+            self.send(n, from.0 as usize - 1, NetMessage::Hello(answer));
         }
     }
 
     /// Records that Raft heard from the peer.
-    pub(super) fn raft_hears(&mut self, n: usize) {
+    pub(super) fn record_peer_contact(&mut self, n: usize) {
         let now = self.now;
         if let Some(two) = &mut self.nodes[n].two_node {
             two.heard_at = now;
@@ -299,10 +307,10 @@ impl World {
     }
 
     /// Returns the lost peer of a node that continued alone.
-    pub(super) fn lost_peer(&self, n: usize) -> Option<Loss> {
+    pub(super) fn lost_peer(&self, n: usize) -> Option<PeerLoss> {
         let two = self.nodes[n].two_node.as_ref()?;
-        let by = two.proof.as_ref()?.by().to_owned();
-        (two.phase() == Phase::Alone).then(|| Loss {
+        let by = two.proof.as_ref()?.actor().to_owned();
+        (two.phase() == Phase::Alone).then(|| PeerLoss {
             number: two.losses,
             peer: self.nodes[1 - n].id,
             by,
@@ -310,11 +318,11 @@ impl World {
     }
 
     /// Checks that the disks never show two sole voters, whichever nodes are up.
-    fn check_sole(&mut self, n: usize) {
+    fn check_single_sole_voter(&mut self, n: usize) {
         let peer = &self.nodes[1 - n];
         if peer.raft.voters_on_disk() == [peer.id] {
             let (at, other) = (self.now, peer.name.clone());
-            self.checks.violated(format!(
+            self.checks.record_violation(format!(
                 "S7: h{} votes alone from {at} on, and so does {other}",
                 n + 1
             ));

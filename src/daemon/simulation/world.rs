@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use super::checks::Checks;
-use super::faults::{Faults, RECOVERED_MS};
-use super::node::{Node, TIMING};
+use super::faults::{Faults, RECOVERY_LIMIT_MS};
+use super::node::{LEASE_TIMING, Node};
 use super::raft;
 use super::scenario::Scenario;
-use super::two_node::Greeting;
+use super::two_node::HelloMessage;
 use crate::cib::Cib;
 use crate::executor;
 use crate::fencer;
-use crate::guard::Verdict;
+use crate::guard::GuardDecision;
 use crate::presence;
 use crate::presence::LONGEST_LEASE_MS;
-use crate::raft::two_node::Proof;
+use crate::raft::two_node::PeerDownProof;
 use crate::terms::{NodeId, TransitionKey};
 use crate::xml::Limits;
 
 /// A network message between nodes.
 #[derive(Debug, Clone)]
-pub(super) enum Net {
+pub(super) enum NetMessage {
     Raft(raft::Msg),
-    Renewal(presence::Renewal),
-    Grant(presence::Grant),
-    Question(presence::Question),
-    Promise(presence::Answer),
+    Renewal(presence::RenewalRequest),
+    Grant(presence::LeaderGrant),
+    Question(presence::QuorumHeartbeat),
+    Promise(presence::VoterResponse),
     HungUp,
     Execute {
         id: u64,
@@ -46,16 +46,16 @@ pub(super) enum Net {
         id: (u64, u64),
         result: Result<(), String>,
     },
-    Hello(Greeting),
+    Hello(HelloMessage),
 }
 
-impl Net {
+impl NetMessage {
     /// Whether the message is a command.
-    fn is_order(&self) -> bool {
+    fn is_command(&self) -> bool {
         let fencing = |m: &fencer::Message| matches!(m, fencer::Message::Run(_));
         match self {
-            Net::Execute { .. } => true,
-            Net::Fencer(message) => fencing(message),
+            NetMessage::Execute { .. } => true,
+            NetMessage::Fencer(message) => fencing(message),
             _ => false,
         }
     }
@@ -63,7 +63,7 @@ impl Net {
 
 /// An event for one daemon.
 #[derive(Debug)]
-pub(super) enum Word {
+pub(super) enum DaemonEvent {
     /// An event for the node state machine.
     Brain(crate::node::Event),
     Coordinator(crate::coordinator::Event),
@@ -82,29 +82,29 @@ pub(super) enum Word {
     AgentTimesOut(executor::RunId),
     /// Effects of the two-node state machine.
     FencePeer(u64),
-    ProofWritten(Proof),
+    ProofWritten(PeerDownProof),
     /// The lease state was persisted.
-    Noted(presence::Note),
+    Noted(presence::VoterRecord),
     GoOnAlone,
-    Ends(Ends),
+    Ends(DaemonExit),
     /// The daemon has learned that the cluster level was raised.
     Level,
-    Net(NodeId, Net),
+    Net(NodeId, NetMessage),
 }
 
 /// How a daemon exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ends {
+pub(super) enum DaemonExit {
     Killed,
     /// Clean shutdown: nothing runs on its node any more.
     Left,
 }
 
-pub(super) enum Happens {
+pub(super) enum SimEvent {
     /// An event for one incarnation of a daemon.
-    Word(usize, u64, Word),
+    Word(usize, u64, DaemonEvent),
     /// A message, delivered to whichever incarnation is running.
-    Arrives(usize, NodeId, Net),
+    Arrives(usize, NodeId, NetMessage),
     Grid,
     Daemon(usize),
     Power(usize),
@@ -143,7 +143,7 @@ pub struct Counters {
 
 /// CPU time that the leader of a large cluster has spent since the loss of a node, in microseconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
-pub struct Work {
+pub struct LeaderCpuTime {
     /// Time in the policy engine.
     pub policy_us: u64,
     /// Time in the coordinator.
@@ -159,7 +159,7 @@ pub(super) struct World {
     rng: u64,
     ids: u64,
     /// Events are boxed because the B-tree moves its values, and some are large.
-    queue: BTreeMap<(u64, u64), Box<Happens>>,
+    queue: BTreeMap<(u64, u64), Box<SimEvent>>,
     pub(super) nodes: Vec<Node>,
     pub(super) scenario: Scenario,
     pub(super) first: Cib,
@@ -173,21 +173,21 @@ pub(super) struct World {
     pub(super) checks: Checks,
     pub(super) counters: Counters,
     /// Measured only while a large cluster recovers, since it is not deterministic.
-    pub(super) work: Option<Work>,
+    pub(super) work: Option<LeaderCpuTime>,
     digest: u64,
     pub(super) told: Option<Vec<String>>,
 }
 
 /// Time allowed for settling. A command lost to the last fault is abandoned after its timeout plus
 /// the cluster delay, 80 s in total, and the recovery takes additional time.
-const SETTLES_MS: u64 = 100_000;
-const GRID_MS: u64 = 10;
+const SETTLE_TIMEOUT_MS: u64 = 100_000;
+const TICK_INTERVAL_MS: u64 = 10;
 /// Livelock limit: maximum events in one millisecond.
-const MOST_AT_ONCE: u64 = 5_000;
+const MAX_EVENTS_PER_MS: u64 = 5_000;
 /// Livelock limit: maximum events in one second.
-const MOST_PER_SECOND: u64 = 100_000;
+const MAX_EVENTS_PER_SECOND: u64 = 100_000;
 /// The cluster counts as settled after this long without a change.
-const SETTLED_MS: u64 = 4_000;
+const STABLE_PERIOD_MS: u64 = 4_000;
 
 impl World {
     pub(super) fn new(seed: u64, scenario: Scenario, minutes: u64, traced: bool) -> Self {
@@ -221,23 +221,23 @@ impl World {
             world.raised_at = match world.has_takeover() {
                 // After the nodes have joined and before the faults, which assume level 3.
                 true => 3_000,
-                false => 4_000 + world.below(40_000),
+                false => 4_000 + world.random_below(40_000),
             };
         }
         for n in 0..world.nodes.len() {
-            world.nodes[n].offset = 100_000 + world.below(10_000_000);
-            world.nodes[n].ppm = world.below(1_000) as i64 - 500;
-            world.nodes[n].watch = crate::guard::Watch::new(world.nodes[n].mono(0));
-            let at = world.below(200);
-            world.at(at, Happens::Daemon(n));
+            world.nodes[n].offset = 100_000 + world.random_below(10_000_000);
+            world.nodes[n].ppm = world.random_below(1_000) as i64 - 500;
+            world.nodes[n].watch = crate::guard::GuardState::new(world.nodes[n].local_time(0));
+            let at = world.random_below(200);
+            world.schedule_at(at, SimEvent::Daemon(n));
         }
-        world.at(0, Happens::Grid);
-        world.first_burst();
+        world.schedule_at(0, SimEvent::Grid);
+        world.schedule_first_burst();
         world
     }
 
     /// Returns the next pseudo-random number (splitmix64).
-    pub(super) fn draw(&mut self) -> u64 {
+    pub(super) fn next_random(&mut self) -> u64 {
         self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.rng;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -245,8 +245,8 @@ impl World {
         z ^ (z >> 31)
     }
 
-    pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.draw() % end.max(1)
+    pub(super) fn random_below(&mut self, end: u64) -> u64 {
+        self.next_random() % end.max(1)
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -260,16 +260,23 @@ impl World {
     }
 
     /// Returns the CPU time used so far, if it is being measured.
-    pub(super) fn work_begins(&self) -> Option<u64> {
+    pub(super) fn start_cpu_timer(&self) -> Option<u64> {
         self.work.as_ref().map(|_| crate::clock::thread_us())
     }
 
     /// Returns the CPU time used so far, if it is being measured and this node is the leader.
-    pub(super) fn work_of_leader(&self, n: usize) -> Option<u64> {
-        self.nodes[n].raft.reigns().and_then(|_| self.work_begins())
+    pub(super) fn start_leader_cpu_timer(&self, n: usize) -> Option<u64> {
+        self.nodes[n]
+            .raft
+            .leader_term()
+            .and_then(|_| self.start_cpu_timer())
     }
 
-    pub(super) fn work_ends(&mut self, begun: Option<u64>, of: fn(&mut Work) -> &mut u64) {
+    pub(super) fn stop_cpu_timer(
+        &mut self,
+        begun: Option<u64>,
+        of: fn(&mut LeaderCpuTime) -> &mut u64,
+    ) {
         if let (Some(begun), Some(work)) = (begun, &mut self.work) {
             *of(work) += crate::clock::thread_us() - begun;
         }
@@ -288,26 +295,26 @@ impl World {
     }
 
     /// Schedules the next client action.
-    pub(super) fn client_again(&mut self, after: u64) {
+    pub(super) fn schedule_client_action(&mut self, after: u64) {
         let at = self.now + after;
-        self.at(at, Happens::Client);
+        self.schedule_at(at, SimEvent::Client);
     }
 
-    pub(super) fn at(&mut self, at: u64, what: Happens) {
+    pub(super) fn schedule_at(&mut self, at: u64, what: SimEvent) {
         let id = self.next_id();
         self.queue.insert((at, id), Box::new(what));
     }
 
-    pub(super) fn tell(&mut self, n: usize, after: u64, word: Word) {
+    pub(super) fn schedule_daemon_event(&mut self, n: usize, after: u64, word: DaemonEvent) {
         let (at, life) = (self.now + after, self.nodes[n].life);
-        self.at(at, Happens::Word(n, life, word));
+        self.schedule_at(at, SimEvent::Word(n, life, word));
     }
 
-    pub(super) fn others(&self, n: usize) -> Vec<usize> {
+    pub(super) fn other_nodes(&self, n: usize) -> Vec<usize> {
         (0..self.nodes.len()).filter(|m| *m != n).collect()
     }
 
-    pub(super) fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(super) fn can_reach(&self, from: usize, to: usize) -> bool {
         self.nodes[from].powered
             && self.nodes[to].powered
             && self.nodes[to].up
@@ -315,33 +322,33 @@ impl World {
             && !self.faults.cuts.contains_key(&(to, from))
     }
 
-    pub(super) fn send(&mut self, from: usize, to: usize, net: Net) {
-        if self.faults.cuts.contains_key(&(from, to)) || self.below(100) < self.faults.loss {
+    pub(super) fn send(&mut self, from: usize, to: usize, net: NetMessage) {
+        if self.faults.cuts.contains_key(&(from, to)) || self.random_below(100) < self.faults.loss {
             return;
         }
         let spread = 1 + self.faults.delay;
-        let copies = 1 + u64::from(self.faults.loss > 0 && self.below(20) == 0);
+        let copies = 1 + u64::from(self.faults.loss > 0 && self.random_below(20) == 0);
         let id = self.nodes[from].id;
         for _ in 0..copies {
             // Some messages are delayed for long and arrive unexpectedly.
-            let held_up = match self.faults.delay > 0 && self.below(25) == 0 {
-                true => 500 + self.below(4_000),
+            let held_up = match self.faults.delay > 0 && self.random_below(25) == 0 {
+                true => 500 + self.random_below(4_000),
                 false => 0,
             };
-            let at = self.now + 1 + self.below(spread) + held_up;
-            self.at(at, Happens::Arrives(to, id, net.clone()));
+            let at = self.now + 1 + self.random_below(spread) + held_up;
+            self.schedule_at(at, SimEvent::Arrives(to, id, net.clone()));
         }
         // A late duplicate: sent on a connection that was abandoned, and again on the next one.
-        if self.faults.late && self.below(if net.is_order() { 3 } else { 25 }) == 0 {
-            let at = self.now + 200 + self.below(6_000);
-            self.at(at, Happens::Arrives(to, id, net));
+        if self.faults.late && self.random_below(if net.is_command() { 3 } else { 25 }) == 0 {
+            let at = self.now + 200 + self.random_below(6_000);
+            self.schedule_at(at, SimEvent::Arrives(to, id, net));
         }
     }
 
     pub(super) fn fsync_ms(&mut self) -> u64 {
         let slow = self.faults.slow_disk;
         let still = self.faults.still_until.saturating_sub(self.now);
-        still + 1 + self.below(if slow { 600 } else { 4 })
+        still + 1 + self.random_below(if slow { 600 } else { 4 })
     }
 
     /// Runs to the end and returns the first violation, if any.
@@ -356,12 +363,12 @@ impl World {
                 0
             };
             let large = 1 + u64::from(self.scenario.nodes / 10);
-            if at_once > MOST_AT_ONCE * large || in_second > MOST_PER_SECOND * large {
+            if at_once > MAX_EVENTS_PER_MS * large || in_second > MAX_EVENTS_PER_SECOND * large {
                 return Some(format!("L2: what happens at {at} has no end"));
             }
             self.now = at;
             self.counters.events += 1;
-            self.happens(id, *what);
+            self.handle_sim_event(id, *what);
             if let Some(wrong) = self.checks.wrong.take() {
                 self.show_status();
                 return Some(wrong);
@@ -370,29 +377,29 @@ impl World {
                 continue;
             }
             look_at = self.now + 100;
-            match (self.unsettled(), quiet_since) {
+            match (self.unsettled_reason(), quiet_since) {
                 (Some(_), _) => quiet_since = None,
                 (None, None) => quiet_since = Some(self.now),
-                (None, Some(since)) if self.now >= since + SETTLED_MS => {
-                    let wrong = self.check_end();
+                (None, Some(since)) if self.now >= since + STABLE_PERIOD_MS => {
+                    let wrong = self.check_final_state();
                     // An old failure may just have expired, which triggers another transition.
                     let waits = wrong.as_ref().is_some_and(|w| w.starts_with("L2"));
                     if wrong.is_none() && self.now < self.until {
-                        self.next_burst();
+                        self.schedule_next_burst();
                     } else if self.gone.is_none()
                         && wrong.is_none()
-                        && (self.scenario.more > 0 || self.below(2) == 0)
+                        && (self.scenario.more > 0 || self.random_below(2) == 0)
                     {
-                        self.lose_one();
-                    } else if !waits || self.now >= self.end() {
+                        self.lose_node_permanently();
+                    } else if !waits || self.now >= self.settle_deadline() {
                         return wrong;
                     }
                     quiet_since = None;
                 }
                 _ => {}
             }
-            if self.now >= self.end() {
-                return Some(self.not_in_time());
+            if self.now >= self.settle_deadline() {
+                return Some(self.describe_settle_timeout());
             }
         }
         None
@@ -404,9 +411,9 @@ impl World {
             return;
         }
         for n in 0..self.nodes.len() {
-            let raft = self.nodes[n].raft.told();
+            let raft = self.nodes[n].raft.describe();
             self.trace(format_args!("{} is {raft}", n + 1));
-            if self.nodes[n].raft.reigns().is_some() {
+            if self.nodes[n].raft.leader_term().is_some() {
                 let status = self.nodes[n].brain.cib().status().map(ToString::to_string);
                 self.trace(format_args!(
                     "{} knows {}",
@@ -418,23 +425,23 @@ impl World {
     }
 
     /// Returns the deadline for settling.
-    fn end(&self) -> u64 {
-        let settled = self.faults.to + SETTLES_MS;
+    fn settle_deadline(&self) -> u64 {
+        let settled = self.faults.to + SETTLE_TIMEOUT_MS;
         self.gone.map_or(settled, |(_, until)| until)
     }
 
-    fn not_in_time(&mut self) -> String {
-        let why = self.unsettled().or_else(|| self.check_end());
+    fn describe_settle_timeout(&mut self) -> String {
+        let why = self.unsettled_reason().or_else(|| self.check_final_state());
         let why = why.unwrap_or_else(|| "it changes all the time".into());
         self.show_status();
         match self.gone {
             None => format!(
                 "L2: not settled {} s after the last fault: {why}",
-                SETTLES_MS / 1000
+                SETTLE_TIMEOUT_MS / 1000
             ),
             Some((n, _)) => format!(
                 "L3: not recovered {} s after the loss of h{}: {why}",
-                RECOVERED_MS / 1000,
+                RECOVERY_LIMIT_MS / 1000,
                 n + 1
             ),
         }
@@ -444,58 +451,59 @@ impl World {
         self.digest
     }
 
-    fn happens(&mut self, id: u64, what: Happens) {
+    fn handle_sim_event(&mut self, id: u64, what: SimEvent) {
         match what {
-            Happens::Word(n, life, word) => {
+            SimEvent::Word(n, life, word) => {
                 let node = &self.nodes[n];
                 if !node.up || node.life != life {
                     return;
                 }
                 if node.paused_until > self.now {
                     // Reusing the ID preserves the order of deferred events.
-                    let again = Box::new(Happens::Word(n, life, word));
+                    let again = Box::new(SimEvent::Word(n, life, word));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
-                    self.word(n, word);
+                    self.deliver_event(n, word);
                 }
             }
-            Happens::Arrives(n, from, net) => {
+            SimEvent::Arrives(n, from, net) => {
                 let node = &self.nodes[n];
                 if !node.up || !node.powered {
                     return;
                 }
                 if node.paused_until > self.now {
                     // Messages queued in its sockets are lost if the process exits.
-                    let again = Box::new(Happens::Word(n, node.life, Word::Net(from, net)));
+                    let again = Box::new(SimEvent::Word(n, node.life, DaemonEvent::Net(from, net)));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
-                    self.word(n, Word::Net(from, net));
+                    self.deliver_event(n, DaemonEvent::Net(from, net));
                 }
             }
-            Happens::Grid => self.on_grid(),
-            Happens::Daemon(n) => self.start_daemon(n, false),
-            Happens::Power(n) => {
+            SimEvent::Grid => self.on_periodic_tick(),
+            SimEvent::Daemon(n) => self.start_daemon(n, false),
+            SimEvent::Power(n) => {
                 if !self.nodes[n].powered {
                     self.trace(format_args!("{} has power", n + 1));
                     self.nodes[n].powered = true;
-                    self.nodes[n].watch = crate::guard::Watch::new(self.nodes[n].mono(self.now));
+                    self.nodes[n].watch =
+                        crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
                     self.start_daemon(n, true);
                 }
             }
-            Happens::GuardEnds(n, stopped) => self.guard_ends(n, &stopped),
-            Happens::GuardStopped(n, boot, rsc) if self.nodes[n].boot == boot => {
-                self.truth_stopped(n, &rsc)
+            SimEvent::GuardEnds(n, stopped) => self.on_guard_finished(n, &stopped),
+            SimEvent::GuardStopped(n, boot, rsc) if self.nodes[n].boot == boot => {
+                self.record_forced_stop(n, &rsc)
             }
-            Happens::GuardStopped(..) => {}
-            Happens::Fault => self.on_fault(),
-            Happens::Heals(id) => self.heals(id),
-            Happens::Client => self.on_client(),
-            Happens::Lost(n) => {
-                self.wait_for_recovery(n);
-                self.work = (self.scenario.more > 0).then(Work::default);
+            SimEvent::GuardStopped(..) => {}
+            SimEvent::Fault => self.on_fault(),
+            SimEvent::Heals(id) => self.heal_fault(id),
+            SimEvent::Client => self.on_client(),
+            SimEvent::Lost(n) => {
+                self.start_recovery_timer(n);
+                self.work = (self.scenario.more > 0).then(LeaderCpuTime::default);
                 self.power_off(n, "for good");
             }
-            Happens::Dies(n) => {
+            SimEvent::Dies(n) => {
                 let class = "node: power-off after a vote";
                 *self.counters.faults.entry(class.into()).or_default() += 1;
                 self.power_off(n, "it has voted");
@@ -503,62 +511,62 @@ impl World {
         }
     }
 
-    fn on_grid(&mut self) {
-        let at = self.now + GRID_MS;
-        self.at(at, Happens::Grid);
+    fn on_periodic_tick(&mut self) {
+        let at = self.now + TICK_INTERVAL_MS;
+        self.schedule_at(at, SimEvent::Grid);
         for n in 0..self.nodes.len() {
             let node = &self.nodes[n];
             if node.powered && node.up && node.paused_until <= self.now {
-                self.grid(n);
-                self.seat_voters(n);
+                self.fire_timers(n);
+                self.propose_voters(n);
             }
             if self.nodes[n].powered && !self.nodes[n].guard_busy {
-                self.guard(n);
+                self.step_guard(n);
             }
         }
-        self.check_time();
+        self.check_stop_deadlines();
         self.check_growth();
     }
 
     /// Steps the guard, which is a separate process and keeps running while its daemon is paused or
     /// dead.
-    fn guard(&mut self, n: usize) {
-        let mono = self.nodes[n].mono(self.now);
-        match self.nodes[n].watch.look(mono) {
-            Verdict::Act => self.check_needless(n, "the guard acts"),
-            Verdict::RemoveAddresses => return self.guard_removes_addresses(n),
-            Verdict::Wait(_) | Verdict::Leave => return,
+    fn step_guard(&mut self, n: usize) {
+        let mono = self.nodes[n].local_time(self.now);
+        match self.nodes[n].watch.decide(mono) {
+            GuardDecision::Act => self.check_needless_disruption(n, "the guard acts"),
+            GuardDecision::RemoveAddresses => return self.guard_removes_addresses(n),
+            GuardDecision::Wait(_) | GuardDecision::Leave => return,
         }
         let stops: Vec<_> = self.nodes[n]
             .watch
-            .stops()
+            .stop_calls()
             .iter()
             .map(|s| s.rsc.to_string())
-            .filter(|rsc| rsc != super::scenario::UNMANAGED)
+            .filter(|rsc| rsc != super::scenario::UNMANAGED_RESOURCE)
             .collect();
         self.trace(format_args!("{} guard stops {stops:?}", n + 1));
-        self.guard_acts(n, &stops);
+        self.check_guard_action(n, &stops);
         self.kill_daemon(n);
         self.nodes[n].paused_until = 0;
         self.nodes[n].guard_busy = true;
         let at = match self.has_takeover() {
-            true => self.guard_stops(n) + 1,
-            false => self.now + 20 + self.below(60),
+            true => self.run_guard_stops(n) + 1,
+            false => self.now + 20 + self.random_below(60),
         };
-        self.at(at, Happens::GuardEnds(n, stops));
+        self.schedule_at(at, SimEvent::GuardEnds(n, stops));
     }
 
-    fn guard_ends(&mut self, n: usize, stopped: &[String]) {
+    fn on_guard_finished(&mut self, n: usize, stopped: &[String]) {
         if !self.nodes[n].guard_busy {
             return;
         }
         for rsc in stopped {
-            self.truth_stopped(n, rsc);
+            self.record_forced_stop(n, rsc);
         }
         self.nodes[n].guard_busy = false;
-        self.nodes[n].watch = crate::guard::Watch::new(self.nodes[n].mono(self.now));
+        self.nodes[n].watch = crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
         let at = self.now + 300;
-        self.at(at, Happens::Daemon(n));
+        self.schedule_at(at, SimEvent::Daemon(n));
     }
 
     pub(super) fn power_off(&mut self, n: usize, why: &str) {
@@ -572,29 +580,29 @@ impl World {
         node.life += 1;
         node.paused_until = 0;
         node.guard_busy = false;
-        self.truth_power_lost(n);
-        if !self.is_gone(n) {
+        self.record_power_loss(n);
+        if !self.is_permanently_lost(n) {
             let at = self.now + self.boot_ms();
-            self.at(at, Happens::Power(n));
+            self.schedule_at(at, SimEvent::Power(n));
         }
     }
 
     /// Whether a node is permanently lost.
-    pub(super) fn is_gone(&self, n: usize) -> bool {
+    pub(super) fn is_permanently_lost(&self, n: usize) -> bool {
         self.gone.is_some_and(|(gone, _)| gone == n)
     }
 
     /// Returns the latest lease expiry of a node that last had a majority at `last_ok`.
-    pub(super) fn lease_end(&self, last_ok: u64) -> u64 {
+    pub(super) fn lease_expiry(&self, last_ok: u64) -> u64 {
         // Leases may be longer if a fence device proves the node's loss.
         let is_long = self.scenario.fencing && !self.scenario.two_node;
         last_ok
             + if is_long {
                 LONGEST_LEASE_MS
             } else if self.has_takeover() {
-                TIMING.run_lease_ms(crate::node::loss_timeout_ms(&self.first, &TIMING))
+                LEASE_TIMING.run_lease_ms(crate::node::loss_timeout_ms(&self.first, &LEASE_TIMING))
             } else {
-                TIMING.lease_ms
+                LEASE_TIMING.lease_ms
             }
     }
 }

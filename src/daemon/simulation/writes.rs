@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
-use super::checks::Done;
-use super::node::{Delivery, Open, Snapshot, Waiter, index};
+use super::checks::AppliedResult;
+use super::node::{Delivery, PendingWrite, Snapshot, Waiter, node_index};
 use super::raft::{self, Write};
-use super::world::{Happens, Net, Word, World};
+use super::world::{DaemonEvent, NetMessage, SimEvent, World};
 use crate::cib::{self, Cib, Command};
 use crate::coordinator;
 use crate::deliver;
 use crate::executor;
 use crate::node::Event;
-use crate::node::reports::Batch;
+use crate::node::reports::ReportBatch;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term, TransitionKey};
 
 /// Entries between two snapshots.
-const SNAPSHOT_EVERY: usize = 32;
+const SNAPSHOT_INTERVAL: usize = 32;
 /// Every this many entries, each node applies the entry itself instead of reusing the cached
 /// result.
-const AGAIN_EVERY: usize = 16;
+const REAPPLY_INTERVAL: usize = 16;
 
 /// Retry interval, in milliseconds.
-const AGAIN_MS: u64 = 100;
+const RETRY_INTERVAL_MS: u64 = 100;
 
 /// Number of times the coordinator is notified that an action will not run.
-const TELLINGS: u32 = 10;
+const NOTIFY_ATTEMPTS: u32 = 10;
 
 impl World {
     pub(super) fn apply_next(&mut self, n: usize) {
@@ -40,7 +40,7 @@ impl World {
                 let late = write.term.is_some_and(|term| term != entry.term);
                 let (state, error) = match late && !seeded(Bug::OldTermWrites) {
                     true => (before.clone(), Some("of another term".into())),
-                    false => self.applied_to(at, &before, write),
+                    false => self.apply_write(at, &before, write),
                 };
                 let node = &mut self.nodes[n];
                 node.state = state;
@@ -51,7 +51,7 @@ impl World {
         }
         let node = &mut self.nodes[n];
         node.applied = at;
-        if at.is_multiple_of(SNAPSHOT_EVERY) {
+        if at.is_multiple_of(SNAPSHOT_INTERVAL) {
             node.snapshot = Some(Snapshot {
                 state: node.state.clone(),
                 applied: at,
@@ -62,25 +62,25 @@ impl World {
         if let Some((id, error)) = answered
             && leads
         {
-            self.answer(n, id, error);
+            self.send_write_result(n, id, error);
         }
         let (index, cib) = (at as u64, self.nodes[n].state.clone());
-        self.brain(n, Event::Changed(index, cib));
+        self.step_node(n, Event::Changed(index, cib));
     }
 
     /// Applies a write to a CIB. All nodes apply the same writes to the same state, so the result
     /// is usually cached; it is recomputed periodically and must match.
-    fn applied_to(&mut self, at: usize, before: &Cib, write: &Write) -> (Cib, Option<String>) {
+    fn apply_write(&mut self, at: usize, before: &Cib, write: &Write) -> (Cib, Option<String>) {
         let id = (write.client, write.seq);
         let done = self.checks.done.get(&at);
         let done = done.filter(|d| d.id == id && d.before.root().ptr_eq(before.root()));
-        if let Some(done) = done.filter(|_| !at.is_multiple_of(AGAIN_EVERY)) {
+        if let Some(done) = done.filter(|_| !at.is_multiple_of(REAPPLY_INTERVAL)) {
             return (done.after.clone(), done.error.clone());
         }
         let done_before = done.map(|done| done.after.clone());
-        let begun = self.work_begins();
+        let begun = self.start_cpu_timer();
         let applied = cib::apply(before, &write.command);
-        self.work_ends(begun, |work| &mut work.apply_us);
+        self.stop_cpu_timer(begun, |work| &mut work.apply_us);
         self.check_attributes(before, &applied.cib);
         let error = applied.answer.err().map(|e| e.to_string());
         if let Some(after) = done_before
@@ -88,7 +88,7 @@ impl World {
         {
             return (after, error);
         }
-        let done = Done {
+        let done = AppliedResult {
             id,
             before: before.clone(),
             after: applied.cib.clone(),
@@ -98,19 +98,19 @@ impl World {
         (applied.cib, error)
     }
 
-    pub(super) fn answer(&mut self, n: usize, id: (u64, u64), error: Option<String>) {
+    pub(super) fn send_write_result(&mut self, n: usize, id: (u64, u64), error: Option<String>) {
         let to = (id.0 / 100_000 - 1) as usize;
         let result = error.map_or(Ok(()), Err);
         if to == n {
-            self.write_done(n, id, result);
+            self.on_write_done(n, id, result);
         } else {
-            self.send(n, to, Net::Done { id, result });
+            self.send(n, to, NetMessage::Done { id, result });
         }
     }
 
     /// Records and traces a coordinator's command.
-    pub(super) fn ordered(&mut self, n: usize, to: usize, command: &executor::Command) {
-        self.given(to, command);
+    pub(super) fn record_command(&mut self, n: usize, to: usize, command: &executor::Command) {
+        self.record_command_issued(to, command);
         let (what, op) = match command {
             executor::Command::Execute(order) => ("", order.op.to_string()),
             executor::Command::Cancel { op, .. } => ("the end of ", op.to_string()),
@@ -120,7 +120,13 @@ impl World {
         self.trace(format_args!("{} orders {what}{op} on {}", n + 1, to + 1));
     }
 
-    pub(super) fn order(&mut self, n: usize, to: NodeId, term: Term, command: executor::Command) {
+    pub(super) fn send_command(
+        &mut self,
+        n: usize,
+        to: NodeId,
+        term: Term,
+        command: executor::Command,
+    ) {
         if let Some(life) = self.nodes[n].lives.get(&to).copied() {
             let id = self.next_id();
             let delivery = Delivery {
@@ -136,59 +142,59 @@ impl World {
         } else {
             let (key, why) = (command.key().clone(), "not there".to_owned());
             let event = coordinator::Event::NotDone { key, why };
-            self.tell(n, AGAIN_MS, Word::Coordinator(event));
+            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, DaemonEvent::Coordinator(event));
         }
     }
 
     /// Handles a rejected command. The target may not have learned of its lease yet.
-    pub(super) fn refused(&mut self, n: usize, id: u64) {
+    pub(super) fn on_command_rejected(&mut self, n: usize, id: u64) {
         let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
             return;
         };
         delivery.refusals += 1;
-        if delivery.refusals == deliver::REFUSALS {
+        if delivery.refusals == deliver::MAX_REJECTIONS {
             let key = delivery.command.key().clone();
             self.nodes[n].deliveries.remove(&id);
             let why = "refused".to_owned();
             let event = coordinator::Event::NotDone { key, why };
-            self.tell(n, AGAIN_MS, Word::Coordinator(event));
+            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, DaemonEvent::Coordinator(event));
         }
     }
 
     /// Schedules a notification to the coordinator that an action will not run.
-    pub(super) fn will_not_be_done(
+    pub(super) fn schedule_not_run_notice(
         &mut self,
         n: usize,
         key: TransitionKey,
         why: String,
         alone: bool,
     ) {
-        let times = TELLINGS;
+        let times = NOTIFY_ATTEMPTS;
         let word = match alone {
-            true => Word::Coordinator(coordinator::Event::NotDone { key, why }),
-            false => Word::NotDone { key, why, times },
+            true => DaemonEvent::Coordinator(coordinator::Event::NotDone { key, why }),
+            false => DaemonEvent::NotDone { key, why, times },
         };
-        self.tell(n, AGAIN_MS, word);
+        self.schedule_daemon_event(n, RETRY_INTERVAL_MS, word);
     }
 
     /// Sends the notification several times without acknowledgement; the coordinator ignores
     /// duplicates.
-    pub(super) fn not_done(&mut self, n: usize, key: TransitionKey, why: String, times: u32) {
+    pub(super) fn notify_not_run(&mut self, n: usize, key: TransitionKey, why: String, times: u32) {
         let (to, again) = (self.nodes[n].leadership.leader, times - 1);
         if again > 0 {
             let (key, why) = (key.clone(), why.clone());
-            let word = Word::NotDone {
+            let word = DaemonEvent::NotDone {
                 key,
                 why,
                 times: again,
             };
-            self.tell(n, AGAIN_MS, word);
+            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, word);
         }
         if self.nodes[n].leadership.mine {
             let event = coordinator::Event::NotDone { key, why };
-            self.tell(n, 0, Word::Coordinator(event));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
         } else if let Some(leader) = to {
-            self.send(n, index(leader), Net::NotDone { key, why });
+            self.send(n, node_index(leader), NetMessage::NotDone { key, why });
         }
     }
 
@@ -206,12 +212,12 @@ impl World {
             .filter(|(_, d)| now >= d.again_at)
         {
             d.again_at = now + 100;
-            let net = Net::Execute {
+            let net = NetMessage::Execute {
                 id: *id,
                 life: d.life,
                 command: d.command.clone(),
             };
-            sends.push((index(d.to), net));
+            sends.push((node_index(d.to), net));
         }
         let leader = node.raft.leader();
         let mut own = Vec::new();
@@ -221,7 +227,7 @@ impl World {
                 if leader == node.id {
                     own.push(open.write.clone());
                 } else {
-                    sends.push((index(leader), Net::Submit(open.write.clone())));
+                    sends.push((node_index(leader), NetMessage::Submit(open.write.clone())));
                 }
             }
         }
@@ -236,7 +242,7 @@ impl World {
 
     /// Submits a client's write through this node.
     pub(super) fn client_write(&mut self, n: usize, command: Command) -> (u64, u64) {
-        let command = self.signed(n, command, "client");
+        let command = self.with_origin(n, command, "client");
         self.write(n, command, None, Waiter::Client)
     }
 
@@ -251,7 +257,7 @@ impl World {
         let node = &mut self.nodes[n];
         node.seq += 1;
         node.idle_until = 0;
-        let id = (node.client(), node.seq);
+        let id = (node.client_id(), node.seq);
         let write = Write {
             client: id.0,
             seq: id.1,
@@ -260,7 +266,7 @@ impl World {
         };
         node.open.insert(
             id,
-            Open {
+            PendingWrite {
                 write,
                 again_at: now,
                 waiter,
@@ -276,7 +282,7 @@ impl World {
         if let Some((_, error)) = node.answers.get(&id).cloned() {
             // The write is already applied here. Only an established leader responds.
             if node.leadership.mine {
-                self.answer(n, id, error);
+                self.send_write_result(n, id, error);
             }
             return;
         }
@@ -284,100 +290,108 @@ impl World {
         let taken = self.nodes[n]
             .raft
             .propose(raft::Entry::write(write), &mut out);
-        self.raft_out(n, out);
+        self.handle_raft_output(n, out);
         if taken && seeded(Bug::AckBeforeCommit) {
-            self.answer(n, id, None);
+            self.send_write_result(n, id, None);
         }
     }
 
-    pub(super) fn write_done(&mut self, n: usize, id: (u64, u64), result: Result<(), String>) {
+    pub(super) fn on_write_done(&mut self, n: usize, id: (u64, u64), result: Result<(), String>) {
         let Some(open) = self.nodes[n].open.remove(&id) else {
             return;
         };
-        self.acknowledged(id, result.is_ok());
+        self.record_acknowledgement(id, result.is_ok());
         match open.waiter {
             Waiter::Coordinator(id) => {
-                self.tell(n, 0, Word::Brain(Event::Written(id, result)));
+                self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Written(id, result)));
             }
             Waiter::Reports(batch) => {
                 if result.is_err() {
-                    let unread: Vec<_> = batch.unread().map(|(k, why)| (k.clone(), why)).collect();
+                    let unread: Vec<_> = batch
+                        .unrecorded_actions()
+                        .map(|(k, why)| (k.clone(), why))
+                        .collect();
                     for (key, why) in unread {
-                        self.will_not_be_done(n, key, why, false);
+                        self.schedule_not_run_notice(n, key, why, false);
                     }
                 }
-                self.confirm(n, batch.confirmations(result.is_ok()));
-                self.flush(n);
+                self.confirm_to_executor(n, batch.confirmations(result.is_ok()));
+                self.flush_reports(n);
             }
             Waiter::Client => {}
         }
     }
 
-    fn confirm(&mut self, n: usize, told: impl IntoIterator<Item = executor::Event>) {
+    fn confirm_to_executor(&mut self, n: usize, told: impl IntoIterator<Item = executor::Event>) {
         for event in told {
-            self.tell(n, 0, Word::Executor(event));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Executor(event));
         }
     }
 
     /// Discards pending reports, because this node is isolated.
-    pub(super) fn abandon(&mut self, n: usize) {
+    pub(super) fn discard_pending_reports(&mut self, n: usize) {
         let open = std::mem::take(&mut self.nodes[n].open);
         for (id, open) in open {
             match open.waiter {
-                Waiter::Reports(batch) => self.confirm(n, batch.confirmations(false)),
+                Waiter::Reports(batch) => self.confirm_to_executor(n, batch.confirmations(false)),
                 _ => drop(self.nodes[n].open.insert(id, open)),
             }
         }
-        let lost = self.nodes[n].unwritten.give_up();
-        self.confirm(n, lost);
+        let lost = self.nodes[n].unwritten.discard_all();
+        self.confirm_to_executor(n, lost);
     }
 
     /// Queues reports for writing.
-    pub(super) fn record(&mut self, n: usize, life: Option<u64>, reports: Vec<executor::Report>) {
-        if seeded(Bug::LoseResults) && self.below(4) == 0 {
+    pub(super) fn queue_reports(
+        &mut self,
+        n: usize,
+        life: Option<u64>,
+        reports: Vec<executor::Report>,
+    ) {
+        if seeded(Bug::LoseResults) && self.random_below(4) == 0 {
             let (me, name) = (self.nodes[n].id, self.nodes[n].name.clone());
             let mut lost = reports.into();
-            while let Some(batch) = Batch::next(&mut lost, me, &name) {
-                self.confirm(n, batch.confirmations(true));
+            while let Some(batch) = ReportBatch::take_next(&mut lost, me, &name) {
+                self.confirm_to_executor(n, batch.confirmations(true));
             }
             return;
         }
-        let lost = self.nodes[n].unwritten.take((0, life), reports);
-        self.confirm(n, lost);
-        self.flush(n);
+        let lost = self.nodes[n].unwritten.enqueue((0, life), reports);
+        self.confirm_to_executor(n, lost);
+        self.flush_reports(n);
     }
 
     /// Writes the next batch of reports, unless one is already in flight.
-    fn flush(&mut self, n: usize) {
+    fn flush_reports(&mut self, n: usize) {
         let node = &mut self.nodes[n];
-        let writes = |open: &Open| matches!(open.waiter, Waiter::Reports(_));
+        let writes = |open: &PendingWrite| matches!(open.waiter, Waiter::Reports(_));
         if !node.open.values().any(writes)
-            && let Some((batch, command)) = node.unwritten.next(&node.state)
+            && let Some((batch, command)) = node.unwritten.next_batch(&node.state)
         {
-            let command = self.signed(n, command, "executor");
+            let command = self.with_origin(n, command, "executor");
             self.write(n, command, None, Waiter::Reports(batch));
         }
     }
 
-    pub(super) fn raft_out(&mut self, n: usize, out: Vec<raft::Out>) {
+    pub(super) fn handle_raft_output(&mut self, n: usize, out: Vec<raft::RaftOutput>) {
         for out in out {
             match out {
-                raft::Out::Send(..) if self.nodes[n].raft.shut => {}
-                raft::Out::Send(to, msg) => {
-                    self.check_spoken(n, &msg);
+                raft::RaftOutput::Send(..) if self.nodes[n].raft.shut => {}
+                raft::RaftOutput::Send(to, msg) => {
+                    self.check_sent_term(n, &msg);
                     let voted = matches!(msg, raft::Msg::Voted { granted: true, .. });
-                    self.send(n, index(to), Net::Raft(msg));
-                    if voted && self.voters_are_hunted() && self.below(6) == 0 {
-                        let at = self.now + self.below(40);
-                        self.at(at, Happens::Dies(n));
+                    self.send(n, node_index(to), NetMessage::Raft(msg));
+                    if voted && self.may_crash_after_voting() && self.random_below(6) == 0 {
+                        let at = self.now + self.random_below(40);
+                        self.schedule_at(at, SimEvent::Dies(n));
                     }
                 }
-                raft::Out::Soon => self.tell(n, 1, Word::Flush),
-                raft::Out::Sync(upto) => {
+                raft::RaftOutput::Soon => self.schedule_daemon_event(n, 1, DaemonEvent::Flush),
+                raft::RaftOutput::Sync(upto) => {
                     let after = self.fsync_ms();
                     let raft = &self.nodes[n].raft;
-                    let done = Word::Synced(raft.generation, (upto, raft.commit));
-                    self.tell(n, after, done);
+                    let done = DaemonEvent::Synced(raft.generation, (upto, raft.commit));
+                    self.schedule_daemon_event(n, after, done);
                 }
             }
         }

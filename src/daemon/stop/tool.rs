@@ -15,19 +15,19 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::clock::Mono;
-use crate::outcome::{failure, finish};
-use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
+use crate::outcome::{rpc_failure, run_and_report};
+use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
 use crate::terms::{CrmExit, span};
 
 /// Timeout for a request to the daemon, after which it is retried.
-const WORD: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval between progress queries.
-const LOOK: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `systole stop`.
 #[derive(Debug, Args)]
-pub struct Stop {
+pub struct StopArgs {
     /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
@@ -38,30 +38,30 @@ pub struct Stop {
 }
 
 /// Stops the daemon of this node.
-pub fn stop(stop: &Stop) -> ExitCode {
-    finish("stop", || {
+pub fn stop(stop: &StopArgs) -> ExitCode {
+    run_and_report("stop", || {
         let within_ms =
             span::parse_ms(&stop.within).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
         let began = Mono::now();
         let socket = Paths::of(stop.dir.as_deref()).socket;
-        let Some(daemon) = Daemon::on(&socket) else {
+        let Some(daemon) = DaemonProcess::find_by_socket(&socket) else {
             // Send the request anyway, to get a precise error.
-            let asked = rpc::call_blocking(&socket, &AdminRequest::Shutdown, WORD);
+            let asked = rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
             return asked
                 .map(|_| "cluster services stopped on this node".into())
-                .map_err(failure);
+                .map_err(rpc_failure);
         };
         let mut said = String::new();
         let mut taken = false;
         loop {
             // Keep retrying: a hung daemon may resume, and must then receive the request.
             if !taken {
-                match rpc::call_blocking(&socket, &AdminRequest::Shutdown, WORD) {
-                    Ok(AdminAnswer::Failed { exit, message }) => return Err((exit, message)),
+                match rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT) {
+                    Ok(AdminResponse::Failed { exit, message }) => return Err((exit, message)),
                     answer => taken = answer.is_ok(),
                 }
             }
-            if daemon.ends_within(LOOK) {
+            if daemon.wait_for_exit(PROGRESS_INTERVAL) {
                 break;
             }
             let waited_ms = Mono::now().since(began);
@@ -69,11 +69,11 @@ pub fn stop(stop: &Stop) -> ExitCode {
                 return daemon.kill(&stop.within);
             }
             let text = match taken {
-                true => waits_for(&socket),
+                true => query_wait_reason(&socket),
                 false => "the daemon is not responding".to_owned(),
             };
             if text != said {
-                say(waited_ms / 1000, &text);
+                print_progress(waited_ms / 1000, &text);
                 said = text;
             }
         }
@@ -82,7 +82,7 @@ pub fn stop(stop: &Stop) -> ExitCode {
 }
 
 /// The process that listens on the socket.
-struct Daemon<'a> {
+struct DaemonProcess<'a> {
     socket: &'a Path,
     pid: i32,
     /// A pidfd that becomes readable on exit; `None` if the PID is not visible, as from another
@@ -90,8 +90,8 @@ struct Daemon<'a> {
     end: Option<OwnedFd>,
 }
 
-impl<'a> Daemon<'a> {
-    fn on(socket: &'a Path) -> Option<Self> {
+impl<'a> DaemonProcess<'a> {
+    fn find_by_socket(socket: &'a Path) -> Option<Self> {
         let stream = UnixStream::connect(socket).ok()?;
         let peer = getsockopt(&stream, PeerCredentials);
         let pid = peer.map_or(0, |peer| peer.pid());
@@ -100,7 +100,7 @@ impl<'a> Daemon<'a> {
     }
 
     /// Waits up to `limit` for the daemon to exit, and returns whether it did.
-    fn ends_within(&self, limit: Duration) -> bool {
+    fn wait_for_exit(&self, limit: Duration) -> bool {
         let Some(end) = &self.end else {
             std::thread::sleep(limit);
             return UnixStream::connect(self.socket).is_err();
@@ -132,9 +132,9 @@ impl<'a> Daemon<'a> {
     }
 }
 
-fn waits_for(socket: &Path) -> String {
-    match rpc::call_blocking(socket, &AdminRequest::Status, WORD) {
-        Ok(AdminAnswer::Status(status)) => {
+fn query_wait_reason(socket: &Path) -> String {
+    match rpc::call_blocking(socket, &AdminRequest::Status, REQUEST_TIMEOUT) {
+        Ok(AdminResponse::Status(status)) => {
             let text = status.more["leaving"].as_str();
             text.unwrap_or("the daemon is about to exit").to_owned()
         }
@@ -144,7 +144,7 @@ fn waits_for(socket: &Path) -> String {
 }
 
 /// Prints progress, but only to a terminal.
-fn say(waited_s: u64, text: &str) {
+fn print_progress(waited_s: u64, text: &str) {
     let mut errors = std::io::stderr();
     if errors.is_terminal() {
         // Ignore errors from a closed terminal.

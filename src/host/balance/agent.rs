@@ -6,27 +6,27 @@ use std::io::{self, Write};
 
 use super::check;
 use super::client;
-use super::dataplane::{Plane, UNSHARED};
-use super::param::{Param, read};
+use super::dataplane::{DataPlane, UNSHARED};
+use super::param::{BalancerParams, parse_params};
 use super::protocol::{Action, Reply, Request};
-use super::state_dir::Place;
-use crate::ocf::{Env, Refusal};
+use super::state_dir::StateDir;
+use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
-fn done(exit: OcfExit) -> Reply {
+fn reply_with_exit(exit: OcfExit) -> Reply {
     Reply { exit, reason: None }
 }
 
 /// Runs one action. Warnings go to standard error.
-pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
-    let reply = act(action, env)?;
+pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+    let reply = execute_action(action, env)?;
     match reply.reason {
-        Some(reason) => Err(Refusal::new(reply.exit, reason)),
+        Some(reason) => Err(OcfError::new(reply.exit, reason)),
         None => Ok(reply.exit),
     }
 }
 
-fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
+fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
     let given: Env = env
         .iter()
         .filter_map(|(name, value)| {
@@ -34,55 +34,55 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
         })
         .filter(|(name, _)| !name.starts_with("CRM_meta_"))
         .collect();
-    let name = instance(env)?;
-    let place = Place::new(
+    let name = resource_name(env)?;
+    let place = StateDir::new(
         env,
         given
             .get("network_namespace")
             .map_or("", |name| name.trim()),
     )?;
-    let is_known = place.record(&name).exists();
+    let is_known = place.record_path(&name).exists();
     // A resource that was never started needs neither the balancer process nor valid parameters.
     match action {
-        "stop" if !is_known => return Ok(done(OcfExit::OK)),
+        "stop" if !is_known => return Ok(reply_with_exit(OcfExit::OK)),
         "monitor" | "status" | "reload" | "reload-agent" if !is_known => {
-            return Ok(done(OcfExit::NOT_RUNNING));
+            return Ok(reply_with_exit(OcfExit::NOT_RUNNING));
         }
         _ => {}
     }
-    match place.enter() {
+    match place.enter_namespace() {
         // The tables disappeared with the namespace, so any remaining process is useless.
         Err(refusal) if action == "stop" && refusal.exit == OcfExit::NOT_INSTALLED => {
-            place.end_process();
-            place.forget(&name);
-            return Ok(done(OcfExit::OK));
+            place.kill_process();
+            place.remove_record(&name);
+            return Ok(reply_with_exit(OcfExit::OK));
         }
         entered => entered?,
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Refusal::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
     runtime.block_on(async {
         let action = match action {
-            "validate-all" => return validate(&name, &read(&given)?).await,
+            "validate-all" => return validate(&name, &parse_params(&given)?).await,
             "start" => {
-                validate(&name, &read(&given)?).await?;
+                validate(&name, &parse_params(&given)?).await?;
                 Action::Start
             }
             "stop" => Action::Stop,
             "reload" | "reload-agent" => {
-                validate(&name, &read(&given)?).await?;
+                validate(&name, &parse_params(&given)?).await?;
                 Action::Reload
             }
             _ => Action::Monitor,
         };
         // A new process takes over without interrupting connections.
         let renews = matches!(action, Action::Start | Action::Reload);
-        if place.is_lost() || renews && place.is_old() {
-            place.end_process();
+        if place.is_in_stale_namespace() || renews && place.is_outdated() {
+            place.kill_process();
         }
-        client::call(
+        client::send_request(
             &place,
             &Request {
                 action,
@@ -95,7 +95,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
 }
 
 /// Returns the resource name, without the clone instance number. All other names derive from it.
-fn instance(env: &Env) -> Result<String, Refusal> {
+fn resource_name(env: &Env) -> Result<String, OcfError> {
     let name = env
         .get("OCF_RESOURCE_INSTANCE")
         .map_or("default", |name| name);
@@ -107,7 +107,7 @@ fn instance(env: &Env) -> Result<String, Refusal> {
             .all(|c| c.is_alphanumeric() || "-_.".contains(c));
     match is_name {
         true => Ok(name.to_owned()),
-        false => Err(Refusal::new(
+        false => Err(OcfError::new(
             OcfExit::NOT_CONFIGURED,
             format!("'{name}' is not a valid resource name"),
         )),
@@ -115,8 +115,8 @@ fn instance(env: &Env) -> Result<String, Refusal> {
 }
 
 /// Checks that this node supports the configuration. Deviations are reported on standard error.
-async fn validate(name: &str, param: &Param) -> Result<Reply, Refusal> {
-    let plane = Plane::find(param.plane).await?;
+async fn validate(name: &str, param: &BalancerParams) -> Result<Reply, OcfError> {
+    let plane = DataPlane::find(param.plane).await?;
     let mut lacks = param
         .table(name)
         .map(|table| plane.unsupported(&table))
@@ -125,7 +125,7 @@ async fn validate(name: &str, param: &Param) -> Result<Reply, Refusal> {
         lacks.push(UNSHARED.to_owned());
     }
     if param.strict && !lacks.is_empty() {
-        return Err(Refusal::new(
+        return Err(OcfError::new(
             OcfExit::NOT_INSTALLED,
             format!(
                 "strict=true, but {} does not support the full configuration: {}",
@@ -136,11 +136,11 @@ async fn validate(name: &str, param: &Param) -> Result<Reply, Refusal> {
     }
     for check in param.service.servers.iter().flat_map(|real| &real.checks) {
         if let Err(why) = check::is_possible(&check.probe).await {
-            return Err(Refusal::new(OcfExit::NOT_INSTALLED, why));
+            return Err(OcfError::new(OcfExit::NOT_INSTALLED, why));
         }
     }
     for line in lacks.iter().chain(&param.service.without_effect) {
         drop(writeln!(io::stderr(), "WARNING: {line}"));
     }
-    Ok(done(OcfExit::OK))
+    Ok(reply_with_exit(OcfExit::OK))
 }

@@ -8,23 +8,23 @@ use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::protocol::{Action, Reply, Request};
-use super::state_dir::Place;
-use crate::ocf::Refusal;
+use super::state_dir::StateDir;
+use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
 /// Response timeout, after which the process counts as hung. Agents have 20 seconds in total.
-const PATIENCE: Duration = Duration::from_secs(7);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(7);
 /// Startup timeout. The previous process may use five seconds of it if no daemon accepts its final
 /// attribute updates.
-const BIRTH: Duration = Duration::from_secs(11);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// Reason reported for a process that had to be killed.
-const HANGS: &str = "did not respond";
+const HUNG_REASON: &str = "did not respond";
 
 /// Sends a request, replacing the process if it is dead or hung. The new process adopts the
 /// existing tables, so connections survive.
-pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refusal> {
-    let mut until = Instant::now() + BIRTH;
+pub(super) async fn send_request(place: &StateDir, request: &Request) -> Result<Reply, OcfError> {
+    let mut until = Instant::now() + STARTUP_TIMEOUT;
     let mut trouble = None;
     loop {
         let (stream, was_there) = connect(place).await?;
@@ -32,18 +32,18 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
             trouble.get_or_insert("had exited");
         }
         match exchange(stream, request).await {
-            Ok(reply) => return Ok(degraded(request, reply, trouble)),
-            Err(Silence::Hangs) if trouble != Some(HANGS) => {
-                place.end_process();
-                trouble = Some(HANGS);
-                until = Instant::now() + BIRTH;
+            Ok(reply) => return Ok(mark_degraded(request, reply, trouble)),
+            Err(NoResponse::Hangs) if trouble != Some(HUNG_REASON) => {
+                place.kill_process();
+                trouble = Some(HUNG_REASON);
+                until = Instant::now() + STARTUP_TIMEOUT;
             }
             // The socket briefly outlives a killed process.
-            Err(Silence::HungUp) if Instant::now() < until => {
+            Err(NoResponse::HungUp) if Instant::now() < until => {
                 sleep(Duration::from_millis(20)).await;
             }
             Err(_) => {
-                return Err(Refusal::error(
+                return Err(OcfError::error(
                     "the balancer process does not respond, even after a restart",
                 ));
             }
@@ -53,7 +53,7 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
 
 /// Reports a successful monitor as degraded after a restart: checks were interrupted, but no
 /// recovery is needed.
-fn degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
+fn mark_degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
     let Some(what) =
         trouble.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)
     else {
@@ -68,11 +68,11 @@ fn degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
 }
 
 /// Connects to the process and returns whether it was already running.
-async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
-    if let Ok(stream) = UnixStream::connect(place.socket()).await {
+async fn connect(place: &StateDir) -> Result<(UnixStream, bool), OcfError> {
+    if let Ok(stream) = UnixStream::connect(place.socket_path()).await {
         return Ok((stream, true));
     }
-    let until = Instant::now() + BIRTH;
+    let until = Instant::now() + STARTUP_TIMEOUT;
     let (mut next_birth, mut pause) = (Instant::now(), Duration::from_millis(500));
     loop {
         // An exiting process holds the lock briefly, so a new one may exit at once. Retry with
@@ -83,11 +83,11 @@ async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
             pause *= 2;
         }
         sleep(Duration::from_millis(10)).await;
-        match UnixStream::connect(place.socket()).await {
+        match UnixStream::connect(place.socket_path()).await {
             Ok(stream) => return Ok((stream, false)),
             Err(error) if Instant::now() > until => {
-                let socket = place.socket();
-                return Err(Refusal::error(format!(
+                let socket = place.socket_path();
+                return Err(OcfError::error(format!(
                     "the balancer process failed to start: {}: {error}",
                     socket.display()
                 )));
@@ -99,12 +99,12 @@ async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
 
 /// Why no response arrived.
 #[derive(Debug, PartialEq, Eq)]
-enum Silence {
+enum NoResponse {
     Hangs,
     HungUp,
 }
 
-async fn exchange(stream: UnixStream, request: &Request) -> Result<Reply, Silence> {
+async fn exchange(stream: UnixStream, request: &Request) -> Result<Reply, NoResponse> {
     let talk = async {
         let mut stream = BufReader::new(stream);
         let mut line = serde_json::to_vec(request)?;
@@ -114,8 +114,8 @@ async fn exchange(stream: UnixStream, request: &Request) -> Result<Reply, Silenc
         stream.read_line(&mut answer).await?;
         Ok::<Reply, std::io::Error>(serde_json::from_str(&answer)?)
     };
-    match timeout(PATIENCE, talk).await {
-        Ok(done) => done.map_err(|_| Silence::HungUp),
-        Err(_) => Err(Silence::Hangs),
+    match timeout(RESPONSE_TIMEOUT, talk).await {
+        Ok(done) => done.map_err(|_| NoResponse::HungUp),
+        Err(_) => Err(NoResponse::Hangs),
     }
 }

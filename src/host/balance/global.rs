@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use super::config::Identity;
+use super::config::ClientIdentity;
 use super::dataplane::SyncDaemon;
 use super::table::Timeouts;
 use crate::blocks::read_parameter;
@@ -34,11 +34,11 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
     while let Some(word) = words.next() {
         let value = words.next().unwrap_or_default();
         match word {
-            "id" | "syncid" => sync.id = number(word, value, 0, 255)?,
-            "maxlen" => sync.max_bytes = Some(number(word, value, 1, 65_507)?),
-            "port" => sync.port = Some(number(word, value, 1, 65_535)?),
-            "ttl" => sync.ttl = Some(number(word, value, 1, 255)?),
-            "group" => sync.group = Some(group(value)?),
+            "id" | "syncid" => sync.id = parse_in_range(word, value, 0, 255)?,
+            "maxlen" => sync.max_bytes = Some(parse_in_range(word, value, 1, 65_507)?),
+            "port" => sync.port = Some(parse_in_range(word, value, 1, 65_535)?),
+            "ttl" => sync.ttl = Some(parse_in_range(word, value, 1, 255)?),
+            "group" => sync.group = Some(parse_multicast_group(value)?),
             _ => {
                 return Err(format!(
                     "unknown keyword '{word}'; the interface may be followed by id, maxlen, port, \
@@ -50,7 +50,7 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
     Ok(Some(sync))
 }
 
-fn group(text: &str) -> Result<IpAddr, String> {
+fn parse_multicast_group(text: &str) -> Result<IpAddr, String> {
     let ip = text.parse().ok().filter(IpAddr::is_multicast);
     ip.ok_or_else(|| {
         format!("group '{text}' is not a multicast address; use, for example, 224.0.0.81")
@@ -76,7 +76,7 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
             }
         };
         // The kernel stores jiffies, up to 1000 per second, in 31 bits.
-        *place = Some(number(
+        *place = Some(parse_in_range(
             word,
             words.next().unwrap_or_default(),
             1,
@@ -86,7 +86,12 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
     Ok(timeouts)
 }
 
-fn number<T: TryFrom<u32>>(word: &str, text: &str, from: u32, to: u32) -> Result<T, String> {
+fn parse_in_range<T: TryFrom<u32>>(
+    word: &str,
+    text: &str,
+    from: u32,
+    to: u32,
+) -> Result<T, String> {
     let found = text.parse().ok().filter(|n| (from..=to).contains(n));
     let found = found.and_then(|n: u32| T::try_from(n).ok());
     found.ok_or_else(|| format!("{word} '{text}' is not a number from {from} to {to}"))
@@ -96,7 +101,7 @@ fn number<T: TryFrom<u32>>(word: &str, text: &str, from: u32, to: u32) -> Result
 ///
 /// # Errors
 /// Returns the invalid argument and a hint.
-pub fn identity(text: &str) -> Result<Option<Identity>, String> {
+pub fn identity(text: &str) -> Result<Option<ClientIdentity>, String> {
     let (mut certificate, mut key) = (None, None);
     for item in read_parameter("ssl", text).map_err(|broken| broken.message)? {
         let words: Vec<&str> = item.words.iter().map(String::as_str).collect();
@@ -114,7 +119,7 @@ pub fn identity(text: &str) -> Result<Option<Identity>, String> {
     match (certificate, key) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err("key is set without a certificate; add certificate FILE".into()),
-        (Some(certificate), key) => Ok(Some(Identity {
+        (Some(certificate), key) => Ok(Some(ClientIdentity {
             key: key.unwrap_or_else(|| certificate.clone()),
             certificate,
         })),

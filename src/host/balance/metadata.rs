@@ -1,8 +1,8 @@
 //! OCF metadata of the agent.
 
-use crate::ocf::{About, Parameter, parameter};
+use crate::ocf::{OcfMetadata, Parameter, parameter};
 
-pub(super) const ABOUT: About = About {
+pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
     name: "VirtualServer",
     short: "Load balancer with health checks, in keepalived syntax",
     long: "Balances connections to a virtual address across healthy real servers with IPVS or \

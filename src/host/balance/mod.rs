@@ -34,7 +34,7 @@ use crate::ocf;
 
 /// Mode in which the binary was invoked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Call {
+pub enum InvocationMode {
     /// An agent action and its arguments.
     Action(Vec<String>),
     /// The balancer process for this network namespace, or for the current one if the name is
@@ -43,20 +43,20 @@ pub enum Call {
 }
 
 /// Returns the mode if the binary was invoked as this agent.
-pub fn called_as(args: &[String]) -> Option<Call> {
+pub fn called_as(args: &[String]) -> Option<InvocationMode> {
     Some(match ocf::called_as("VirtualServer", args)? {
         [word, namespace @ ..] if word == "serve" => {
-            Call::Serve(namespace.first().cloned().unwrap_or_default())
+            InvocationMode::Serve(namespace.first().cloned().unwrap_or_default())
         }
-        rest => Call::Action(rest.to_vec()),
+        rest => InvocationMode::Action(rest.to_vec()),
     })
 }
 
 /// Runs the agent or balancer process and returns the exit status.
-pub fn main(call: &Call) -> u8 {
+pub fn main(call: &InvocationMode) -> u8 {
     match call {
-        Call::Action(rest) => ocf::main(&metadata::ABOUT, rest, agent::run),
-        Call::Serve(namespace) => match serve::main(&ocf::env(), namespace) {
+        InvocationMode::Action(rest) => ocf::main(&metadata::AGENT_METADATA, rest, agent::run),
+        InvocationMode::Serve(namespace) => match serve::main(&ocf::env(), namespace) {
             Ok(()) => 0,
             Err(error) => {
                 tracing::error!(error, "balancer process failed");
@@ -67,6 +67,8 @@ pub fn main(call: &Call) -> u8 {
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::InvocationMode as Call;
 #[doc(hidden)]
 pub use dataplane as plane;
 #[doc(hidden)]

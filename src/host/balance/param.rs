@@ -3,19 +3,19 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::config::{self, Pages, Probe, Program, Service, User};
-use super::dataplane::{SyncDaemon, Wanted};
+use super::config::{self, CheckKind, HttpCheck, Program, User, VirtualServerConfig};
+use super::dataplane::{DataPlaneChoice, SyncDaemon};
 use super::global;
 use super::machine::{Effect, Event, Machine};
 use super::table::Table;
 use crate::clock::Mono;
-use crate::ocf::{self, Env, Refusal};
+use crate::ocf::{self, Env, OcfError};
 
 /// Parsed parameters of a virtual server.
 #[derive(Debug, Clone)]
-pub(super) struct Param {
-    pub(super) service: Arc<Service>,
-    pub(super) plane: Wanted,
+pub(super) struct BalancerParams {
+    pub(super) service: Arc<VirtualServerConfig>,
+    pub(super) plane: DataPlaneChoice,
     /// Whether features that the data plane lacks are errors.
     pub(super) strict: bool,
     pub(super) drained: Vec<SocketAddr>,
@@ -24,7 +24,7 @@ pub(super) struct Param {
 }
 
 /// Parses the parameters.
-pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
+pub(super) fn parse_params(given: &Env) -> Result<BalancerParams, OcfError> {
     let text = |name: &str| given.get(name).map_or("", |value| value.trim());
     let mut service = config::read(text("address"), text("config")).map_err(|broken| {
         let cure = broken
@@ -32,7 +32,7 @@ pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
             .as_deref()
             .map(|cure| format!("; {cure}"))
             .unwrap_or_default();
-        Refusal::config(format!("parameter {broken}{cure}"))
+        OcfError::config(format!("parameter {broken}{cure}"))
     })?;
     if is_true(given, "log_all")? {
         for check in service.servers.iter_mut().flat_map(|real| &mut real.checks) {
@@ -40,30 +40,30 @@ pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
         }
     }
     if !text("user").is_empty() {
-        run_as(&mut service, text("user"));
+        set_default_user(&mut service, text("user"));
     }
-    let wrong = |name| move |why: String| Refusal::config(format!("parameter {name}: {why}"));
+    let wrong = |name| move |why: String| OcfError::config(format!("parameter {name}: {why}"));
     let sync = global::sync(text("sync")).map_err(wrong("sync"))?;
     service.timeouts = global::timeouts(text("timeouts")).map_err(wrong("timeouts"))?;
-    service.pipes = pipes(text("fifo"))?;
+    service.pipes = parse_fifo_paths(text("fifo"))?;
     let identity = global::identity(text("ssl")).map_err(wrong("ssl"))?;
     for check in service.servers.iter_mut().flat_map(|real| &mut real.checks) {
-        if let Probe::Http(_, Pages { tls: Some(tls), .. }) = &mut check.probe {
+        if let CheckKind::Http(_, HttpCheck { tls: Some(tls), .. }) = &mut check.probe {
             tls.identity.clone_from(&identity);
         }
     }
-    let drained = drained(text("drained"), &service)?;
+    let drained = parse_drained(text("drained"), &service)?;
     let plane = match text("plane") {
-        "" | "auto" => Wanted::Auto,
-        "ipvs" => Wanted::Ipvs,
-        "nftables" => Wanted::Nftables,
+        "" | "auto" => DataPlaneChoice::Auto,
+        "ipvs" => DataPlaneChoice::Ipvs,
+        "nftables" => DataPlaneChoice::Nftables,
         other => {
-            return Err(Refusal::config(format!(
+            return Err(OcfError::config(format!(
                 "parameter plane: unknown value '{other}'; use auto, ipvs or nftables"
             )));
         }
     };
-    Ok(Param {
+    Ok(BalancerParams {
         service: Arc::new(service),
         plane,
         strict: is_true(given, "strict")?,
@@ -73,17 +73,17 @@ pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
 }
 
 /// Parses space-separated FIFO paths.
-fn pipes(text: &str) -> Result<Vec<String>, Refusal> {
+fn parse_fifo_paths(text: &str) -> Result<Vec<String>, OcfError> {
     let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
     match words.iter().find(|word| !word.starts_with('/')) {
         None => Ok(words),
-        Some(word) => Err(Refusal::config(format!(
+        Some(word) => Err(OcfError::config(format!(
             "parameter fifo: '{word}' is not an absolute path; use, for example, /run/servers.fifo"
         ))),
     }
 }
 
-impl Param {
+impl BalancerParams {
     /// Returns the initial kernel table.
     pub(super) fn table(&self, name: &str) -> Option<Table> {
         let mut effects = Vec::new();
@@ -102,7 +102,7 @@ impl Param {
 }
 
 /// Sets the default user of scripts that specify none.
-fn run_as(service: &mut Service, text: &str) {
+fn set_default_user(service: &mut VirtualServerConfig, text: &str) {
     let mut words = text.split_whitespace().map(str::to_owned);
     let Some(name) = words.next() else { return };
     let user = User {
@@ -120,14 +120,14 @@ fn run_as(service: &mut Service, text: &str) {
     for real in &mut service.servers {
         real.up.iter_mut().chain(&mut real.down).for_each(set);
         for check in &mut real.checks {
-            if let Probe::Program(script) = &mut check.probe {
+            if let CheckKind::Program(script) = &mut check.probe {
                 set(&mut script.program);
             }
         }
     }
 }
 
-fn drained(text: &str, service: &Service) -> Result<Vec<SocketAddr>, Refusal> {
+fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<SocketAddr>, OcfError> {
     let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
     words
         .map(|word| {
@@ -145,7 +145,7 @@ fn drained(text: &str, service: &Service) -> Result<Vec<SocketAddr>, Refusal> {
                     .iter()
                     .map(|real| real.address.to_string())
                     .collect();
-                Refusal::config(format!(
+                OcfError::config(format!(
                     "parameter drained: '{word}' is not a configured real server; valid values \
                      are {}",
                     known.join(", ")
@@ -155,7 +155,7 @@ fn drained(text: &str, service: &Service) -> Result<Vec<SocketAddr>, Refusal> {
         .collect()
 }
 
-fn is_true(given: &Env, name: &str) -> Result<bool, Refusal> {
+fn is_true(given: &Env, name: &str) -> Result<bool, OcfError> {
     let text = given.get(name).map(String::as_str);
     Ok(ocf::truth(name, text)?.unwrap_or(false))
 }

@@ -3,18 +3,18 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::dataplane::PlaneError;
-use crate::ocf::{Env, Refusal};
+use super::dataplane::DataPlaneError;
+use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
-impl From<PlaneError> for Refusal {
-    fn from(error: PlaneError) -> Self {
+impl From<DataPlaneError> for OcfError {
+    fn from(error: DataPlaneError) -> Self {
         let exit = match error {
-            PlaneError::Missing(_) => OcfExit::NOT_INSTALLED,
-            PlaneError::Permission(_) => OcfExit::INSUFFICIENT_PRIV,
-            PlaneError::Refused { .. } => OcfExit::ERROR,
+            DataPlaneError::Missing(_) => OcfExit::NOT_INSTALLED,
+            DataPlaneError::Permission(_) => OcfExit::INSUFFICIENT_PRIV,
+            DataPlaneError::Refused { .. } => OcfExit::ERROR,
         };
-        Refusal::new(exit, error.to_string())
+        OcfError::new(exit, error.to_string())
     }
 }
 

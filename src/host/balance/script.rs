@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use super::config::Program;
 use crate::process::nss::ids;
-use crate::process::{Ended, How, Spec, run as run_program, signal_text};
+use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run as run_program, signal_text};
 
 /// Runs a script to completion, or kills it and its children on timeout.
 ///
 /// # Errors
 /// Fails if the user or group is unknown.
-pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, String> {
+pub(super) async fn run(program: &Program, limit: Duration) -> Result<ProcessOutput, String> {
     let mut words = program.words.iter();
-    let mut spec = Spec::new(words.next().map(String::as_str).unwrap_or_default())
+    let mut spec = ProcessSpec::new(words.next().map(String::as_str).unwrap_or_default())
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .env("LANG", "C")
         .timeout(limit);
@@ -27,11 +27,13 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, Str
 }
 
 /// Describes how a script exited.
-pub(super) fn text(how: &How, limit: Duration) -> String {
+pub(super) fn describe_exit(how: &ProcessExit, limit: Duration) -> String {
     match how {
-        How::Exited(status) => format!("exit status {status}"),
-        How::Signaled(signal) => format!("terminated by signal: {}", signal_text(*signal)),
-        How::TimedOut | How::Stopped => format!("killed after {} s", limit.as_secs_f64()),
-        How::CannotExec(_, error) => format!("failed to execute: {error}"),
+        ProcessExit::Exited(status) => format!("exit status {status}"),
+        ProcessExit::Signaled(signal) => format!("terminated by signal: {}", signal_text(*signal)),
+        ProcessExit::TimedOut | ProcessExit::Stopped => {
+            format!("killed after {} s", limit.as_secs_f64())
+        }
+        ProcessExit::CannotExec(_, error) => format!("failed to execute: {error}"),
     }
 }

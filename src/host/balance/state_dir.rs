@@ -15,15 +15,15 @@ use std::path::{Path, PathBuf};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
-use super::machine::Known;
+use super::machine::PersistedState;
 use super::status::Picture;
-use crate::ocf::{self, Env, Refusal};
+use crate::ocf::{self, Env, OcfError};
 
 /// Persisted state of a virtual server, read by the next process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct StateRecord {
     pub(super) given: Env,
-    pub(super) known: Known,
+    pub(super) known: PersistedState,
     /// Last status, which holds the failure start times.
     #[serde(default)]
     pub(super) picture: Picture,
@@ -31,13 +31,13 @@ pub(super) struct Record {
 
 /// State directory and network namespace of one balancer process.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct StateDir {
     dir: PathBuf,
     namespace: String,
 }
 
-impl Place {
-    pub(super) fn new(env: &Env, namespace: &str) -> Result<Self, Refusal> {
+impl StateDir {
+    pub(super) fn new(env: &Env, namespace: &str) -> Result<Self, OcfError> {
         if !namespace.is_empty() {
             ocf::namespace(namespace)?;
         }
@@ -54,16 +54,16 @@ impl Place {
         })
     }
 
-    pub(super) fn socket(&self) -> PathBuf {
+    pub(super) fn socket_path(&self) -> PathBuf {
         self.dir.join("socket")
     }
 
-    pub(super) fn record(&self, name: &str) -> PathBuf {
+    pub(super) fn record_path(&self, name: &str) -> PathBuf {
         self.dir.join(format!("{name}.json"))
     }
 
     /// Enters the network namespace. Must be called before opening any socket.
-    pub(super) fn enter(&self) -> Result<(), Refusal> {
+    pub(super) fn enter_namespace(&self) -> Result<(), OcfError> {
         if self.namespace.is_empty() {
             return Ok(());
         }
@@ -71,7 +71,7 @@ impl Place {
     }
 
     /// Starts a detached balancer process. It exits by itself if one is already running.
-    pub(super) fn start_process(&self) -> Result<(), Refusal> {
+    pub(super) fn start_process(&self) -> Result<(), OcfError> {
         let mut command = ocf::lasting("VirtualServer", &["serve", &self.namespace]);
         // The process belongs to no single resource and must survive when one is killed.
         for (name, _) in std::env::vars_os() {
@@ -86,18 +86,18 @@ impl Place {
         }
         let started = command.spawn().map(drop);
         started.map_err(|error| {
-            Refusal::error(format!("failed to start the balancer process: {error}"))
+            OcfError::error(format!("failed to start the balancer process: {error}"))
         })
     }
 
     /// Whether the process runs a different binary, as after an upgrade.
-    pub(super) fn is_old(&self) -> bool {
+    pub(super) fn is_outdated(&self) -> bool {
         self.differs_in("exe")
     }
 
     /// Whether the process is in a deleted network namespace whose name has been reused. Call after
-    /// [`Self::enter`].
-    pub(super) fn is_lost(&self) -> bool {
+    /// [`Self::enter_namespace`].
+    pub(super) fn is_in_stale_namespace(&self) -> bool {
         !self.namespace.is_empty() && self.differs_in("ns/net")
     }
 
@@ -112,7 +112,7 @@ impl Place {
     }
 
     /// Kills a process that is hung, outdated or in a stale namespace.
-    pub(super) fn end_process(&self) {
+    pub(super) fn kill_process(&self) {
         let Ok(mut file) = File::open(self.dir.join("process")) else {
             return;
         };
@@ -128,7 +128,7 @@ impl Place {
 
     /// Locks the state directory while the returned file is open. Returns `None` if another process
     /// holds it.
-    pub(super) fn take(&self) -> io::Result<Option<File>> {
+    pub(super) fn try_lock(&self) -> io::Result<Option<File>> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -145,14 +145,14 @@ impl Place {
         }
         file.set_len(0)?;
         write!(file, "{}", std::process::id())?;
-        match fs::remove_file(self.socket()) {
+        match fs::remove_file(self.socket_path()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(Some(file)),
         }
     }
 
     /// Loads the state saved by the previous process.
-    pub(super) fn records(&self) -> Vec<(String, Record)> {
+    pub(super) fn load_records(&self) -> Vec<(String, StateRecord)> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         entries
             .filter_map(|entry| {
@@ -170,8 +170,8 @@ impl Place {
             .collect()
     }
 
-    pub(super) fn keep(&self, name: &str, record: &Record) -> io::Result<()> {
-        let path = self.record(name);
+    pub(super) fn save_record(&self, name: &str, record: &StateRecord) -> io::Result<()> {
+        let path = self.record_path(name);
         let new = path.with_extension("new");
         let mut file = OpenOptions::new()
             .write(true)
@@ -183,7 +183,7 @@ impl Place {
         fs::rename(&new, path)
     }
 
-    pub(super) fn forget(&self, name: &str) {
-        let _ = fs::remove_file(self.record(name));
+    pub(super) fn remove_record(&self, name: &str) {
+        let _ = fs::remove_file(self.record_path(name));
     }
 }

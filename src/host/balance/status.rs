@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a failure reason, which may contain server output.
-const REASON: usize = 160;
+const MAX_REASON_LEN: usize = 160;
 
 /// Status of a virtual server on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,12 +52,12 @@ pub struct Server {
     pub connections: Option<u32>,
     /// Failure details, if the server is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<ServerProblem>,
 }
 
 /// Why a server is down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct ServerProblem {
     /// The failed check.
     pub check: String,
     /// Failure reason.
@@ -66,10 +66,10 @@ pub struct Trouble {
     pub since_s: i64,
 }
 
-impl Trouble {
+impl ServerProblem {
     /// Creates a failure without a start time.
     pub(super) fn new(check: &str, why: &str) -> Self {
-        let why = why.chars().take(REASON);
+        let why = why.chars().take(MAX_REASON_LEN);
         let why = why.map(|c| if c.is_control() { ' ' } else { c });
         Self {
             check: check.to_owned(),
@@ -100,7 +100,7 @@ impl Picture {
 
     /// Sets failure start times: kept from `last` if the server was already down, otherwise
     /// `now_s`.
-    pub(super) fn date(&mut self, last: &Self, now_s: i64) {
+    pub(super) fn set_failure_times(&mut self, last: &Self, now_s: i64) {
         for server in &mut self.servers {
             let mut before = last.servers.iter();
             let before = before.find(|it| it.at == server.at);
@@ -111,6 +111,10 @@ impl Picture {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ServerProblem as Trouble;
 
 #[cfg(test)]
 mod tests {
@@ -128,7 +132,7 @@ mod tests {
                     of: 1,
                     drained: false,
                     connections: None,
-                    trouble: why.map(|why| Trouble::new("TCP_CHECK", why)),
+                    trouble: why.map(|why| ServerProblem::new("TCP_CHECK", why)),
                 })
                 .collect(),
             ..Picture::default()
@@ -139,16 +143,16 @@ mod tests {
             since.collect()
         };
         let mut first = with([Some("refused"), None]);
-        first.date(&Picture::default(), 100);
+        first.set_failure_times(&Picture::default(), 100);
         assert_eq!(since(&first), [Some(100), None]);
         let mut second = with([Some("timed out"), Some("a\u{1}b\n")]);
-        second.date(&first, 160);
+        second.set_failure_times(&first, 160);
         assert_eq!(since(&second), [Some(100), Some(160)]);
         let read = Picture::read(&second.value()).unwrap();
         assert_eq!(read, second);
         assert_eq!(read.servers[1].trouble.as_ref().unwrap().why, "a b ");
         let mut third = with([None, Some("refused")]);
-        third.date(&second, 200);
+        third.set_failure_times(&second, 200);
         assert_eq!(since(&third), [None, Some(160)]);
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 /// Front end that clients connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Front {
+pub enum Frontend {
     /// An address and port. Port 0 matches all ports and requires persistence.
     Address(IpAddr, u16),
     /// All packets with this firewall mark.
@@ -48,7 +48,7 @@ pub enum Scheduler {
 
 /// Forwarding method. // spec keepalived §4.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Method {
+pub enum ForwardingMethod {
     /// Destination NAT; replies return through the director.
     Nat,
     /// Direct routing: the packet is sent unchanged to the server's MAC address.
@@ -101,7 +101,7 @@ pub struct Persistence {
 
 /// Scheduler flags. Their meaning depends on the scheduler.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Flags {
+pub struct SchedulerFlags {
     /// `flag-1`: fall back to another server if the selected one is unavailable.
     pub fallback: bool,
     /// `flag-2`: include the client's port in the hash.
@@ -131,7 +131,7 @@ pub struct Server {
     /// Relative share of new connections. At 0 it only keeps existing ones.
     pub weight: u32,
     /// Forwarding method.
-    pub method: Method,
+    pub method: ForwardingMethod,
     /// Connection count at which new connections stop; 0 is unlimited.
     pub upper: u32,
     /// Connection count below which new connections resume.
@@ -144,13 +144,13 @@ pub struct Table {
     /// Resource name, which identifies the table.
     pub name: String,
     /// Front ends, which all share the same servers.
-    pub fronts: Vec<Front>,
+    pub fronts: Vec<Frontend>,
     /// Transport protocol.
     pub protocol: Protocol,
     /// Scheduling algorithm.
     pub scheduler: Scheduler,
     /// Scheduler flags.
-    pub flags: Flags,
+    pub flags: SchedulerFlags,
     /// Session persistence.
     pub persistence: Option<Persistence>,
     /// One-packet scheduling: each packet is balanced separately.
@@ -160,3 +160,11 @@ pub struct Table {
     /// Current real servers. A server removed from this list loses its connections.
     pub servers: Vec<Server>,
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ForwardingMethod as Method;
+#[doc(hidden)]
+pub use self::Frontend as Front;
+#[doc(hidden)]
+pub use self::SchedulerFlags as Flags;

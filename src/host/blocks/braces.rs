@@ -1,15 +1,15 @@
 //! Shell-style brace expansion (`{a,b}`) for include patterns.
 
 /// Maximum number of expansions of one pattern.
-const MOST: usize = 1024;
+const MAX_EXPANSIONS: usize = 1024;
 
 /// Expands braces, preserving order. Unclosed braces are literal.
 pub fn braces(pattern: &str) -> Vec<String> {
     let mut done = Vec::new();
     let mut open = vec![pattern.to_owned()];
     while let Some(pattern) = open.pop() {
-        match parts(&pattern) {
-            Some((before, parts, after)) if done.len() + open.len() < MOST => {
+        match split_at_braces(&pattern) {
+            Some((before, parts, after)) if done.len() + open.len() < MAX_EXPANSIONS => {
                 let all = parts
                     .iter()
                     .rev()
@@ -23,7 +23,7 @@ pub fn braces(pattern: &str) -> Vec<String> {
 }
 
 /// Splits at the first brace pair into prefix, alternatives and suffix.
-fn parts(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
+fn split_at_braces(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
     let open = pattern.find('{')?;
     let mut depth = 0;
     let mut parts = Vec::new();

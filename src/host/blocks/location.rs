@@ -4,24 +4,24 @@ use std::fmt;
 
 /// A line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct SourceLocation {
     /// File name.
     pub file: String,
     /// Line number, starting at 1.
     pub line: u32,
 }
 
-impl Place {
+impl SourceLocation {
     /// Creates a location.
     pub fn new(file: &str, line: u32) -> Self {
-        Place {
+        SourceLocation {
             file: file.to_owned(),
             line,
         }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
@@ -30,24 +30,24 @@ impl fmt::Display for Place {
 /// A configuration parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{at}: {message}")]
-pub struct Broken {
+pub struct BlockSyntaxError {
     /// Location of the error.
-    pub at: Place,
+    pub at: SourceLocation,
     /// Description of the problem.
     pub message: String,
     /// Hint on how to fix it.
     pub cure: Option<String>,
 }
 
-impl Broken {
+impl BlockSyntaxError {
     /// Creates an error at a file and line.
     pub fn new(file: &str, line: u32, message: impl Into<String>) -> Self {
-        Broken::at(&Place::new(file, line), message)
+        BlockSyntaxError::at(&SourceLocation::new(file, line), message)
     }
 
     /// Creates an error at a location.
-    pub fn at(at: &Place, message: impl Into<String>) -> Self {
-        Broken {
+    pub fn at(at: &SourceLocation, message: impl Into<String>) -> Self {
+        BlockSyntaxError {
             at: at.clone(),
             message: message.into(),
             cure: None,

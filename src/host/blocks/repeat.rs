@@ -2,14 +2,14 @@
 //! hexadecimal, `~LST(VAR, A, B)`, and `~LST({V, W}, {A, B}, {C, D})` for several variables at
 //! once.
 
-use super::{Broken, Place};
+use super::{BlockSyntaxError, SourceLocation};
 
 /// Maximum number of values per directive.
-pub(super) const VALUES: usize = 1 << 16;
+pub(super) const MAX_VALUES: usize = 1 << 16;
 
 /// A parsed repetition directive.
 #[derive(Debug, PartialEq)]
-pub(super) struct Series<'l> {
+pub(super) struct RepeatDirective<'l> {
     /// Variables to assign.
     pub(super) names: Vec<&'l str>,
     /// Values of each repetition, in the order of `names`.
@@ -19,12 +19,15 @@ pub(super) struct Series<'l> {
 }
 
 /// Parses a repetition directive at the start of a line, if there is one.
-pub(super) fn read<'l>(at: &Place, line: &'l str) -> Result<Option<Series<'l>>, Broken> {
+pub(super) fn parse_directive<'l>(
+    at: &SourceLocation,
+    line: &'l str,
+) -> Result<Option<RepeatDirective<'l>>, BlockSyntaxError> {
     let Some((word, rest)) = line.strip_prefix('~').and_then(|rest| rest.split_once('(')) else {
         return Ok(None);
     };
     let word = word.trim_end();
-    let wrong = |why: &str| Broken::at(at, format!("~{word}(...): {why}"));
+    let wrong = |why: &str| BlockSyntaxError::at(at, format!("~{word}(...): {why}"));
     if word == "FILE" {
         return Err(
             wrong("reading values from a file is not supported").cure("write out the lines")
@@ -37,32 +40,32 @@ pub(super) fn read<'l>(at: &Place, line: &'l str) -> Result<Option<Series<'l>>, 
         return Err(wrong("missing )").cure("add it before the text to repeat"));
     };
     let found = match word {
-        "LST" => list(inner),
-        _ => sequence(inner, word == "SEQx"),
+        "LST" => parse_list(inner),
+        _ => parse_sequence(inner, word == "SEQx"),
     };
     let (names, values) = found.map_err(|why| {
         let example = match word {
             "LST" => "~LST(NAME, first, second) ...",
             _ => "~SEQ(NAME, FIRST, STEP, LAST) ...",
         };
-        wrong(&why).cure(format!("use {example}, with at most {VALUES} values"))
+        wrong(&why).cure(format!("use {example}, with at most {MAX_VALUES} values"))
     })?;
-    Ok(Some(Series {
+    Ok(Some(RepeatDirective {
         names,
         values,
         line: line.trim_start(),
     }))
 }
 
-type Found<'l> = (Vec<&'l str>, Vec<Vec<String>>);
+type NamesAndValues<'l> = (Vec<&'l str>, Vec<Vec<String>>);
 
-fn sequence(inner: &str, in_hex: bool) -> Result<Found<'_>, String> {
+fn parse_sequence(inner: &str, in_hex: bool) -> Result<NamesAndValues<'_>, String> {
     let mut words = inner.split(',').map(str::trim);
     let name = words
         .next()
         .filter(|name| !name.is_empty())
         .ok_or("missing variable name")?;
-    let numbers: Vec<i64> = words.map(number).collect::<Result<_, _>>()?;
+    let numbers: Vec<i64> = words.map(parse_c_integer).collect::<Result<_, _>>()?;
     let towards = |from: i64, to: i64| if to < from { -1 } else { 1 };
     let (from, step, to) = match numbers[..] {
         [to] => (to.signum(), to.signum(), to),
@@ -75,7 +78,7 @@ fn sequence(inner: &str, in_hex: bool) -> Result<Found<'_>, String> {
     }
     let count = (to - from).checked_div(step).unwrap_or(0);
     let count = usize::try_from(count).unwrap_or(usize::MAX);
-    if count >= VALUES {
+    if count >= MAX_VALUES {
         return Err(format!("range {from} to {to} has too many values"));
     }
     let mut values = Vec::new();
@@ -92,7 +95,7 @@ fn sequence(inner: &str, in_hex: bool) -> Result<Found<'_>, String> {
 }
 
 /// Parses a C-style integer: `0x10` and `020` are 16.
-fn number(text: &str) -> Result<i64, String> {
+fn parse_c_integer(text: &str) -> Result<i64, String> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),
         None => (1, text),
@@ -111,14 +114,14 @@ fn number(text: &str) -> Result<i64, String> {
         .ok_or(format!("{text:?} is not a number"))
 }
 
-fn list(inner: &str) -> Result<Found<'_>, String> {
-    let mut items = items(inner)?.into_iter();
+fn parse_list(inner: &str) -> Result<NamesAndValues<'_>, String> {
+    let mut items = split_items(inner)?.into_iter();
     let names = items.next().unwrap_or_default();
     if names.iter().any(|name| name.is_empty()) || names.is_empty() {
         return Err("missing variable name".to_owned());
     }
     let values: Vec<Vec<&str>> = items.collect();
-    if values.is_empty() || values.len() > VALUES {
+    if values.is_empty() || values.len() > MAX_VALUES {
         return Err(format!("invalid number of values: {}", values.len()));
     }
     if let Some(other) = values.iter().find(|values| values.len() != names.len()) {
@@ -133,7 +136,7 @@ fn list(inner: &str) -> Result<Found<'_>, String> {
 }
 
 /// Splits at commas, grouping items within braces.
-fn items(inner: &str) -> Result<Vec<Vec<&str>>, String> {
+fn split_items(inner: &str) -> Result<Vec<Vec<&str>>, String> {
     let mut found = Vec::new();
     let mut rest = inner.trim();
     while !rest.is_empty() {

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// keepalived's configuration directory, the base of relative paths.
-const HOME: &str = "/etc/keepalived";
+const KEEPALIVED_DIR: &str = "/etc/keepalived";
 
 /// The defined variables.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(super) struct VariableTable {
     /// Values by name. Multi-line values contain newlines.
     values: BTreeMap<String, String>,
     /// State of the random generator. The same file always yields the same numbers.
@@ -18,7 +18,7 @@ pub(super) struct Names {
 }
 
 /// Context for built-in variables.
-pub(super) struct Here<'a> {
+pub(super) struct BuiltinContext<'a> {
     /// The file being parsed.
     pub(super) file: &'a str,
     /// The host it is parsed for.
@@ -26,7 +26,7 @@ pub(super) struct Here<'a> {
 }
 
 /// A variable reference and its replacement.
-pub(super) struct Use {
+pub(super) struct VariableReference {
     /// Byte range of the reference.
     pub(super) span: std::ops::Range<usize>,
     /// Replacement text.
@@ -37,7 +37,7 @@ pub(super) struct Use {
     pub(super) is_folder: bool,
 }
 
-impl Names {
+impl VariableTable {
     /// Defines a variable.
     pub(super) fn set(&mut self, name: &str, value: &str) {
         self.values.insert(name.to_owned(), value.to_owned());
@@ -45,7 +45,12 @@ impl Names {
 
     /// Finds the first defined variable at or after `from`. Undefined ones are left alone, since
     /// they may belong to a script.
-    pub(super) fn find(&mut self, line: &str, from: usize, here: &Here<'_>) -> Option<Use> {
+    pub(super) fn find(
+        &mut self,
+        line: &str,
+        from: usize,
+        here: &BuiltinContext<'_>,
+    ) -> Option<VariableReference> {
         let dollars = line[from..].match_indices('$').map(|(at, _)| from + at);
         for start in dollars {
             let rest = &line[start + 1..];
@@ -55,7 +60,7 @@ impl Names {
                     None => continue,
                 },
                 None => {
-                    let end = rest.find(|c: char| !is_name(c)).unwrap_or(rest.len());
+                    let end = rest.find(|c: char| !is_name_char(c)).unwrap_or(rest.len());
                     // Without braces, keepalived recognizes a variable only before whitespace.
                     if !rest[end..].chars().next().is_none_or(char::is_whitespace) {
                         continue;
@@ -66,16 +71,16 @@ impl Names {
             let span = start..start + 1 + length;
             if let Some(value) = self.values.get(name) {
                 let value = value.clone();
-                return Some(Use {
+                return Some(VariableReference {
                     span,
                     value,
                     is_text: true,
                     is_folder: false,
                 });
             }
-            if let Some(value) = self.ready(name, here) {
+            if let Some(value) = self.builtin_value(name, here) {
                 let is_folder = name == "_PWD";
-                return Some(Use {
+                return Some(VariableReference {
                     span,
                     value,
                     is_text: false,
@@ -87,10 +92,10 @@ impl Names {
     }
 
     /// Returns the value of a built-in keepalived variable.
-    fn ready(&mut self, name: &str, here: &Here<'_>) -> Option<String> {
+    fn builtin_value(&mut self, name: &str, here: &BuiltinContext<'_>) -> Option<String> {
         let mut words = name.split_whitespace();
         let value = match words.next()? {
-            "_PWD" => folder(here.file),
+            "_PWD" => parent_directory(here.file),
             "_INSTANCE" => here.host?.split('.').next()?.to_owned(),
             // Characters that would otherwise start a comment.
             "_HASH" => "#".to_owned(),
@@ -98,7 +103,7 @@ impl Names {
             "_RANDOM" => {
                 let mut number = |usual| words.next().map_or(Some(usual), |word| word.parse().ok());
                 let (from, to): (u32, u32) = (number(0)?, number(32_767)?);
-                return (from <= to && words.next().is_none()).then(|| self.draw(from, to));
+                return (from <= to && words.next().is_none()).then(|| self.next_random(from, to));
             }
             _ => return None,
         };
@@ -107,7 +112,7 @@ impl Names {
 
     /// Returns a pseudorandom number from a linear congruential generator. (Knuth, "Seminumerical
     /// Algorithms", 3.3.4, line 26.)
-    fn draw(&mut self, from: u32, to: u32) -> String {
+    fn next_random(&mut self, from: u32, to: u32) -> String {
         self.drawn = self
             .drawn
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -117,9 +122,9 @@ impl Names {
     }
 }
 
-fn folder(file: &str) -> String {
+fn parent_directory(file: &str) -> String {
     let folder = Path::new(file).parent().unwrap_or(Path::new(""));
-    let folder = Path::new(HOME).join(folder);
+    let folder = Path::new(KEEPALIVED_DIR).join(folder);
     folder
         .display()
         .to_string()
@@ -128,13 +133,13 @@ fn folder(file: &str) -> String {
 }
 
 /// Whether `c` is valid in a variable name.
-fn is_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
 /// Parses `$NAME=value`.
-pub(super) fn definition(line: &str) -> Option<(&str, &str)> {
+pub(super) fn parse_definition(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.strip_prefix('$')?.split_once('=')?;
     let name = name.trim_end();
-    (!name.is_empty() && name.chars().all(is_name)).then(|| (name, value.trim()))
+    (!name.is_empty() && name.chars().all(is_name_char)).then(|| (name, value.trim()))
 }

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 
 /// A metric family: samples with the same name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Family {
+pub struct MetricFamily {
     /// Metric name; for a counter, without `_total`.
     pub name: String,
     /// Help text.
     pub help: String,
     /// Metric type.
-    pub kind: Kind,
+    pub kind: MetricKind,
     /// One sample per label combination.
     pub samples: Vec<Sample>,
 }
@@ -19,7 +19,7 @@ pub struct Family {
 /// Type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum MetricKind {
     /// A value that goes up and down.
     Gauge,
     /// A value that only increases.
@@ -43,12 +43,12 @@ pub enum Value {
     /// Value of a gauge or counter.
     Number(f64),
     /// Value of a histogram.
-    Spread(Spread),
+    Spread(HistogramData),
 }
 
 /// Buckets and sum of a histogram.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Spread {
+pub struct HistogramData {
     /// Upper bounds, ascending.
     pub bounds: Vec<f64>,
     /// Non-cumulative count of each bucket. The last bucket is above all bounds.
@@ -57,9 +57,9 @@ pub struct Spread {
     pub sum: f64,
 }
 
-impl Family {
+impl MetricFamily {
     /// Creates an empty family.
-    pub fn new(name: &str, help: &str, kind: Kind) -> Self {
+    pub fn new(name: &str, help: &str, kind: MetricKind) -> Self {
         Self {
             name: name.to_owned(),
             help: help.to_owned(),
@@ -70,7 +70,7 @@ impl Family {
 
     /// Creates an empty gauge family.
     pub fn gauge(name: &str, help: &str) -> Self {
-        Self::new(name, help, Kind::Gauge)
+        Self::new(name, help, MetricKind::Gauge)
     }
 
     /// Adds a sample.

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::family::{Family, Kind, Sample, Spread, Value};
+use super::family::{HistogramData, MetricFamily, MetricKind, Sample, Value};
 
 /// Maximum number of histogram bounds.
-const MOST: usize = 16;
+const MAX_BOUNDS: usize = 16;
 
 /// Sums are stored in millionths, since there are no atomic floats.
-const PARTS: f64 = 1e6;
+const SUM_SCALE: f64 = 1e6;
 
 /// A monotonic counter.
 #[derive(Debug)]
@@ -38,9 +38,9 @@ impl Counter {
     }
 
     /// Returns a snapshot.
-    pub fn read(&self) -> Family {
+    pub fn read(&self) -> MetricFamily {
         let count = self.count.load(Ordering::Relaxed) as f64;
-        Family::new(self.name, self.help, Kind::Counter).with(&[], count)
+        MetricFamily::new(self.name, self.help, MetricKind::Counter).with(&[], count)
     }
 }
 
@@ -50,28 +50,28 @@ pub struct Histogram {
     name: &'static str,
     help: &'static str,
     bounds: &'static [f64],
-    counts: [AtomicU64; MOST + 1],
+    counts: [AtomicU64; MAX_BOUNDS + 1],
     sum: AtomicU64,
 }
 
 impl Histogram {
     /// Creates an empty histogram with these ascending bounds.
     pub const fn new(name: &'static str, help: &'static str, bounds: &'static [f64]) -> Self {
-        assert!(bounds.len() <= MOST, "too many histogram bounds");
+        assert!(bounds.len() <= MAX_BOUNDS, "too many histogram bounds");
         Self {
             name,
             help,
             bounds,
-            counts: [const { AtomicU64::new(0) }; MOST + 1],
+            counts: [const { AtomicU64::new(0) }; MAX_BOUNDS + 1],
             sum: AtomicU64::new(0),
         }
     }
 
     /// Records a value.
     pub fn add(&self, value: f64) {
-        let at = place(self.bounds, value);
+        let at = bucket_index(self.bounds, value);
         self.counts[at].fetch_add(1, Ordering::Relaxed);
-        let parts = (value.max(0.0) * PARTS) as u64;
+        let parts = (value.max(0.0) * SUM_SCALE) as u64;
         self.sum.fetch_add(parts, Ordering::Relaxed);
     }
 
@@ -81,14 +81,14 @@ impl Histogram {
     }
 
     /// Returns a snapshot.
-    pub fn read(&self) -> Family {
+    pub fn read(&self) -> MetricFamily {
         let counts = self.counts[..=self.bounds.len()].iter();
-        let spread = Spread {
+        let spread = HistogramData {
             bounds: self.bounds.to_vec(),
             counts: counts.map(|it| it.load(Ordering::Relaxed)).collect(),
-            sum: self.sum.load(Ordering::Relaxed) as f64 / PARTS,
+            sum: self.sum.load(Ordering::Relaxed) as f64 / SUM_SCALE,
         };
-        let mut family = Family::new(self.name, self.help, Kind::Histogram);
+        let mut family = MetricFamily::new(self.name, self.help, MetricKind::Histogram);
         family.samples.push(Sample {
             labels: Vec::new(),
             value: Value::Spread(spread),
@@ -98,14 +98,14 @@ impl Histogram {
 }
 
 /// Returns the bucket index. Upper bounds are inclusive.
-fn place(bounds: &[f64], value: f64) -> usize {
+fn bucket_index(bounds: &[f64], value: f64) -> usize {
     bounds.partition_point(|bound| *bound < value)
 }
 
 /// A metric with one series per label combination. Label values must be bounded by the
 /// configuration: nodes, resources, agents or constants.
 #[derive(Debug)]
-pub struct By<const N: usize, T> {
+pub struct LabeledMetric<const N: usize, T> {
     name: &'static str,
     help: &'static str,
     labels: [&'static str; N],
@@ -113,7 +113,7 @@ pub struct By<const N: usize, T> {
     known: Mutex<BTreeMap<[String; N], T>>,
 }
 
-impl<const N: usize, T> By<N, T> {
+impl<const N: usize, T> LabeledMetric<N, T> {
     const fn empty(
         name: &'static str,
         help: &'static str,
@@ -129,14 +129,14 @@ impl<const N: usize, T> By<N, T> {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<[String; N], T>> {
+    fn lock_series(&self) -> MutexGuard<'_, BTreeMap<[String; N], T>> {
         // The values stay consistent even after a panic.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn family(&self, kind: Kind, value: impl Fn(&T) -> Value) -> Family {
-        let mut family = Family::new(self.name, self.help, kind);
-        for (values, one) in self.known().iter() {
+    fn family(&self, kind: MetricKind, value: impl Fn(&T) -> Value) -> MetricFamily {
+        let mut family = MetricFamily::new(self.name, self.help, kind);
+        for (values, one) in self.lock_series().iter() {
             let labels = self.labels.iter().zip(values);
             family.samples.push(Sample {
                 labels: labels
@@ -149,7 +149,7 @@ impl<const N: usize, T> By<N, T> {
     }
 }
 
-impl<const N: usize> By<N, u64> {
+impl<const N: usize> LabeledMetric<N, u64> {
     /// Creates a labelled counter.
     pub const fn counters(
         name: &'static str,
@@ -161,16 +161,19 @@ impl<const N: usize> By<N, u64> {
 
     /// Increments the series with these label values.
     pub fn add(&self, values: [&str; N]) {
-        *self.known().entry(values.map(str::to_owned)).or_default() += 1;
+        *self
+            .lock_series()
+            .entry(values.map(str::to_owned))
+            .or_default() += 1;
     }
 
     /// Returns a snapshot.
-    pub fn read(&self) -> Family {
-        self.family(Kind::Counter, |count| Value::Number(*count as f64))
+    pub fn read(&self) -> MetricFamily {
+        self.family(MetricKind::Counter, |count| Value::Number(*count as f64))
     }
 }
 
-impl<const N: usize> By<N, Spread> {
+impl<const N: usize> LabeledMetric<N, HistogramData> {
     /// Creates a labelled histogram.
     pub const fn histograms(
         name: &'static str,
@@ -183,22 +186,24 @@ impl<const N: usize> By<N, Spread> {
 
     /// Records a duration.
     pub fn took(&self, values: [&str; N], time: Duration) {
-        let mut known = self.known();
+        let mut known = self.lock_series();
         let spread = known
             .entry(values.map(str::to_owned))
-            .or_insert_with(|| Spread {
+            .or_insert_with(|| HistogramData {
                 bounds: self.bounds.to_vec(),
                 counts: vec![0; self.bounds.len() + 1],
                 sum: 0.0,
             });
         let value = time.as_secs_f64();
-        spread.counts[place(self.bounds, value)] += 1;
+        spread.counts[bucket_index(self.bounds, value)] += 1;
         spread.sum += value;
     }
 
     /// Returns a snapshot.
-    pub fn read(&self) -> Family {
-        self.family(Kind::Histogram, |spread| Value::Spread(spread.clone()))
+    pub fn read(&self) -> MetricFamily {
+        self.family(MetricKind::Histogram, |spread| {
+            Value::Spread(spread.clone())
+        })
     }
 }
 
@@ -221,14 +226,15 @@ mod tests {
 
     #[test]
     fn label_combinations_are_counted_separately() {
-        let failures: By<2, u64> = By::counters("f", "F.", ["node", "why"]);
+        let failures: LabeledMetric<2, u64> = LabeledMetric::counters("f", "F.", ["node", "why"]);
         failures.add(["n1", "late"]);
         failures.add(["n1", "late"]);
         failures.add(["n2", "late"]);
         let values = failures.read().samples.into_iter().map(|it| it.value);
         let values: Vec<Value> = values.collect();
         assert_eq!(values, [Value::Number(2.0), Value::Number(1.0)]);
-        let times: By<1, Spread> = By::histograms("t", "T.", ["agent"], &[1.0]);
+        let times: LabeledMetric<1, HistogramData> =
+            LabeledMetric::histograms("t", "T.", ["agent"], &[1.0]);
         times.took(["a"], Duration::from_millis(1500));
         let Value::Spread(spread) = &times.read().samples[0].value else {
             panic!("it is a histogram");

@@ -10,16 +10,16 @@
 mod family;
 mod instruments;
 
-pub use family::{Family, Kind, Sample, Spread, Value};
-pub use instruments::{By, Counter, Histogram};
+pub use family::{HistogramData, MetricFamily, MetricKind, Sample, Value};
+pub use instruments::{Counter, Histogram, LabeledMetric};
 
 /// Bucket bounds for durations from milliseconds to minutes, in seconds.
-const TIMES: &[f64] = &[
+const DURATION_BUCKETS: &[f64] = &[
     0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0,
 ];
 
 /// Bucket bounds for disk latency, in seconds.
-const DISK_TIMES: &[f64] = &[
+const DISK_LATENCY_BUCKETS: &[f64] = &[
     0.00025, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
 ];
 
@@ -43,14 +43,14 @@ pub static LEASE_LOSSES: Counter = Counter::new(
 );
 
 /// Heartbeat timeouts by peer. Leader only.
-pub static SUSPICIONS: By<1, u64> = By::counters(
+pub static SUSPICIONS: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_suspicions",
     "Number of times this node, as leader, suspected an unresponsive peer.",
     ["peer"],
 );
 
 /// Withdrawn suspicions by peer. Leader only.
-pub static WITHDRAWN: By<1, u64> = By::counters(
+pub static WITHDRAWN: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_suspicions_withdrawn",
     "Number of times a suspected peer responded again before being declared lost, narrowly \
      avoiding a failover.",
@@ -58,50 +58,50 @@ pub static WITHDRAWN: By<1, u64> = By::counters(
 );
 
 /// Node losses by node and type of proof.
-pub static NODE_LOSSES: By<2, u64> = By::counters(
+pub static NODE_LOSSES: LabeledMetric<2, u64> = LabeledMetric::counters(
     "systole_node_losses",
     "Number of proven node losses, with recovery, observed by this node.",
     ["node", "proof"],
 );
 
 /// Fencing operations by target and result.
-pub static FENCING: By<2, u64> = By::counters(
+pub static FENCING: LabeledMetric<2, u64> = LabeledMetric::counters(
     "systole_fencing",
     "Number of fencing operations handled by this node, by target and result.",
     ["node", "result"],
 );
 
 /// Fencing duration by target.
-pub static FENCING_TIME: By<1, Spread> = By::histograms(
+pub static FENCING_TIME: LabeledMetric<1, HistogramData> = LabeledMetric::histograms(
     "systole_fencing_seconds",
     "Duration of fencing operations handled by this node.",
     ["node"],
-    TIMES,
+    DURATION_BUCKETS,
 );
 
 /// Commit latency. Leader only.
 pub static COMMIT: Histogram = Histogram::new(
     "systole_commit_seconds",
     "Time from proposing a write on this node, as leader, until a majority has stored it.",
-    DISK_TIMES,
+    DISK_LATENCY_BUCKETS,
 );
 
 /// Log sync latency, which every step of a failover incurs.
 pub static DISK_SYNC: Histogram = Histogram::new(
     "systole_disk_sync_seconds",
     "Time to sync one Raft log write to this node's disk.",
-    DISK_TIMES,
+    DISK_LATENCY_BUCKETS,
 );
 
 /// Policy engine run time.
 pub static DECISION: Histogram = Histogram::new(
     "systole_decision_seconds",
     "Duration of one policy engine run on this node, as leader.",
-    TIMES,
+    DURATION_BUCKETS,
 );
 
 /// Transitions by result.
-pub static TRANSITIONS: By<1, u64> = By::counters(
+pub static TRANSITIONS: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_transitions",
     "Number of transitions executed by this node as leader, by result.",
     ["result"],
@@ -111,19 +111,19 @@ pub static TRANSITIONS: By<1, u64> = By::counters(
 pub static TRANSITION_TIME: Histogram = Histogram::new(
     "systole_transition_seconds",
     "Time taken to execute a transition.",
-    TIMES,
+    DURATION_BUCKETS,
 );
 
 /// Action duration by agent rather than resource, to keep cardinality low.
-pub static ACTIONS: By<2, Spread> = By::histograms(
+pub static ACTIONS: LabeledMetric<2, HistogramData> = LabeledMetric::histograms(
     "systole_action_seconds",
     "Duration of agent actions on this node.",
     ["agent", "action"],
-    TIMES,
+    DURATION_BUCKETS,
 );
 
 /// Action failures by resource, action and reason.
-pub static ACTION_FAILURES: By<3, u64> = By::counters(
+pub static ACTION_FAILURES: LabeledMetric<3, u64> = LabeledMetric::counters(
     "systole_action_failures",
     "Number of failed agent actions on this node, by reason: exit status, timeout or agent not \
      installed.",
@@ -131,21 +131,21 @@ pub static ACTION_FAILURES: By<3, u64> = By::counters(
 );
 
 /// Virtual address activations by resource.
-pub static ADDRESS_MOVES: By<1, u64> = By::counters(
+pub static ADDRESS_MOVES: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_address_moves",
     "Number of times a virtual address became active on this node.",
     ["resource"],
 );
 
 /// Waits on a full queue, by queue.
-pub static QUEUE_FULL: By<1, u64> = By::counters(
+pub static QUEUE_FULL: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_queue_full",
     "Number of times a sender had to wait because a queue was full.",
     ["queue"],
 );
 
 /// Unconfirmed changes by outcome.
-pub static TRIALS: By<1, u64> = By::counters(
+pub static TRIALS: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_trials",
     "Number of unconfirmed changes resolved through this node: confirmed, rolled back manually, \
      or expired.",
@@ -153,7 +153,7 @@ pub static TRIALS: By<1, u64> = By::counters(
 );
 
 /// Returns all metrics collected since the process started.
-pub fn read() -> Vec<Family> {
+pub fn read() -> Vec<MetricFamily> {
     vec![
         LEADER_CHANGES.read(),
         LEASE_MARGIN.read(),
@@ -175,6 +175,16 @@ pub fn read() -> Vec<Family> {
         TRIALS.read(),
     ]
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::HistogramData as Spread;
+#[doc(hidden)]
+pub use self::LabeledMetric as By;
+#[doc(hidden)]
+pub use self::MetricFamily as Family;
+#[doc(hidden)]
+pub use self::MetricKind as Kind;
 
 #[cfg(test)]
 mod tests {

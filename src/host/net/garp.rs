@@ -11,31 +11,31 @@ use pnet::datalink::{
 };
 
 use super::ndp;
-use super::types::SeenLink;
+use super::types::LinkInfo;
 use crate::clock::Mono;
 
 /// An Ethernet address.
 pub type Mac = [u8; 6];
-const EVERYBODY: Mac = [0xff; 6];
-const NOBODY: Mac = [0; 6];
+const BROADCAST_MAC: Mac = [0xff; 6];
+const ZERO_MAC: Mac = [0; 6];
 const REQUEST: u16 = 1;
 const REPLY: u16 = 2;
-const ARP: u16 = 0x0806;
+const ETHERTYPE_ARP: u16 = 0x0806;
 
 /// A packet socket on one interface.
-pub struct Wire {
+pub struct PacketSocket {
     mac: Mac,
     /// Whether this host forwards IPv6 packets.
     is_router: bool,
     tx: Box<dyn DataLinkSender>,
     rx: Box<dyn DataLinkReceiver>,
-    /// Duplicate of the socket; see [`Wire::into_socket`].
+    /// Duplicate of the socket; see [`PacketSocket::into_socket`].
     socket: OwnedFd,
 }
 
 /// Failed to send frames on an interface.
 #[derive(Debug, thiserror::Error)]
-pub enum WireError {
+pub enum PacketSocketError {
     /// The interface is not Ethernet.
     #[error("failed to announce on interface {0}: it has no Ethernet address")]
     NotEthernet(String),
@@ -47,12 +47,12 @@ pub enum WireError {
     Send(std::io::Error),
 }
 
-impl Wire {
+impl PacketSocket {
     /// Opens the interface.
     ///
     /// # Errors
     /// Fails if it is not Ethernet or the socket cannot be opened.
-    pub fn open(link: &SeenLink) -> Result<Self, WireError> {
+    pub fn open(link: &LinkInfo) -> Result<Self, PacketSocketError> {
         Self::open_for(link, ChannelType::Layer2)
     }
 
@@ -60,13 +60,13 @@ impl Wire {
     ///
     /// # Errors
     /// Fails if it is not Ethernet or the socket cannot be opened.
-    pub fn listen(link: &SeenLink) -> Result<Self, WireError> {
-        Self::open_for(link, ChannelType::Layer3(ARP))
+    pub fn listen(link: &LinkInfo) -> Result<Self, PacketSocketError> {
+        Self::open_for(link, ChannelType::Layer3(ETHERTYPE_ARP))
     }
 
-    fn open_for(link: &SeenLink, heard: ChannelType) -> Result<Self, WireError> {
+    fn open_for(link: &LinkInfo, heard: ChannelType) -> Result<Self, PacketSocketError> {
         let mac = Mac::try_from(link.mac.as_slice())
-            .map_err(|_| WireError::NotEthernet(link.name.clone()))?;
+            .map_err(|_| PacketSocketError::NotEthernet(link.name.clone()))?;
         let interface = NetworkInterface {
             name: link.name.clone(),
             description: String::new(),
@@ -75,7 +75,7 @@ impl Wire {
             ips: Vec::new(),
             flags: 0,
         };
-        let failed = |e| WireError::Open(link.name.clone(), e);
+        let failed = |e| PacketSocketError::Open(link.name.clone(), e);
         let socket = socket(
             AddressFamily::Packet,
             SockType::Raw,
@@ -93,12 +93,12 @@ impl Wire {
         match datalink::channel(&interface, config) {
             Ok(Channel::Ethernet(tx, rx)) => Ok(Self {
                 mac,
-                is_router: forwards(&link.name),
+                is_router: is_ipv6_forwarding(&link.name),
                 tx,
                 rx,
                 socket,
             }),
-            Ok(_) => Err(WireError::NotEthernet(link.name.clone())),
+            Ok(_) => Err(PacketSocketError::NotEthernet(link.name.clone())),
             Err(e) => Err(failed(e)),
         }
     }
@@ -110,18 +110,18 @@ impl Wire {
     }
 
     /// Announces the address on the link, once in each frame format.
-    pub fn announce(&mut self, ip: IpAddr) -> Result<(), WireError> {
+    pub fn announce(&mut self, ip: IpAddr) -> Result<(), PacketSocketError> {
         match ip {
             IpAddr::V4(ip) => {
-                self.send(&announcement(REQUEST, self.mac, ip))?;
-                self.send(&announcement(REPLY, self.mac, ip))
+                self.send(&build_gratuitous_arp(REQUEST, self.mac, ip))?;
+                self.send(&build_gratuitous_arp(REPLY, self.mac, ip))
             }
             IpAddr::V6(ip) => self.send(&ndp::advertisement(self.mac, ip, self.is_router)),
         }
     }
 
     /// Sends three ARP probes and returns the MAC of the first other host that answers.
-    pub fn who_has(&mut self, ip: Ipv4Addr) -> Result<Option<Mac>, WireError> {
+    pub fn who_has(&mut self, ip: Ipv4Addr) -> Result<Option<Mac>, PacketSocketError> {
         for _ in 0..3 {
             self.ask(ip)?;
             let until = Mono::now().plus(250);
@@ -135,21 +135,27 @@ impl Wire {
     }
 
     /// Broadcasts an ARP probe, which does not claim an address.
-    pub fn ask(&mut self, ip: Ipv4Addr) -> Result<(), WireError> {
-        self.send(&arp(REQUEST, self.mac, Ipv4Addr::UNSPECIFIED, NOBODY, ip))
+    pub fn ask(&mut self, ip: Ipv4Addr) -> Result<(), PacketSocketError> {
+        self.send(&build_arp_frame(
+            REQUEST,
+            self.mac,
+            Ipv4Addr::UNSPECIFIED,
+            ZERO_MAC,
+            ip,
+        ))
     }
 
     /// Waits up to 20 ms for a frame and returns the sender if another host claims the address.
     pub fn claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
-        let (mac, claimed) = sender(self.rx.next().ok()?)?;
+        let (mac, claimed) = parse_arp_sender(self.rx.next().ok()?)?;
         (claimed == ip && mac != self.mac).then_some(mac)
     }
 
     /// Waits up to 20 ms for a frame and returns the sender if it is a probe for the address, as
-    /// sent by [`Wire::ask`].
+    /// sent by [`PacketSocket::ask`].
     pub fn asker(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let frame = self.rx.next().ok()?;
-        let (mac, sender) = sender(frame)?;
+        let (mac, sender) = parse_arp_sender(frame)?;
         let asks = frame.get(20..22)? == REQUEST.to_be_bytes() && sender.is_unspecified();
         (asks && frame.get(38..42)? == ip.octets()).then_some(mac)
     }
@@ -158,23 +164,25 @@ impl Wire {
     ///
     /// # Errors
     /// Fails if the frame cannot be sent.
-    pub fn answer(&mut self, ip: Ipv4Addr, asker: Mac) -> Result<(), WireError> {
-        let mut frame = arp(REPLY, self.mac, ip, asker, Ipv4Addr::UNSPECIFIED);
+    pub fn answer(&mut self, ip: Ipv4Addr, asker: Mac) -> Result<(), PacketSocketError> {
+        let mut frame = build_arp_frame(REPLY, self.mac, ip, asker, Ipv4Addr::UNSPECIFIED);
         frame[..asker.len()].copy_from_slice(&asker);
         self.send(&frame)
     }
 
-    fn send(&mut self, frame: &[u8]) -> Result<(), WireError> {
+    fn send(&mut self, frame: &[u8]) -> Result<(), PacketSocketError> {
         match self.tx.send_to(frame, None) {
             Some(Ok(())) => Ok(()),
-            Some(Err(e)) => Err(WireError::Send(e)),
-            None => Err(WireError::Send(std::io::ErrorKind::WriteZero.into())),
+            Some(Err(e)) => Err(PacketSocketError::Send(e)),
+            None => Err(PacketSocketError::Send(
+                std::io::ErrorKind::WriteZero.into(),
+            )),
         }
     }
 }
 
 /// Whether IPv6 forwarding is enabled on the interface.
-pub(crate) fn forwards(nic: &str) -> bool {
+pub(crate) fn is_ipv6_forwarding(nic: &str) -> bool {
     let file = format!("/proc/sys/net/ipv6/conf/{nic}/forwarding");
     std::fs::read_to_string(file).is_ok_and(|value| value.trim() != "0")
 }
@@ -184,15 +192,21 @@ pub fn mac_text(mac: &Mac) -> String {
     mac.map(|b| format!("{b:02x}")).join(":")
 }
 
-fn announcement(operation: u16, mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
+fn build_gratuitous_arp(operation: u16, mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
     // A gratuitous reply must name the sender as its target (RFC 5944, 4.6).
-    let target = if operation == REPLY { mac } else { NOBODY };
-    arp(operation, mac, ip, target, ip)
+    let target = if operation == REPLY { mac } else { ZERO_MAC };
+    build_arp_frame(operation, mac, ip, target, ip)
 }
 
-fn arp(operation: u16, mac: Mac, sender: Ipv4Addr, target_mac: Mac, target: Ipv4Addr) -> Vec<u8> {
+fn build_arp_frame(
+    operation: u16,
+    mac: Mac,
+    sender: Ipv4Addr,
+    target_mac: Mac,
+    target: Ipv4Addr,
+) -> Vec<u8> {
     let mut frame = Vec::with_capacity(60);
-    frame.extend(EVERYBODY);
+    frame.extend(BROADCAST_MAC);
     frame.extend(mac);
     frame.extend([0x08, 0x06]); // ARP
     frame.extend([0, 1, 0x08, 0, 6, 4]); // Ethernet, IPv4, address lengths
@@ -206,7 +220,7 @@ fn arp(operation: u16, mac: Mac, sender: Ipv4Addr, target_mac: Mac, target: Ipv4
 }
 
 /// Returns the sender of an ARP frame, or `None` for other frames.
-fn sender(frame: &[u8]) -> Option<(Mac, Ipv4Addr)> {
+fn parse_arp_sender(frame: &[u8]) -> Option<(Mac, Ipv4Addr)> {
     if frame.get(12..20)? != [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] {
         return None;
     }
@@ -214,6 +228,12 @@ fn sender(frame: &[u8]) -> Option<(Mac, Ipv4Addr)> {
     let ip = <[u8; 4]>::try_from(frame.get(28..32)?).ok()?;
     Some((mac, ip.into()))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::PacketSocket as Wire;
+#[doc(hidden)]
+pub use self::PacketSocketError as WireError;
 
 #[cfg(test)]
 mod tests {
@@ -232,7 +252,7 @@ mod tests {
             (REQUEST, ArpOperations::Request),
             (REPLY, ArpOperations::Reply),
         ] {
-            let frame = announcement(operation, mac, ip);
+            let frame = build_gratuitous_arp(operation, mac, ip);
             let ethernet = EthernetPacket::new(&frame).unwrap();
             assert_eq!(ethernet.get_ethertype(), EtherTypes::Arp);
             assert!(ethernet.get_destination().is_broadcast());
@@ -241,8 +261,8 @@ mod tests {
             assert_eq!(arp.get_sender_proto_addr(), ip);
             assert_eq!(arp.get_target_proto_addr(), ip);
             assert_eq!(arp.get_sender_hw_addr().octets(), mac);
-            assert_eq!(sender(&frame), Some((mac, ip)));
+            assert_eq!(parse_arp_sender(&frame), Some((mac, ip)));
         }
-        assert_eq!(sender(&[0; 10]), None);
+        assert_eq!(parse_arp_sender(&[0; 10]), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Leased addresses. Each is set with a lifetime of two seconds and renewed well before that. If
 //! renewals stop, the kernel removes the address without help from any process.
 
-use super::link::{Kernel, LinkError, failed, fill};
+use super::link::{LinkError, RouteNetlink, fill_address_message, link_error};
 use super::types::NewAddress;
 
 /// Lifetime of an address without renewal, in seconds.
@@ -12,7 +12,7 @@ pub const GONE_MS: u64 = 1000 * LIFE_S as u64 + 2000;
 /// Renewal interval, which allows three renewals to fail.
 pub const RENEW_MS: u64 = 500;
 
-impl Kernel {
+impl RouteNetlink {
     /// Adds an address with lifetime [`LIFE_S`], or renews it.
     ///
     /// # Errors
@@ -24,8 +24,8 @@ impl Kernel {
         };
         let addresses = self.handle.address();
         let mut add = addresses.add(new.link, new.ip, new.prefix).replace();
-        fill(add.message_mut(), &new);
+        fill_address_message(add.message_mut(), &new);
         let done = add.execute().await;
-        done.map_err(|e| failed(format!("set address {}/{}", new.ip, new.prefix), &e))
+        done.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
     }
 }

@@ -12,13 +12,13 @@ use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage, Prop, St
 use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteType};
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 
-use super::types::{NewAddress, Seen, SeenAddress, SeenLink, SeenRoute, Step};
+use super::types::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddress, RouteInfo};
 
-const PERMISSION: i32 = 1;
-const NO_DEVICE: i32 = 19;
-const EXISTS: i32 = 17;
-const NOT_AVAILABLE: i32 = 99;
-const FOREVER: u32 = u32::MAX;
+const EPERM: i32 = 1;
+const ENODEV: i32 = 19;
+const EEXIST: i32 = 17;
+const EADDRNOTAVAIL: i32 = 99;
+const INFINITE_LIFETIME: u32 = u32::MAX;
 
 /// A netlink operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -53,18 +53,18 @@ pub fn lock() -> io::Result<File> {
 
 /// Enables `promote_secondaries`, so that removing a subnet's primary address keeps the others.
 /// Returns false if it cannot be set.
-pub fn promotes_secondaries(link: &SeenLink) -> bool {
+pub fn promotes_secondaries(link: &LinkInfo) -> bool {
     let file = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
     std::fs::read_to_string(&file).is_ok_and(|value| value.trim() == "1")
         || std::fs::write(&file, "1").is_ok()
 }
 
 /// A netlink connection that lives as long as the runtime.
-pub struct Kernel {
+pub struct RouteNetlink {
     pub(super) handle: Handle,
 }
 
-impl Kernel {
+impl RouteNetlink {
     /// Opens the connection.
     ///
     /// # Errors
@@ -76,8 +76,8 @@ impl Kernel {
     }
 
     /// Reads links and addresses. Routes are read only on request, since the tables can be large.
-    pub async fn seen(&self, routes_for: Option<IpAddr>) -> Result<Seen, LinkError> {
-        let what = |what: &'static str| move |e| failed(what.to_owned(), &e);
+    pub async fn seen(&self, routes_for: Option<IpAddr>) -> Result<NetworkSnapshot, LinkError> {
+        let what = |what: &'static str| move |e| link_error(what.to_owned(), &e);
         let links: Vec<LinkMessage> = self
             .handle
             .link()
@@ -105,17 +105,17 @@ impl Kernel {
                 routes.try_collect().await.map_err(what("list routes"))?
             }
         };
-        let links: Vec<SeenLink> = links.iter().map(seen_link).collect();
+        let links: Vec<LinkInfo> = links.iter().map(parse_link).collect();
         let known = |link: u32| links.iter().any(|l| l.index == link);
-        Ok(Seen {
+        Ok(NetworkSnapshot {
             addresses: addresses
                 .iter()
-                .filter_map(seen_address)
+                .filter_map(parse_address)
                 .filter(|a| known(a.link))
                 .collect(),
             routes: routes
                 .iter()
-                .filter_map(seen_route)
+                .filter_map(parse_route)
                 .filter(|r| known(r.link))
                 .collect(),
             links,
@@ -126,33 +126,36 @@ impl Kernel {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub async fn apply(&self, step: &Step) -> Result<(), LinkError> {
+    pub async fn apply(&self, step: &NetworkChange) -> Result<(), LinkError> {
         match step {
-            Step::LinkUp { link } => {
+            NetworkChange::LinkUp { link } => {
                 let up = LinkUnspec::new_with_index(*link).up().build();
                 let done = self.handle.link().set(up).execute().await;
-                done.map_err(|e| failed(format!("bring link {link} up"), &e))
+                done.map_err(|e| link_error(format!("bring link {link} up"), &e))
             }
-            Step::Remove { link, ip, prefix } => {
-                let message = self.address(*link, *ip, *prefix);
+            NetworkChange::Remove { link, ip, prefix } => {
+                let message = self.address_message(*link, *ip, *prefix);
                 match self.handle.address().del(message).execute().await {
-                    Err(e) if [NOT_AVAILABLE, NO_DEVICE].contains(&errno(&e)) => Ok(()),
-                    done => done.map_err(|e| failed(format!("remove address {ip}/{prefix}"), &e)),
+                    Err(e) if [EADDRNOTAVAIL, ENODEV].contains(&errno(&e)) => Ok(()),
+                    done => {
+                        done.map_err(|e| link_error(format!("remove address {ip}/{prefix}"), &e))
+                    }
                 }
             }
-            Step::Add(new) => {
+            NetworkChange::Add(new) => {
                 let mut add = self.handle.address().add(new.link, new.ip, new.prefix);
-                fill(add.message_mut(), new);
+                fill_address_message(add.message_mut(), new);
                 match add.execute().await {
-                    Err(e) if errno(&e) == EXISTS => Ok(()),
-                    done => done
-                        .map_err(|e| failed(format!("add address {}/{}", new.ip, new.prefix), &e)),
+                    Err(e) if errno(&e) == EEXIST => Ok(()),
+                    done => done.map_err(|e| {
+                        link_error(format!("add address {}/{}", new.ip, new.prefix), &e)
+                    }),
                 }
             }
         }
     }
 
-    fn address(&self, link: u32, ip: IpAddr, prefix: u8) -> AddressMessage {
+    fn address_message(&self, link: u32, ip: IpAddr, prefix: u8) -> AddressMessage {
         let mut message = self
             .handle
             .address()
@@ -166,7 +169,7 @@ impl Kernel {
     }
 }
 
-pub(super) fn fill(message: &mut AddressMessage, new: &NewAddress) {
+pub(super) fn fill_address_message(message: &mut AddressMessage, new: &NewAddress) {
     let attributes = &mut message.attributes;
     attributes.retain(|a| !matches!(a, AddressAttribute::Broadcast(_)));
     attributes.extend(new.broadcast.map(AddressAttribute::Broadcast));
@@ -180,9 +183,12 @@ pub(super) fn fill(message: &mut AddressMessage, new: &NewAddress) {
     }
     if new.preferred_s.is_some() || new.valid_s.is_some() {
         let mut cache = CacheInfo::default();
-        cache.ifa_valid = new.valid_s.unwrap_or(FOREVER);
+        cache.ifa_valid = new.valid_s.unwrap_or(INFINITE_LIFETIME);
         // The kernel rejects a preferred lifetime above the valid lifetime.
-        cache.ifa_preferred = new.preferred_s.unwrap_or(FOREVER).min(cache.ifa_valid);
+        cache.ifa_preferred = new
+            .preferred_s
+            .unwrap_or(INFINITE_LIFETIME)
+            .min(cache.ifa_valid);
         attributes.push(AddressAttribute::CacheInfo(cache));
     }
     attributes.extend(
@@ -191,16 +197,16 @@ pub(super) fn fill(message: &mut AddressMessage, new: &NewAddress) {
     );
 }
 
-fn seen_link(message: &LinkMessage) -> SeenLink {
+fn parse_link(message: &LinkMessage) -> LinkInfo {
     let flags = message.header.flags;
-    let mut link = SeenLink {
+    let mut link = LinkInfo {
         index: message.header.index,
         up: flags.contains(LinkFlags::Up),
         carrier: flags.contains(LinkFlags::LowerUp),
         state: "UNKNOWN".to_owned(),
         broadcast: flags.contains(LinkFlags::Broadcast) && !flags.contains(LinkFlags::Noarp),
         loopback: flags.contains(LinkFlags::Loopback),
-        ..SeenLink::default()
+        ..LinkInfo::default()
     };
     for attribute in &message.attributes {
         match attribute {
@@ -225,7 +231,7 @@ fn seen_link(message: &LinkMessage) -> SeenLink {
     link
 }
 
-fn seen_address(message: &AddressMessage) -> Option<SeenAddress> {
+fn parse_address(message: &AddressMessage) -> Option<AddressInfo> {
     let mut ip = None;
     let mut local = None;
     let mut label = None;
@@ -243,7 +249,7 @@ fn seen_address(message: &AddressMessage) -> Option<SeenAddress> {
         }
     }
     let ip = local.or(ip)?;
-    Some(SeenAddress {
+    Some(AddressInfo {
         link: message.header.index,
         ip,
         prefix: message.header.prefix_len,
@@ -256,7 +262,7 @@ fn seen_address(message: &AddressMessage) -> Option<SeenAddress> {
     })
 }
 
-fn seen_route(message: &RouteMessage) -> Option<SeenRoute> {
+fn parse_route(message: &RouteMessage) -> Option<RouteInfo> {
     if message.header.kind != RouteType::Unicast {
         return None;
     }
@@ -274,7 +280,7 @@ fn seen_route(message: &RouteMessage) -> Option<SeenRoute> {
             _ => {}
         }
     }
-    Some(SeenRoute {
+    Some(RouteInfo {
         link: link?,
         destination: destination?,
         prefix: message.header.destination_prefix_length,
@@ -288,12 +294,16 @@ fn errno(error: &rtnetlink::Error) -> i32 {
     }
 }
 
-pub(super) fn failed(what: String, error: &rtnetlink::Error) -> LinkError {
+pub(super) fn link_error(what: String, error: &rtnetlink::Error) -> LinkError {
     match errno(error) {
-        PERMISSION => LinkError::Permission { what },
+        EPERM => LinkError::Permission { what },
         _ => LinkError::Refused {
             what,
             cause: error.to_string(),
         },
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::RouteNetlink as Kernel;

@@ -8,21 +8,21 @@ use super::garp::Mac;
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMPV6: u8 = 58;
 const ADVERTISEMENT: u8 = 136;
-const OVERRIDE: u8 = 0x20;
+const OVERRIDE_FLAG: u8 = 0x20;
 /// Router flag. If a router omits it, neighbours drop it as default gateway (RFC 4861, 7.2.5).
-const ROUTER: u8 = 0x80;
-const TARGET_MAC: u8 = 2;
+const ROUTER_FLAG: u8 = 0x80;
+const TARGET_MAC_OPTION: u8 = 2;
 
 /// Builds the complete Ethernet frame.
 pub(super) fn advertisement(mac: Mac, ip: Ipv6Addr, is_router: bool) -> Vec<u8> {
     let flags = if is_router {
-        ROUTER | OVERRIDE
+        ROUTER_FLAG | OVERRIDE_FLAG
     } else {
-        OVERRIDE
+        OVERRIDE_FLAG
     };
     let mut message = vec![ADVERTISEMENT, 0, 0, 0, flags, 0, 0, 0];
     message.extend(ip.octets());
-    message.extend([TARGET_MAC, 1]);
+    message.extend([TARGET_MAC_OPTION, 1]);
     message.extend(mac);
     let sum = checksum(ip, ALL_NODES, &message);
     message[2..4].copy_from_slice(&sum.to_be_bytes());
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn advertisement_is_accepted_by_independent_parser() {
         let ip: Ipv6Addr = "2001:db8::9".parse().unwrap();
-        for (is_router, flags) in [(false, OVERRIDE), (true, ROUTER | OVERRIDE)] {
+        for (is_router, flags) in [(false, OVERRIDE_FLAG), (true, ROUTER_FLAG | OVERRIDE_FLAG)] {
             let frame = advertisement([2, 0, 0, 0, 0, 9], ip, is_router);
             let packet = Ipv6Packet::new(&frame[14..]).unwrap();
             assert_eq!((packet.get_hop_limit(), packet.get_source()), (255, ip));

@@ -4,19 +4,19 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 
 /// Candidate paths, since `nft` is often not in a service's `PATH`.
-const PROGRAMS: [&str; 4] = [
+const NFT_PATHS: [&str; 4] = [
     "/usr/sbin/nft",
     "/sbin/nft",
     "/usr/local/sbin/nft",
     "/usr/bin/nft",
 ];
 /// Timeout of `nft`, which may have to wait for another transaction.
-const PATIENCE: Duration = Duration::from_secs(20);
+const NFT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Output limit; enough to list half a million connections.
-const LISTING_BYTES: usize = 128 << 20;
+const MAX_LISTING_BYTES: usize = 128 << 20;
 
 /// The `nft` binary on this host.
 #[derive(Debug, Clone)]
@@ -57,7 +57,7 @@ impl Nft {
     /// # Errors
     /// Fails if it is not installed.
     pub fn find() -> Result<Self, NftError> {
-        let mut programs = PROGRAMS.iter().map(PathBuf::from);
+        let mut programs = NFT_PATHS.iter().map(PathBuf::from);
         let program = programs.find(|p| p.exists()).ok_or(NftError::Missing)?;
         Ok(Self { program })
     }
@@ -79,19 +79,19 @@ impl Nft {
     }
 
     async fn run(&self, args: &[&str], input: Option<String>) -> Result<String, NftError> {
-        let spec = Spec::new(&self.program).env("LC_ALL", "C");
+        let spec = ProcessSpec::new(&self.program).env("LC_ALL", "C");
         let mut spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
-        spec.timeout = Some(PATIENCE);
+        spec.timeout = Some(NFT_TIMEOUT);
         spec.stdin = input.map(String::into_bytes);
-        spec.output_limit = LISTING_BYTES;
+        spec.output_limit = MAX_LISTING_BYTES;
         let ended = process::run(spec, std::future::pending()).await;
         let cause = match ended.how {
-            How::Exited(0) => return Ok(ended.stdout.text()),
-            How::Exited(_) => first_complaint(&ended.stderr.text()),
-            How::TimedOut => format!("nft timed out after {} s", PATIENCE.as_secs()),
-            How::CannotExec(_, text) => format!("{}: {text}", self.program.display()),
-            How::Signaled(signal) => format!("nft was killed by signal {signal}"),
-            How::Stopped => "nft was stopped".to_owned(),
+            ProcessExit::Exited(0) => return Ok(ended.stdout.text()),
+            ProcessExit::Exited(_) => first_error_line(&ended.stderr.text()),
+            ProcessExit::TimedOut => format!("nft timed out after {} s", NFT_TIMEOUT.as_secs()),
+            ProcessExit::CannotExec(_, text) => format!("{}: {text}", self.program.display()),
+            ProcessExit::Signaled(signal) => format!("nft was killed by signal {signal}"),
+            ProcessExit::Stopped => "nft was stopped".to_owned(),
         };
         if cause.contains("Operation not permitted") {
             return Err(NftError::Permission);
@@ -101,7 +101,7 @@ impl Nft {
 }
 
 /// Returns the first error line, without the source line and markers that follow it.
-fn first_complaint(stderr: &str) -> String {
+fn first_error_line(stderr: &str) -> String {
     let mut lines = stderr.lines().map(str::trim).filter(|l| !l.is_empty());
     lines.next().unwrap_or("nft gave no reason").to_owned()
 }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 /// An interface as the kernel describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct SeenLink {
+pub struct LinkInfo {
     /// Interface index.
     pub index: u32,
     /// Interface name.
@@ -29,7 +29,7 @@ pub struct SeenLink {
 
 /// An address on an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SeenAddress {
+pub struct AddressInfo {
     /// Interface index.
     pub link: u32,
     /// The address.
@@ -50,7 +50,7 @@ pub struct SeenAddress {
 
 /// A route with an output interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SeenRoute {
+pub struct RouteInfo {
     /// Interface index.
     pub link: u32,
     /// Destination network.
@@ -61,13 +61,13 @@ pub struct SeenRoute {
 
 /// Snapshot of the kernel's network state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Seen {
+pub struct NetworkSnapshot {
     /// All interfaces.
-    pub links: Vec<SeenLink>,
+    pub links: Vec<LinkInfo>,
     /// All addresses.
-    pub addresses: Vec<SeenAddress>,
+    pub addresses: Vec<AddressInfo>,
     /// Routes, if requested.
-    pub routes: Vec<SeenRoute>,
+    pub routes: Vec<RouteInfo>,
 }
 
 /// An address to be set.
@@ -97,7 +97,7 @@ pub struct NewAddress {
 
 /// One change of the kernel's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum NetworkChange {
     /// Bring an interface up.
     LinkUp {
         /// Interface index.
@@ -116,13 +116,13 @@ pub enum Step {
     Add(NewAddress),
 }
 
-impl Seen {
-    pub(crate) fn find(&self, name: &str) -> Option<&SeenLink> {
-        self.links.iter().find(|l| l.is_called(name))
+impl NetworkSnapshot {
+    pub(crate) fn find_link(&self, name: &str) -> Option<&LinkInfo> {
+        self.links.iter().find(|l| l.has_name(name))
     }
 
     /// Returns the link with this index, which must come from this snapshot.
-    pub fn link(&self, index: u32) -> &SeenLink {
+    pub fn link(&self, index: u32) -> &LinkInfo {
         self.links
             .iter()
             .find(|l| l.index == index)
@@ -130,14 +130,14 @@ impl Seen {
     }
 }
 
-impl SeenLink {
+impl LinkInfo {
     /// Whether addresses are announced on this link. True for Ethernet; false for point-to-point
     /// links and InfiniBand, whose neighbours learn by asking.
     pub fn is_ethernet(&self) -> bool {
         self.broadcast && self.mac.len() == 6
     }
 
-    pub(crate) fn is_called(&self, name: &str) -> bool {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
         self.name == name || self.alternative_names.iter().any(|n| n == name)
     }
 }

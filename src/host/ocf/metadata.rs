@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 /// Metadata of one agent.
 #[derive(Debug, Clone, Copy)]
-pub struct About {
+pub struct OcfMetadata {
     /// Agent name.
     pub name: &'static str,
     /// One-line description.
@@ -83,9 +83,9 @@ impl Parameter {
     }
 }
 
-impl About {
+impl OcfMetadata {
     /// Whether the agent supports this action.
-    pub(super) fn can(&self, action: &str) -> bool {
+    pub(super) fn supports(&self, action: &str) -> bool {
         // Legacy action names used by older clusters.
         ["status", "reload"].contains(&action)
             || self.actions.iter().any(|(name, _)| *name == action)

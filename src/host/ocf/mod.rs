@@ -22,21 +22,21 @@ use crate::terms::OcfExit;
 
 mod metadata;
 
-pub use metadata::{About, Parameter, parameter};
+pub use metadata::{OcfMetadata, Parameter, parameter};
 
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;
 
 /// A failed action: OCF exit status and a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refusal {
+pub struct OcfError {
     /// OCF exit status.
     pub exit: OcfExit,
     /// Exit reason; empty if there is nothing to report.
     pub reason: String,
 }
 
-impl Refusal {
+impl OcfError {
     /// Creates an error with the given status.
     pub fn new(exit: OcfExit, reason: impl Into<String>) -> Self {
         Self {
@@ -69,9 +69,9 @@ pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
 /// Runs the requested action and returns the exit status. Exit reasons go to standard error and
 /// metadata to standard output; `run` handles all actions that depend on the environment.
 pub fn main(
-    about: &About,
+    about: &OcfMetadata,
     rest: &[String],
-    run: impl FnOnce(&str, &Env) -> Result<OcfExit, Refusal>,
+    run: impl FnOnce(&str, &Env) -> Result<OcfExit, OcfError>,
 ) -> u8 {
     let action = rest.first().map_or("usage", String::as_str);
     run_action(about, action, &env(), run)
@@ -79,16 +79,16 @@ pub fn main(
 
 /// Like [`main`], with the action and the environment given.
 pub(crate) fn run_action(
-    about: &About,
+    about: &OcfMetadata,
     action: &str,
     env: &Env,
-    run: impl FnOnce(&str, &Env) -> Result<OcfExit, Refusal>,
+    run: impl FnOnce(&str, &Env) -> Result<OcfExit, OcfError>,
 ) -> u8 {
     let outcome = match action {
-        "meta-data" | "metadata" => say(&about.metadata()),
-        "usage" | "help" => say(&about.usage()),
-        _ if about.can(action) => run(action, env),
-        other => Err(Refusal::new(
+        "meta-data" | "metadata" => print_output(&about.metadata()),
+        "usage" | "help" => print_output(&about.usage()),
+        _ if about.supports(action) => run(action, env),
+        other => Err(OcfError::new(
             OcfExit::UNIMPLEMENTED,
             format!("action '{other}' is not implemented; {}", about.usage()),
         )),
@@ -112,10 +112,10 @@ pub fn env() -> Env {
         .collect()
 }
 
-fn say(text: &str) -> Result<OcfExit, Refusal> {
+fn print_output(text: &str) -> Result<OcfExit, OcfError> {
     match writeln!(io::stdout(), "{text}") {
         Ok(()) => Ok(OcfExit::OK),
-        Err(_) => Err(Refusal::error("")),
+        Err(_) => Err(OcfError::error("")),
     }
 }
 
@@ -129,13 +129,13 @@ pub fn is_probe(env: &Env) -> bool {
 ///
 /// # Errors
 /// Fails if the value is not a boolean.
-pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, Refusal> {
+pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, OcfError> {
     let text = text.unwrap_or_default().trim();
     match text.to_ascii_lowercase().as_str() {
         "" => Ok(None),
         "yes" | "true" | "1" | "on" | "y" | "t" => Ok(Some(true)),
         "no" | "false" | "0" | "off" | "n" | "f" => Ok(Some(false)),
-        _ => Err(Refusal::config(format!(
+        _ => Err(OcfError::config(format!(
             "parameter {name}: '{text}' is neither true nor false"
         ))),
     }
@@ -145,10 +145,10 @@ pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, Refusal> {
 ///
 /// # Errors
 /// Fails if the name is invalid.
-pub fn namespace(name: &str) -> Result<PathBuf, Refusal> {
+pub fn namespace(name: &str) -> Result<PathBuf, OcfError> {
     match name.contains('/') || name.starts_with('.') {
         false => Ok(Path::new("/run/netns").join(name)),
-        true => Err(Refusal::config(format!(
+        true => Err(OcfError::config(format!(
             "parameter network_namespace: '{name}' is not a valid name; see `ip netns list`"
         ))),
     }
@@ -158,10 +158,10 @@ pub fn namespace(name: &str) -> Result<PathBuf, Refusal> {
 ///
 /// # Errors
 /// Fails if the namespace does not exist (so nothing runs there) or cannot be entered.
-pub fn enter(name: &str) -> Result<(), Refusal> {
+pub fn enter(name: &str) -> Result<(), OcfError> {
     let path = namespace(name)?;
     let file = File::open(&path).map_err(|e| {
-        Refusal::new(
+        OcfError::new(
             OcfExit::NOT_INSTALLED,
             format!(
                 "parameter network_namespace: {}: {e}; create it with `ip netns add {name}`",
@@ -174,7 +174,7 @@ pub fn enter(name: &str) -> Result<(), Refusal> {
             nix::errno::Errno::EPERM => OcfExit::INSUFFICIENT_PRIV,
             _ => OcfExit::ERROR,
         };
-        Refusal::new(
+        OcfError::new(
             exit,
             format!("failed to enter network namespace {name}: {e}"),
         )
@@ -205,3 +205,9 @@ pub fn leave() {
     // Fails only if this process is already a group leader.
     let _ = rustix::process::setsid();
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::OcfError as Refusal;
+#[doc(hidden)]
+pub use self::OcfMetadata as About;

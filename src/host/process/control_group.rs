@@ -34,7 +34,7 @@ impl ControlGroup {
 
     /// Moves a process into the cgroup; used when there is no launcher. Children it has already
     /// forked stay outside.
-    pub(super) fn enter(&self, pid: Pid) {
+    pub(super) fn add_process(&self, pid: Pid) {
         let file = self.path.join("cgroup.procs");
         if let Err(error) = std::fs::write(&file, pid.as_raw_nonzero().to_string()) {
             // A process that exited immediately can no longer be moved.

@@ -11,13 +11,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{How, Spec};
+use super::{ProcessExit, ProcessSpec};
 
 /// The `argv[0]` that selects launcher mode.
-const NAME: &str = "systole-launch";
-/// A launcher that cannot execute the agent prints this and the error number, and exits with [`FAILED`].
+const LAUNCHER_ARGV0: &str = "systole-launch";
+/// A launcher that cannot execute the agent prints this and the error number, and exits with [`EXEC_FAILED_STATUS`].
 const ERROR_PREFIX: &str = "systole-launch: errno ";
-const FAILED: u8 = 127;
+const EXEC_FAILED_STATUS: u8 = 127;
 
 /// Other programs that link this library have no launcher.
 static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
@@ -26,7 +26,7 @@ static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
 #[doc(hidden)]
 pub fn launch_if_called() -> Option<u8> {
     let mut args = std::env::args_os();
-    if args.next().is_none_or(|name| name != NAME) {
+    if args.next().is_none_or(|name| name != LAUNCHER_ARGV0) {
         IS_AVAILABLE.store(true, Ordering::Relaxed);
         return None;
     }
@@ -41,7 +41,7 @@ pub fn launch_if_called() -> Option<u8> {
     let mut command = std::process::Command::new(program);
     command.arg0(called).args(args);
     let mut error = command.exec();
-    for _ in 0..super::BUSY_TRIES {
+    for _ in 0..super::MAX_ETXTBSY_RETRIES {
         if error.kind() != io::ErrorKind::ExecutableFileBusy {
             break;
         }
@@ -50,18 +50,18 @@ pub fn launch_if_called() -> Option<u8> {
     }
     let number = error.raw_os_error().unwrap_or(0);
     let _ = write!(io::stderr(), "{ERROR_PREFIX}{number}");
-    Some(FAILED)
+    Some(EXEC_FAILED_STATUS)
 }
 
 /// Rewrites a spec so that the launcher puts its program into the cgroup. False if it is unchanged.
-pub(super) fn wrap(spec: &mut Spec) -> bool {
+pub(super) fn wrap(spec: &mut ProcessSpec) -> bool {
     let is_possible = IS_AVAILABLE.load(Ordering::Relaxed) && spec.run_as.is_none();
     let Some(group) = spec.group.take_if(|_| is_possible) else {
         return false;
     };
     // This link also works after an upgrade has replaced the file.
     let program = std::mem::replace(&mut spec.program, "/proc/self/exe".into());
-    let called = spec.called.replace(NAME.into());
+    let called = spec.called.replace(LAUNCHER_ARGV0.into());
     let called = called.unwrap_or_else(|| program.clone().into());
     let first: [OsString; 3] = [group.path().into(), program.into(), called];
     spec.args.splice(..0, first);
@@ -69,7 +69,8 @@ pub(super) fn wrap(spec: &mut Spec) -> bool {
 }
 
 /// Returns the exec error that a failed launcher reported.
-pub(super) fn exec_error(how: &How, stderr: &str) -> Option<io::Error> {
+pub(super) fn exec_error(how: &ProcessExit, stderr: &str) -> Option<io::Error> {
     let number = stderr.strip_prefix(ERROR_PREFIX)?.parse().ok()?;
-    (*how == How::Exited(FAILED.into())).then(|| io::Error::from_raw_os_error(number))
+    (*how == ProcessExit::Exited(EXEC_FAILED_STATUS.into()))
+        .then(|| io::Error::from_raw_os_error(number))
 }

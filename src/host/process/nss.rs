@@ -11,15 +11,15 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::{How, Spec, run};
+use super::{ProcessExit, ProcessSpec, run};
 use crate::clock::Mono;
 
 /// Timeout of `getent`, so that an unreachable directory server does not block callers.
-const PATIENCE: Duration = Duration::from_secs(5);
+const GETENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Cache lifetime of `getent` results. Local files are read on every lookup.
-const FRESH_MS: u64 = 30_000;
+const CACHE_TTL_MS: u64 = 30_000;
 /// NSS sources that add nothing to `/etc/group`, except dynamic service users.
-const LOCAL: &[&str] = &["files", "compat", "systemd", "db"];
+const LOCAL_SOURCES: &[&str] = &["files", "compat", "systemd", "db"];
 
 /// A user account.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub struct User {
 impl User {
     /// Looks up a user by name or UID. May block on a directory server.
     pub fn find(name_or_uid: &str) -> Option<Self> {
-        let line = entry("passwd", name_or_uid)?;
+        let line = lookup_entry("passwd", name_or_uid)?;
         let fields: Vec<&str> = line.split(':').collect();
         let [name, _, uid, gid, _, home, ..] = fields[..] else {
             return None;
@@ -52,9 +52,11 @@ impl User {
 
     /// Returns the names of all the user's groups. May block on a directory server.
     pub fn groups(&self) -> Vec<String> {
-        let mut groups = listed(&file("group"), &self.name);
+        let mut groups = groups_listing_user(&read_database("group"), &self.name);
         groups.extend(group(self.gid));
-        if is_known_elsewhere(&std::fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default()) {
+        if has_remote_group_source(
+            &std::fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default(),
+        ) {
             let said = getent(&["initgroups", &self.name]).unwrap_or_default();
             // Skip the user name, which may be numeric.
             let gids = said.split_whitespace().skip(1);
@@ -76,7 +78,7 @@ pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
     let Some(group) = group else {
         return Ok((known.uid, known.gid));
     };
-    let line = entry("group", group);
+    let line = lookup_entry("group", group);
     let gid = line.and_then(|line| line.split(':').nth(2)?.parse().ok());
     let gid = gid.ok_or_else(|| format!("group {group} does not exist"))?;
     Ok((known.uid, gid))
@@ -84,7 +86,7 @@ pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
 
 /// Returns the name of a group. May block on a directory server.
 pub fn group(gid: u32) -> Option<String> {
-    let line = entry("group", &gid.to_string())?;
+    let line = lookup_entry("group", &gid.to_string())?;
     line.split(':').next().map(str::to_owned)
 }
 
@@ -115,18 +117,18 @@ pub fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     }
 }
 
-fn file(database: &str) -> String {
+fn read_database(database: &str) -> String {
     let bytes = std::fs::read(format!("/etc/{database}")).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Looks up a `passwd` or `group` entry by name or ID.
-fn entry(database: &str, key: &str) -> Option<String> {
+fn lookup_entry(database: &str, key: &str) -> Option<String> {
     let asked = || getent(&[database, key]).filter(|line| !line.trim().is_empty());
-    line_of(&file(database), key).or_else(asked)
+    find_entry_line(&read_database(database), key).or_else(asked)
 }
 
-fn line_of(file: &str, key: &str) -> Option<String> {
+fn find_entry_line(file: &str, key: &str) -> Option<String> {
     let is_it = |line: &&str| {
         let mut fields = line.split(':');
         fields.next() == Some(key) || fields.nth(1) == Some(key)
@@ -135,7 +137,7 @@ fn line_of(file: &str, key: &str) -> Option<String> {
 }
 
 /// Returns the groups that list `user` as a member.
-fn listed(file: &str, user: &str) -> Vec<String> {
+fn groups_listing_user(file: &str, user: &str) -> Vec<String> {
     let groups = file.lines().filter_map(|line| {
         let (name, rest) = line.split_once(':')?;
         let members = rest.rsplit(':').next()?;
@@ -148,33 +150,34 @@ fn listed(file: &str, user: &str) -> Vec<String> {
 }
 
 /// Whether `nsswitch.conf` configures a non-local group source.
-fn is_known_elsewhere(nsswitch: &str) -> bool {
+fn has_remote_group_source(nsswitch: &str) -> bool {
     let sources = nsswitch.lines().filter_map(|line| {
         let (database, sources) = line.split('#').next()?.split_once(':')?;
         matches!(database.trim(), "group" | "initgroups").then_some(sources)
     });
     let mut words = sources.flat_map(str::split_whitespace);
-    words.any(|word| !word.starts_with('[') && !word.contains('=') && !LOCAL.contains(&word))
+    words
+        .any(|word| !word.starts_with('[') && !word.contains('=') && !LOCAL_SOURCES.contains(&word))
 }
 
-type Answers = BTreeMap<Vec<String>, (Mono, String)>;
+type GetentCache = BTreeMap<Vec<String>, (Mono, String)>;
 
 /// Returns the cached output of `getent`: empty for an unknown key, `None` if `getent` is
 /// unavailable.
 fn getent(args: &[&str]) -> Option<String> {
-    static ANSWERS: Mutex<Answers> = Mutex::new(BTreeMap::new());
+    static ANSWERS: Mutex<GetentCache> = Mutex::new(BTreeMap::new());
     let now = Mono::now();
     let key: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
     {
         let mut answers = ANSWERS
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        answers.retain(|_, (since, _)| now.since(*since) < FRESH_MS);
+        answers.retain(|_, (since, _)| now.since(*since) < CACHE_TTL_MS);
         if let Some((_, said)) = answers.get(&key) {
             return Some(said.clone());
         }
     }
-    let said = ask(args)?;
+    let said = run_getent(args)?;
     let mut answers = ANSWERS
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -182,10 +185,10 @@ fn getent(args: &[&str]) -> Option<String> {
     Some(said)
 }
 
-fn ask(args: &[&str]) -> Option<String> {
+fn run_getent(args: &[&str]) -> Option<String> {
     let program = ["/usr/bin/getent", "/bin/getent"].iter().map(PathBuf::from);
     let program = program.into_iter().find(|path| path.exists())?;
-    let spec = Spec::new(program).arg("--").timeout(PATIENCE);
+    let spec = ProcessSpec::new(program).arg("--").timeout(GETENT_TIMEOUT);
     let spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
     // Use a separate thread, since the caller may be inside a runtime.
     let ended = std::thread::spawn(move || {
@@ -195,7 +198,9 @@ fn ask(args: &[&str]) -> Option<String> {
         runtime.map(|runtime| runtime.block_on(run(spec, std::future::pending())))
     });
     match ended.join() {
-        Ok(Ok(ended)) if !matches!(ended.how, How::CannotExec(..)) => Some(ended.stdout.text()),
+        Ok(Ok(ended)) if !matches!(ended.how, ProcessExit::CannotExec(..)) => {
+            Some(ended.stdout.text())
+        }
         _ => None,
     }
 }
@@ -212,7 +217,7 @@ mod tests {
         assert!(root.groups().contains(&group(0).expect("its group")));
         assert_eq!(User::find("nobody-has-this-name"), None);
         assert_eq!(ids("root", None), Ok((0, 0)));
-        let daemon = entry("group", "daemon").expect("every system has it");
+        let daemon = lookup_entry("group", "daemon").expect("every system has it");
         let gid = daemon.split(':').nth(2).expect("a number").parse();
         assert_eq!(ids("root", Some("daemon")), Ok((0, gid.expect("a number"))));
         let unknown = ids("root", Some("nobody-has-this-name"));
@@ -225,22 +230,32 @@ mod tests {
     #[test]
     fn entries_match_only_name_or_id() {
         let file = "1000:x:7:8::/home/odd:/bin/sh\nann:x:1000:1000:7,ann:/home/ann:/bin/sh\n";
-        assert!(line_of(file, "7").expect("a number").starts_with("1000:"));
-        assert!(line_of(file, "ann").expect("a name").starts_with("ann:"));
-        assert_eq!(line_of(file, "8"), None);
+        assert!(
+            find_entry_line(file, "7")
+                .expect("a number")
+                .starts_with("1000:")
+        );
+        assert!(
+            find_entry_line(file, "ann")
+                .expect("a name")
+                .starts_with("ann:")
+        );
+        assert_eq!(find_entry_line(file, "8"), None);
         let groups = "haclient:x:9:ann,bob\nann:x:1000:\nbobs:x:10:bobby\n";
-        assert_eq!(listed(groups, "bob"), ["haclient"]);
-        assert!(listed(groups, "").is_empty());
+        assert_eq!(groups_listing_user(groups, "bob"), ["haclient"]);
+        assert!(groups_listing_user(groups, "").is_empty());
     }
 
     #[test]
     fn only_remote_group_sources_need_getent() {
-        assert!(!is_known_elsewhere(
+        assert!(!has_remote_group_source(
             "passwd: files sss\ngroup:  files systemd # sss\n"
         ));
-        assert!(is_known_elsewhere("group: files [SUCCESS=merge] sss\n"));
-        assert!(is_known_elsewhere("initgroups: files winbind\n"));
-        assert!(!is_known_elsewhere(""));
+        assert!(has_remote_group_source(
+            "group: files [SUCCESS=merge] sss\n"
+        ));
+        assert!(has_remote_group_source("initgroups: files winbind\n"));
+        assert!(!has_remote_group_source(""));
     }
 
     #[test]

@@ -8,9 +8,9 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 
 /// A registration file that exists while a program runs.
-pub(super) struct Registered(PathBuf);
+pub(super) struct RegistrationFile(PathBuf);
 
-impl Registered {
+impl RegistrationFile {
     pub(super) fn new(dir: &Path, pid: Pid) -> Option<Self> {
         let pid = pid.as_raw_nonzero();
         let file = dir.join(pid.to_string());
@@ -19,7 +19,7 @@ impl Registered {
     }
 }
 
-impl Drop for Registered {
+impl Drop for RegistrationFile {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.0);
     }
@@ -63,12 +63,12 @@ pub fn kill_leftovers(register: &Path) -> usize {
 
 /// Limits of [`kill_marked`]: maximum scans, consecutive empty scans before it stops, and the scan
 /// interval.
-const LOOKS: usize = 50;
-const IN_VAIN: usize = 3;
-const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
+const MAX_SCANS: usize = 50;
+const MAX_EMPTY_SCANS: usize = 3;
+const SCAN_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Identifies processes by their environment variables.
-pub struct Marked<'a> {
+pub struct EnvMarker<'a> {
     /// A variable and value that every process must have.
     pub all: (&'a str, &'a str),
     /// A variable that must have one of these values.
@@ -93,7 +93,7 @@ impl<'a, T: AsRef<[(&'a str, &'a str)]> + ?Sized> Marks for T {
     }
 }
 
-impl Marks for Marked<'_> {
+impl Marks for EnvMarker<'_> {
     fn has(&self, environ: &[u8]) -> bool {
         let mut vars = environ.split(|byte| *byte == 0);
         let all = format!("{}={}", self.all.0, self.all.1);
@@ -111,14 +111,14 @@ impl Marks for Marked<'_> {
 pub fn kill_marked(marked: &(impl Marks + ?Sized)) -> usize {
     let (mut killed, mut in_vain) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_SCANS {
         let found = kill_marked_now(marked);
         in_vain = if found.is_empty() { in_vain + 1 } else { 0 };
         killed.extend(found);
-        if in_vain == IN_VAIN {
+        if in_vain == MAX_EMPTY_SCANS {
             break;
         }
-        std::thread::sleep(BETWEEN_LOOKS);
+        std::thread::sleep(SCAN_INTERVAL);
     }
     killed.len()
 }

@@ -7,7 +7,7 @@ pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
     use std::io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied};
     let port = address.port();
     match error.kind() {
-        AddrInUse => match holder(address) {
+        AddrInUse => match find_listener(address) {
             Some((pid, name)) if name == "systole" => format!(
                 "{address}: in use by systole (process {pid}): this node is already running, or \
                  another node uses the same port"
@@ -31,11 +31,11 @@ pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
 }
 
 /// Returns the PID and name of the listening process, if visible.
-fn holder(address: SocketAddr) -> Option<(i32, String)> {
+fn find_listener(address: SocketAddr) -> Option<(i32, String)> {
     let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()
         .filter_map(|path| std::fs::read_to_string(path).ok())
-        .find_map(|table| listening(&table, address))?;
+        .find_map(|table| listening_inode(&table, address))?;
     let socket = format!("socket:[{inode}]");
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
@@ -49,11 +49,11 @@ fn holder(address: SocketAddr) -> Option<(i32, String)> {
 }
 
 /// Returns the inode of the socket that listens on this address or the wildcard address.
-fn listening(table: &str, address: SocketAddr) -> Option<u64> {
+fn listening_inode(table: &str, address: SocketAddr) -> Option<u64> {
     table.lines().skip(1).find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (ip, port) = words.get(1)?.split_once(':')?;
-        let ip = read_ip(ip)?;
+        let ip = parse_proc_ip(ip)?;
         let here = ip.is_unspecified() || ip == address.ip();
         let listens = *words.get(3)? == "0A";
         let port = u16::from_str_radix(port, 16).ok()?;
@@ -64,7 +64,7 @@ fn listening(table: &str, address: SocketAddr) -> Option<u64> {
 }
 
 /// Parses an address from `/proc`: 32-bit words in native byte order.
-fn read_ip(hex: &str) -> Option<IpAddr> {
+fn parse_proc_ip(hex: &str) -> Option<IpAddr> {
     let words: Option<Vec<u8>> = (0..hex.len())
         .step_by(8)
         .map(|at| u32::from_str_radix(hex.get(at..at + 8)?, 16).ok())
@@ -93,7 +93,7 @@ mod tests {
                 continue;
             };
             let mut address = held.local_addr().expect("it has one");
-            let (pid, _) = holder(address).expect("it is this process");
+            let (pid, _) = find_listener(address).expect("it is this process");
             assert_eq!(u32::try_from(pid), Ok(std::process::id()), "{at}");
             // A wildcard listener also blocks a specific address.
             if address.ip().is_unspecified() {

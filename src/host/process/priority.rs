@@ -25,7 +25,7 @@ pub fn favour_this_thread() -> io::Result<()> {
 
 /// Removes the OOM-killer protection that a child inherits from the daemon. Resources are treated
 /// like any other process.
-pub(super) fn give_up_protection(pid: Pid) {
+pub(super) fn reset_oom_protection(pid: Pid) {
     static PROTECTED: LazyLock<bool> = LazyLock::new(|| {
         let own = std::fs::read_to_string("/proc/self/oom_score_adj");
         own.is_ok_and(|own| own.trim().parse().is_ok_and(|own: i32| own < 0))

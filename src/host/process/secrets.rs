@@ -13,7 +13,7 @@ use crate::xml::digest;
 /// A secret is missing or corrupt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("Unable to load CIB secrets")]
-pub struct NoSecret {
+pub struct SecretError {
     /// Parameter name.
     pub param: String,
 }
@@ -45,8 +45,10 @@ impl std::fmt::Debug for Secret {
 impl Secret {
     /// Reads the local secret, if it matches its digest.
     pub fn read(secrets: &Path, rsc: &str, param: &str) -> Option<Self> {
-        let (value, digest) = signed(secrets, rsc, param)?;
-        let time = std::fs::read_to_string(beside(secrets, rsc, param, TIME)).unwrap_or_default();
+        let (value, digest) = read_verified(secrets, rsc, param)?;
+        let time =
+            std::fs::read_to_string(companion_path(secrets, rsc, param, TIMESTAMP_EXTENSION))
+                .unwrap_or_default();
         let mut words = time.split_whitespace();
         let since_ms = words.next().and_then(|text| text.parse().ok());
         // The stored time does not apply if the value was overwritten later.
@@ -64,7 +66,7 @@ impl Secret {
     /// # Errors
     /// Fails on an I/O error, or if the names are not valid file names.
     pub fn write(&self, secrets: &Path) -> io::Result<()> {
-        if !is_safe(&self.rsc) || !is_safe(&self.param) {
+        if !is_safe_name(&self.rsc) || !is_safe_name(&self.param) {
             let why = format!(
                 "{:?} or {:?} is not a valid file name",
                 self.rsc, self.param
@@ -77,12 +79,12 @@ impl Secret {
         let digest = digest::bytes(self.value.as_bytes());
         // Until both files are written, the old digest rejects the new value.
         files::replace(&folder.join(&self.param), self.value.as_bytes())?;
-        let sign = beside(secrets, &self.rsc, &self.param, SIGNATURE);
+        let sign = companion_path(secrets, &self.rsc, &self.param, DIGEST_EXTENSION);
         files::replace(&sign, format!("{digest}\n").as_bytes())?;
-        let time = beside(secrets, &self.rsc, &self.param, TIME);
+        let time = companion_path(secrets, &self.rsc, &self.param, TIMESTAMP_EXTENSION);
         match self.since_ms {
             Some(since_ms) => files::replace(&time, format!("{since_ms} {digest}\n").as_bytes()),
-            None => gone(&time),
+            None => remove_if_exists(&time),
         }
     }
 }
@@ -106,37 +108,41 @@ pub fn since_ms(secrets: &Path, rsc: &str, param: &str) -> Option<i64> {
 /// # Errors
 /// Fails on an I/O error.
 pub fn remove(secrets: &Path, rsc: &str, param: &str) -> io::Result<()> {
-    if !is_safe(rsc) || !is_safe(param) {
+    if !is_safe_name(rsc) || !is_safe_name(param) {
         return Ok(());
     }
-    gone(&secrets.join(rsc).join(param))?;
-    gone(&beside(secrets, rsc, param, SIGNATURE))?;
-    gone(&beside(secrets, rsc, param, TIME))
+    remove_if_exists(&secrets.join(rsc).join(param))?;
+    remove_if_exists(&companion_path(secrets, rsc, param, DIGEST_EXTENSION))?;
+    remove_if_exists(&companion_path(secrets, rsc, param, TIMESTAMP_EXTENSION))
 }
 
 /// Extensions of a secret's companion files: its digest and its timestamp.
-const SIGNATURE: &str = "sign";
-const TIME: &str = "time";
+const DIGEST_EXTENSION: &str = "sign";
+const TIMESTAMP_EXTENSION: &str = "time";
 
-fn beside(secrets: &Path, rsc: &str, param: &str, end: &str) -> PathBuf {
+fn companion_path(secrets: &Path, rsc: &str, param: &str, end: &str) -> PathBuf {
     secrets.join(rsc).join(format!("{param}.{end}"))
 }
 
-fn gone(path: &Path) -> io::Result<()> {
+fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
         _ => Ok(()),
     }
 }
 
-fn is_safe(name: &str) -> bool {
+fn is_safe_name(name: &str) -> bool {
     !name.is_empty() && !name.contains('/') && !name.starts_with('.')
 }
 
 /// Replaces secret references with their values.
-pub fn resolve(secrets: &Path, rsc: &str, params: &mut [(String, String)]) -> Result<(), NoSecret> {
+pub fn resolve(
+    secrets: &Path,
+    rsc: &str,
+    params: &mut [(String, String)],
+) -> Result<(), SecretError> {
     for (name, value) in params.iter_mut().filter(|(_, value)| value == REFERENCE) {
-        let (kept, _) = signed(secrets, rsc, name).ok_or_else(|| NoSecret {
+        let (kept, _) = read_verified(secrets, rsc, name).ok_or_else(|| SecretError {
             param: name.clone(),
         })?;
         *value = kept;
@@ -151,13 +157,14 @@ pub fn leave_out(params: &mut Vec<(String, String)>) {
 
 /// Returns the verified value, without trailing newlines added by editors, and the digest of the
 /// whole file.
-fn signed(secrets: &Path, rsc: &str, param: &str) -> Option<(String, String)> {
-    if !is_safe(rsc) || !is_safe(param) {
+fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, String)> {
+    if !is_safe_name(rsc) || !is_safe_name(param) {
         return None;
     }
     let file = secrets.join(rsc).join(param);
     let content = std::fs::read(&file).ok()?;
-    let sign = std::fs::read_to_string(beside(secrets, rsc, param, SIGNATURE)).ok()?;
+    let sign =
+        std::fs::read_to_string(companion_path(secrets, rsc, param, DIGEST_EXTENSION)).ok()?;
     let digest = digest::bytes(&content);
     if Some(digest.as_str()) != sign.split_whitespace().next() {
         return None;
@@ -165,6 +172,10 @@ fn signed(secrets: &Path, rsc: &str, param: &str) -> Option<(String, String)> {
     let value = String::from_utf8_lossy(&content);
     Some((value.trim_end_matches('\n').to_owned(), digest))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::SecretError as NoSecret;
 
 #[cfg(test)]
 mod tests {

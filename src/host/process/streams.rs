@@ -9,14 +9,14 @@ use tokio::process::ChildStdin;
 
 /// Bounded capture of a stream: head, tail and the number of bytes dropped between them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Captured {
+pub struct CapturedOutput {
     head: Vec<u8>,
     tail: VecDeque<u8>,
     dropped: u64,
     half: usize,
 }
 
-impl Captured {
+impl CapturedOutput {
     /// An empty stream that will keep at most `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self {
@@ -71,25 +71,25 @@ impl Captured {
 }
 
 /// Maximum bytes read after the child exits; more than any pipe holds.
-const LAST_DRAIN: usize = 2 * 1024 * 1024;
+const MAX_DRAIN_BYTES: usize = 2 * 1024 * 1024;
 
 /// One captured stream. `fill` is cancel safe: a read either happened or did not.
-pub(super) struct Stream<R> {
+pub(super) struct OutputStream<R> {
     from: Option<R>,
-    pub(super) kept: Captured,
+    pub(super) kept: CapturedOutput,
     buffer: Vec<u8>,
 }
 
-impl<R: AsyncRead + AsFd + Unpin> Stream<R> {
+impl<R: AsyncRead + AsFd + Unpin> OutputStream<R> {
     pub(super) fn new(from: Option<R>, limit: usize) -> Self {
         Self {
             from,
-            kept: Captured::new(limit),
+            kept: CapturedOutput::new(limit),
             buffer: vec![0; 16 * 1024],
         }
     }
 
-    pub(super) fn open(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         self.from.is_some()
     }
 
@@ -106,7 +106,7 @@ impl<R: AsyncRead + AsFd + Unpin> Stream<R> {
     pub(super) fn drain(&mut self) {
         let Some(from) = self.from.take() else { return };
         let mut total = 0;
-        while total < LAST_DRAIN {
+        while total < MAX_DRAIN_BYTES {
             match rustix::io::read(from.as_fd(), self.buffer.as_mut_slice()) {
                 Ok(n) if n > 0 => self.kept.push(&self.buffer[..n]),
                 Err(rustix::io::Errno::INTR) => {}
@@ -118,18 +118,18 @@ impl<R: AsyncRead + AsFd + Unpin> Stream<R> {
 }
 
 /// Standard input of a child.
-pub(super) struct Input {
+pub(super) struct ChildInput {
     to: Option<ChildStdin>,
     data: Vec<u8>,
     done: usize,
 }
 
-impl Input {
+impl ChildInput {
     pub(super) fn new(to: Option<ChildStdin>, data: Vec<u8>) -> Self {
         Self { to, data, done: 0 }
     }
 
-    pub(super) fn open(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         self.to.is_some()
     }
 
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn limit_holds_for_any_chunking() {
-        let mut kept = Captured::new(10);
+        let mut kept = CapturedOutput::new(10);
         for chunk in ["abc", "defgh", "ijklmnop", "q", "", "rs"] {
             kept.push(chunk.as_bytes());
         }

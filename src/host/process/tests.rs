@@ -9,10 +9,10 @@ fn script(dir: &Path, text: &str) -> PathBuf {
     path
 }
 
-async fn shell(text: &str, timeout_ms: u64) -> Ended {
+async fn shell(text: &str, timeout_ms: u64) -> ProcessOutput {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), &format!("#!/bin/sh\n{text}\n"));
-    let spec = Spec::new(program).env("PATH", "/usr/bin:/bin");
+    let spec = ProcessSpec::new(program).env("PATH", "/usr/bin:/bin");
     run(spec.timeout(Duration::from_millis(timeout_ms)), pending()).await
 }
 
@@ -25,7 +25,7 @@ fn gone(pid: i32) -> bool {
 #[tokio::test]
 async fn captures_exit_code_and_both_streams() {
     let ended = shell("echo out; echo err >&2; exit 255", 5000).await;
-    assert_eq!(ended.how, How::Exited(255));
+    assert_eq!(ended.how, ProcessExit::Exited(255));
     assert_eq!(
         (ended.stdout.text(), ended.stderr.text()),
         ("out\n".into(), "err\n".into())
@@ -35,7 +35,7 @@ async fn captures_exit_code_and_both_streams() {
 #[tokio::test]
 async fn a_hanging_program_is_killed_with_its_group() {
     let ended = shell("sleep 100 & echo $!; wait", 200).await;
-    assert_eq!(ended.how, How::TimedOut);
+    assert_eq!(ended.how, ProcessExit::TimedOut);
     assert!(ended.run_ms < 3000, "{}", ended.run_ms);
     let pid: i32 = ended
         .stdout
@@ -57,14 +57,14 @@ async fn stop_kills_program() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nsleep 100\n");
     let stop = tokio::time::sleep(Duration::from_millis(50));
-    let ended = run(Spec::new(program).env("PATH", "/usr/bin:/bin"), stop).await;
-    assert_eq!(ended.how, How::Stopped);
+    let ended = run(ProcessSpec::new(program).env("PATH", "/usr/bin:/bin"), stop).await;
+    assert_eq!(ended.how, ProcessExit::Stopped);
 }
 
 #[tokio::test]
 async fn large_output_is_truncated_without_blocking() {
     let ended = shell("echo first; head -c 100000000 /dev/zero; echo last", 60_000).await;
-    assert_eq!(ended.how, How::Exited(0));
+    assert_eq!(ended.how, ProcessExit::Exited(0));
     assert!(ended.stdout.len() <= 64 * 1024 && ended.stdout.truncated());
     let text = ended.stdout.text();
     assert!(
@@ -77,7 +77,7 @@ async fn large_output_is_truncated_without_blocking() {
 #[tokio::test]
 async fn background_child_does_not_delay_completion() {
     let ended = shell("echo before; (sleep 3; echo late) & exit 0", 10_000).await;
-    assert_eq!(ended.how, How::Exited(0));
+    assert_eq!(ended.how, ProcessExit::Exited(0));
     assert_eq!(ended.stdout.text(), "before\n");
     assert!(
         ended.run_ms < 2000,
@@ -90,38 +90,41 @@ async fn background_child_does_not_delay_completion() {
 async fn program_need_not_read_all_input() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nread a; echo \"got $a\"\n");
-    let mut spec = Spec::new(program);
+    let mut spec = ProcessSpec::new(program);
     spec.stdin = Some([b"action=off\n".to_vec(), vec![b'x'; 1_000_000]].concat());
     let ended = run(spec, pending()).await;
     assert_eq!(
         (ended.how, ended.stdout.text()),
-        (How::Exited(0), "got action=off\n".into())
+        (ProcessExit::Exited(0), "got action=off\n".into())
     );
 }
 
 #[tokio::test]
 async fn exec_failure_reports_errno() {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let ended = run(Spec::new(dir.path().join("none")), pending()).await;
+    let ended = run(ProcessSpec::new(dir.path().join("none")), pending()).await;
     assert_eq!(
         ended.how,
-        How::CannotExec(2, "No such file or directory".into())
+        ProcessExit::CannotExec(2, "No such file or directory".into())
     );
     let plain = dir.path().join("plain");
     std::fs::write(&plain, "text").expect("writable");
-    let ended = run(Spec::new(&plain), pending()).await;
-    assert_eq!(ended.how, How::CannotExec(13, "Permission denied".into()));
-    let program = script(dir.path(), "#!/no/such/interpreter\n");
-    let ended = run(Spec::new(program), pending()).await;
+    let ended = run(ProcessSpec::new(&plain), pending()).await;
     assert_eq!(
         ended.how,
-        How::CannotExec(2, "No such file or directory".into())
+        ProcessExit::CannotExec(13, "Permission denied".into())
+    );
+    let program = script(dir.path(), "#!/no/such/interpreter\n");
+    let ended = run(ProcessSpec::new(program), pending()).await;
+    assert_eq!(
+        ended.how,
+        ProcessExit::CannotExec(2, "No such file or directory".into())
     );
 }
 
 #[tokio::test]
 async fn terminating_signal_is_reported() {
     let ended = shell("kill -TERM $$", 5000).await;
-    assert_eq!(ended.how, How::Signaled(15));
+    assert_eq!(ended.how, ProcessExit::Signaled(15));
     assert_eq!(signal_text(15), "Terminated");
 }

@@ -1,9 +1,9 @@
 //! Resource usage of processes.
 
-use crate::counts::{Family, Kind};
+use crate::counts::{MetricFamily, MetricKind};
 
 /// Clock ticks per second in `/proc` (`USER_HZ`), independent of the kernel's tick rate.
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Resource usage of one process.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -35,24 +35,24 @@ impl Usage {
         let resident = resident.and_then(|text| text.trim().strip_suffix(" kB"));
         let open_files = std::fs::read_dir(format!("/proc/{pid}/fd")).ok();
         Some(Self {
-            cpu_s: (ticks(11)? + ticks(12)?) / TICKS,
+            cpu_s: (ticks(11)? + ticks(12)?) / TICKS_PER_SECOND,
             resident_bytes: resident?.trim().parse::<f64>().ok()? * 1024.0,
             open_files: open_files.map(Iterator::count),
         })
     }
 
     /// Builds metric families, labelled by process role.
-    pub fn families<const N: usize>(all: [(&str, Option<Self>); N]) -> Vec<Family> {
-        let mut cpu = Family::new(
+    pub fn families<const N: usize>(all: [(&str, Option<Self>); N]) -> Vec<MetricFamily> {
+        let mut cpu = MetricFamily::new(
             "systole_process_cpu_seconds",
             "CPU time used by Systole processes.",
-            Kind::Counter,
+            MetricKind::Counter,
         );
-        let mut memory = Family::gauge(
+        let mut memory = MetricFamily::gauge(
             "systole_process_resident_memory_bytes",
             "Resident memory of Systole processes.",
         );
-        let mut files = Family::gauge(
+        let mut files = MetricFamily::gauge(
             "systole_process_open_fds",
             "Number of open file descriptors of Systole processes.",
         );

@@ -7,24 +7,24 @@ use std::time::Duration;
 use super::announce;
 use super::drain;
 use super::lease;
-use super::param::{self, Param};
-use super::plan::{self, Health, Home};
+use super::param::{self, VipParams};
+use super::plan::{self, AddressPlacement, Health};
 use crate::clock::Mono;
-use crate::net::garp::{self, Wire};
-use crate::net::link::{self, Kernel, LinkError};
-use crate::net::{Seen, Step};
-use crate::ocf::{self, Env, Refusal, is_probe};
+use crate::net::garp::{self, PacketSocket};
+use crate::net::link::{self, LinkError, RouteNetlink};
+use crate::net::{NetworkChange, NetworkSnapshot};
+use crate::ocf::{self, Env, OcfError, is_probe};
 use crate::terms::OcfExit;
 
 /// Maximum wait for carrier on a link that was just brought up.
 const CARRIER_WAIT_MS: u64 = 2000;
 /// Maximum attempts to remove an address.
-const LOOKS: u32 = 6;
+const MAX_REMOVE_ATTEMPTS: u32 = 6;
 /// Maximum wait for IPv6 duplicate address detection, which normally takes about a second.
-const UNIQUE_WAIT_MS: u64 = 15_000;
+const DAD_WAIT_MS: u64 = 15_000;
 
-pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
-    let param = param::read(env, action == "stop")?;
+pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
+    let param = param::parse_params(env, action == "stop")?;
     if let Some(namespace) = &param.namespace
         && let Err(refusal) = ocf::enter(namespace)
     {
@@ -38,7 +38,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Refusal::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
     runtime.block_on(async {
         match action {
             "start" => start(env, &param).await,
@@ -49,25 +49,27 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
             "migrate_to" => migrate_to(env, &param).await,
             "migrate_from" => migrate_from(env, &param).await,
             "announce" | "hold" | "keep" | "forward" => {
-                let done = match (action, drained(&param)) {
+                let done = match (action, drain_address(&param)) {
                     ("hold", _) => lease::run(env, &param).await,
-                    ("keep", Some(ip)) => drain::keep(env, &param, ip).await,
-                    ("forward", Some(ip)) => drain::watch(&param, ip).await,
+                    ("keep", Some(ip)) => drain::run_keeper(env, &param, ip).await,
+                    ("forward", Some(ip)) => drain::watch_keepers(&param, ip).await,
                     _ => announce::run(env, &param).await,
                 };
                 done.map(|()| OcfExit::OK)
-                    .map_err(|e| Refusal::error(e.to_string()))
+                    .map_err(|e| OcfError::error(e.to_string()))
             }
             _ => monitor(env, &param).await,
         }
     })
 }
 
-async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
-    let kernel = Kernel::connect()?;
-    let seen = see(&kernel, param).await?;
+async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+    let kernel = RouteNetlink::connect()?;
+    let seen = read_network_state(&kernel, param).await?;
     let (home, steps) = plan::start(&param.wanted, &seen)?;
-    let adds = steps.iter().any(|step| matches!(step, Step::Add(_)));
+    let adds = steps
+        .iter()
+        .any(|step| matches!(step, NetworkChange::Add(_)));
     if param.wanted.check_link {
         await_carrier(&kernel, &seen, home, &steps).await?;
     }
@@ -84,15 +86,18 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if param.wanted.lease {
         let held = std::fs::File::open("/dev/null")
             .and_then(|nothing| announce::spawn(env, "hold", nothing.into()));
-        held.map_err(|e| Refusal::error(format!("failed to start the address lease holder: {e}")))?;
+        held.map_err(|e| {
+            OcfError::error(format!("failed to start the address lease holder: {e}"))
+        })?;
     }
     if adds && param.wanted.ip.is_ipv6() && !param.wanted.nodad {
-        await_unique(&kernel, param, home).await?;
+        await_dad(&kernel, param, home).await?;
     }
     // Connections that an earlier move left on `lo` continue there until the address is usable
     // here.
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
-    reclaimed.map_err(|e| Refusal::error(format!("failed to reclaim the address from lo: {e}")))?;
+    reclaimed
+        .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
     let link = seen.link(home.link);
     if link.broadcast && !link.is_ethernet() {
         let nic = &link.name;
@@ -106,57 +111,57 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
         return Ok(OcfExit::OK);
     }
     // Send the first announcement before returning: a takeover that cannot be announced must fail.
-    let mut wire = Wire::open(link).map_err(|e| Refusal::error(e.to_string()))?;
+    let mut wire = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
     wire.announce(param.wanted.ip)
-        .map_err(|e| Refusal::error(e.to_string()))?;
+        .map_err(|e| OcfError::error(e.to_string()))?;
     if param.announcing.background {
         let spawned = announce::spawn(env, "announce", wire.into_socket());
-        spawned.map_err(|e| Refusal::error(format!("failed to start the announcer: {e}")))?;
+        spawned.map_err(|e| OcfError::error(format!("failed to start the announcer: {e}")))?;
     } else {
-        let done = announce::in_foreground(&kernel, param).await;
-        done.map_err(|e| Refusal::error(e.to_string()))?;
+        let done = announce::announce_in_foreground(&kernel, param).await;
+        done.map_err(|e| OcfError::error(e.to_string()))?;
     }
     Ok(OcfExit::OK)
 }
 
-async fn stop(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
-    let kernel = Kernel::connect()?;
-    announce::end(env, param);
-    lease::end(env, param);
+async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+    let kernel = RouteNetlink::connect()?;
+    announce::stop_announcer(env, param);
+    lease::stop_holder(env, param);
     // Lock so that an address that another agent removes concurrently is not restored here as a
     // lost secondary.
     let alone = link::lock()
-        .map_err(|e| Refusal::error(format!("failed to wait for other agents: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to wait for other agents: {e}")))?;
     remove(&kernel, param).await?;
     // Leases are renewed under this lock, and `nft` may run longer than a lease lasts.
     drop(alone);
     // A running keeper continues the connections of an earlier move, hidden from the network.
-    if drain::is_kept(env, param) {
+    if drain::is_running(env, param) {
         return Ok(OcfExit::OK);
     }
-    if let Some(ip) = drained(param) {
-        let forgotten = drain::forget(ip).await;
+    if let Some(ip) = drain_address(param) {
+        let forgotten = drain::remove_table(ip).await;
         forgotten.map_err(|e| {
-            Refusal::error(format!(
+            OcfError::error(format!(
                 "failed to remove the connection draining rules: {e}"
             ))
         })?;
     }
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
-    reclaimed.map_err(|e| Refusal::error(format!("failed to remove the address from lo: {e}")))?;
+    reclaimed.map_err(|e| OcfError::error(format!("failed to remove the address from lo: {e}")))?;
     Ok(OcfExit::OK)
 }
 
 /// Returns the address if connection draining is enabled.
-fn drained(param: &Param) -> Option<IpAddr> {
+fn drain_address(param: &VipParams) -> Option<IpAddr> {
     (param.drain_s > 0).then_some(param.wanted.ip)
 }
 
 /// First half of a planned move. Connections that cannot be kept are dropped, as in any other move.
-async fn migrate_to(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
-    if let Some(ip) = drained(param) {
-        let kernel = Kernel::connect()?;
-        if let Err(e) = drain::leave(&kernel, env, param, ip).await {
+async fn migrate_to(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+    if let Some(ip) = drain_address(param) {
+        let kernel = RouteNetlink::connect()?;
+        if let Err(e) = drain::start_keeper(&kernel, env, param, ip).await {
             warn(&format!(
                 "failed to drain open connections; this move drops them: {e}"
             ));
@@ -166,14 +171,14 @@ async fn migrate_to(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
 }
 
 /// Second half of a planned move, on the target node.
-async fn migrate_from(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
-    let Some(ip) = drained(param) else {
+async fn migrate_from(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+    let Some(ip) = drain_address(param) else {
         return start(env, param).await;
     };
-    let kernel = Kernel::connect()?;
-    let seen = see(&kernel, param).await?;
-    let home = plan::find_home(&param.wanted, &seen)?;
-    let arrived = drain::arrive(param, ip, &seen, seen.link(home.link)).await;
+    let kernel = RouteNetlink::connect()?;
+    let seen = read_network_state(&kernel, param).await?;
+    let home = plan::find_placement(&param.wanted, &seen)?;
+    let arrived = drain::start_forwarding(param, ip, &seen, seen.link(home.link)).await;
     let started = start(env, param).await?;
     let watched = match arrived {
         Ok(false) => Ok(()),
@@ -195,9 +200,9 @@ fn warn(text: &str) {
 
 /// Removes the address. A netlink dump may miss an entry while links change, so two dumps must
 /// confirm that it is gone.
-pub(super) async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal> {
+pub(super) async fn remove(kernel: &RouteNetlink, param: &VipParams) -> Result<(), OcfError> {
     let mut is_gone = false;
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_REMOVE_ATTEMPTS {
         let seen = kernel.seen(None).await?;
         let steps = plan::stop(&param.wanted, &seen, link::promotes_secondaries);
         if steps.is_empty() && is_gone {
@@ -209,20 +214,21 @@ pub(super) async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal
         }
     }
     let ip = param.wanted.ip;
-    Err(Refusal::error(format!(
+    Err(OcfError::error(format!(
         "address {ip} reappears after each removal: another program also manages it; watch it \
          with `ip monitor address`"
     )))
 }
 
-async fn monitor(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
-    let kernel = Kernel::connect()?;
+async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
+    let kernel = RouteNetlink::connect()?;
     let seen = kernel.seen(None).await?;
     match plan::check(&param.wanted, &seen) {
         Health::Running { link } => {
             let link = seen.link(link);
             if !is_probe(env) && link.is_ethernet() && param.announcing.refresh_count > 0 {
-                let mut wire = Wire::open(link).map_err(|e| Refusal::error(e.to_string()))?;
+                let mut wire =
+                    PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
                 for _ in 0..param.announcing.refresh_count {
                     drop(wire.announce(param.wanted.ip)); // the next monitor announces it again
                 }
@@ -231,19 +237,22 @@ async fn monitor(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
         }
         // A probe that finds nothing needs no exit reason.
         Health::NotRunning { .. } if is_probe(env) => Ok(OcfExit::NOT_RUNNING),
-        Health::NotRunning { reason } => Err(Refusal::new(OcfExit::NOT_RUNNING, reason)),
-        Health::Failed { reason } => Err(Refusal::error(reason)),
+        Health::NotRunning { reason } => Err(OcfError::new(OcfExit::NOT_RUNNING, reason)),
+        Health::Failed { reason } => Err(OcfError::error(reason)),
     }
 }
 
-async fn validate(param: &Param) -> Result<OcfExit, Refusal> {
-    let kernel = Kernel::connect()?;
-    let seen = see(&kernel, param).await?;
+async fn validate(param: &VipParams) -> Result<OcfExit, OcfError> {
+    let kernel = RouteNetlink::connect()?;
+    let seen = read_network_state(&kernel, param).await?;
     plan::start(&param.wanted, &seen).map(|_| OcfExit::OK)
 }
 
 /// Reads the kernel state, including routes only if the interface or prefix is unspecified.
-async fn see(kernel: &Kernel, param: &Param) -> Result<Seen, Refusal> {
+async fn read_network_state(
+    kernel: &RouteNetlink,
+    param: &VipParams,
+) -> Result<NetworkSnapshot, OcfError> {
     let wanted = &param.wanted;
     let open = wanted.nic.is_none() || wanted.prefix.is_none();
     Ok(kernel.seen(open.then_some(wanted.ip)).await?)
@@ -251,21 +260,21 @@ async fn see(kernel: &Kernel, param: &Param) -> Result<Seen, Refusal> {
 
 /// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
 async fn await_carrier(
-    kernel: &Kernel,
-    seen: &Seen,
-    home: Home,
-    steps: &[Step],
-) -> Result<(), Refusal> {
-    let up: Vec<&Step> = steps
+    kernel: &RouteNetlink,
+    seen: &NetworkSnapshot,
+    home: AddressPlacement,
+    steps: &[NetworkChange],
+) -> Result<(), OcfError> {
+    let up: Vec<&NetworkChange> = steps
         .iter()
-        .filter(|s| matches!(s, Step::LinkUp { .. }))
+        .filter(|s| matches!(s, NetworkChange::LinkUp { .. }))
         .collect();
     let link = seen.link(home.link);
     if up.is_empty() {
         return if link.carrier {
             Ok(())
         } else {
-            Err(Refusal::error(plan::link_trouble(link)))
+            Err(OcfError::error(plan::describe_link_problem(link)))
         };
     }
     for step in up {
@@ -278,10 +287,10 @@ async fn await_carrier(
         match link {
             Some(link) if link.up && link.carrier => return Ok(()),
             Some(link) if Mono::now() >= until => {
-                return Err(Refusal::error(plan::link_trouble(link)));
+                return Err(OcfError::error(plan::describe_link_problem(link)));
             }
             None => {
-                return Err(Refusal::error(
+                return Err(OcfError::error(
                     "the interface disappeared while it was being brought up".to_owned(),
                 ));
             }
@@ -290,7 +299,11 @@ async fn await_carrier(
     }
 }
 
-fn refuse_duplicate(param: &Param, seen: &Seen, home: Home) -> Result<(), Refusal> {
+fn refuse_duplicate(
+    param: &VipParams,
+    seen: &NetworkSnapshot,
+    home: AddressPlacement,
+) -> Result<(), OcfError> {
     let IpAddr::V4(ip) = param.wanted.ip else {
         return Ok(());
     };
@@ -298,12 +311,12 @@ fn refuse_duplicate(param: &Param, seen: &Seen, home: Home) -> Result<(), Refusa
     if !link.is_ethernet() {
         return Ok(());
     }
-    let taken = Wire::open(link)
+    let taken = PacketSocket::open(link)
         .and_then(|mut wire| wire.who_has(ip))
-        .map_err(|e| Refusal::error(e.to_string()))?;
+        .map_err(|e| OcfError::error(e.to_string()))?;
     match taken {
         None => Ok(()),
-        Some(mac) => Err(Refusal::error(format!(
+        Some(mac) => Err(OcfError::error(format!(
             "address {ip} is in use on the network of interface {} by {}; free it there, or choose another ip",
             link.name,
             garp::mac_text(&mac)
@@ -312,8 +325,12 @@ fn refuse_duplicate(param: &Param, seen: &Seen, home: Home) -> Result<(), Refusa
 }
 
 /// Waits for IPv6 duplicate address detection, and removes the address if it fails.
-async fn await_unique(kernel: &Kernel, param: &Param, home: Home) -> Result<(), Refusal> {
-    let until = Mono::now().plus(UNIQUE_WAIT_MS);
+async fn await_dad(
+    kernel: &RouteNetlink,
+    param: &VipParams,
+    home: AddressPlacement,
+) -> Result<(), OcfError> {
+    let until = Mono::now().plus(DAD_WAIT_MS);
     loop {
         let seen = kernel.seen(None).await?;
         let here = seen
@@ -331,25 +348,25 @@ async fn await_unique(kernel: &Kernel, param: &Param, home: Home) -> Result<(), 
             None => "it disappeared after being added",
         };
         remove(kernel, param).await?;
-        return Err(Refusal::error(format!(
+        return Err(OcfError::error(format!(
             "address {}: {trouble}",
             param.wanted.ip
         )));
     }
 }
 
-impl From<LinkError> for Refusal {
+impl From<LinkError> for OcfError {
     fn from(e: LinkError) -> Self {
         let exit = match e {
             LinkError::Permission { .. } => OcfExit::INSUFFICIENT_PRIV,
             LinkError::Refused { .. } | LinkError::Socket(_) => OcfExit::ERROR,
         };
-        Refusal::new(exit, e.to_string())
+        OcfError::new(exit, e.to_string())
     }
 }
 
 // Released library paths.
 /// Runs one action of the agent and returns its exit status.
 pub fn main(action: &str, env: &Env) -> i32 {
-    ocf::run_action(&super::metadata::ABOUT, action, env, run).into()
+    ocf::run_action(&super::metadata::AGENT_METADATA, action, env, run).into()
 }

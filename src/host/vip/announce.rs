@@ -21,10 +21,10 @@ use futures_util::StreamExt;
 use rtnetlink::MulticastGroup;
 use tokio::time::Instant;
 
-use super::param::Param;
+use super::param::VipParams;
 use super::plan::{self, Health};
-use crate::net::garp::Wire;
-use crate::net::link::Kernel;
+use crate::net::garp::PacketSocket;
+use crate::net::link::RouteNetlink;
 use crate::ocf::{self, Env};
 
 /// Spawns this agent with a long-running action such as `announce`. The child gets the environment
@@ -36,15 +36,15 @@ pub(super) fn spawn(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
 }
 
 /// Main loop of the announcer. `start` has already sent the first announcement.
-pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
+pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
     ocf::leave();
     nix::unistd::dup2_stdin(fs::File::open("/dev/null")?)?;
-    let token = Token::take(token_path(env, param));
-    let kernel = Kernel::connect().map_err(io::Error::other)?;
+    let token = OwnershipToken::acquire(token_path(env, param));
+    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
     let says = param.announcing;
     for _ in 1..says.count {
         tokio::time::sleep(Duration::from_millis(says.interval_ms)).await;
-        if !once(&kernel, param, &token).await? {
+        if !announce_once(&kernel, param, &token).await? {
             return Ok(());
         }
     }
@@ -56,7 +56,7 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
                 says.interval_ms
             };
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-            if !once(&kernel, param, &token).await? {
+            if !announce_once(&kernel, param, &token).await? {
                 return Ok(());
             }
         }
@@ -68,17 +68,24 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
 }
 
 /// Sends the rest of the first burst without a helper process (`arp_bg=false`).
-pub(super) async fn in_foreground(kernel: &Kernel, param: &Param) -> io::Result<()> {
+pub(super) async fn announce_in_foreground(
+    kernel: &RouteNetlink,
+    param: &VipParams,
+) -> io::Result<()> {
     for _ in 1..param.announcing.count {
         tokio::time::sleep(Duration::from_millis(param.announcing.interval_ms)).await;
-        once(kernel, param, &Token::none()).await?;
+        announce_once(kernel, param, &OwnershipToken::none()).await?;
     }
     Ok(())
 }
 
 /// Announces periodically, and immediately when links or addresses change, for example when a cable
 /// is reconnected.
-async fn refresh(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<()> {
+async fn refresh(
+    kernel: &RouteNetlink,
+    param: &VipParams,
+    token: &OwnershipToken,
+) -> io::Result<()> {
     let groups = [
         MulticastGroup::Link,
         MulticastGroup::Ipv4Ifaddr,
@@ -102,21 +109,25 @@ async fn refresh(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<()
             last = now;
         }
         due = Instant::now() + pause;
-        if !once(kernel, param, token).await? {
+        if !announce_once(kernel, param, token).await? {
             return Ok(());
         }
     }
 }
 
 /// Sends one announcement. Returns false if the announcer should exit.
-async fn once(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<bool> {
-    if !token.is_mine() {
+async fn announce_once(
+    kernel: &RouteNetlink,
+    param: &VipParams,
+    token: &OwnershipToken,
+) -> io::Result<bool> {
+    if !token.is_owned() {
         return Ok(false);
     }
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
     match plan::check(&param.wanted, &seen) {
         Health::Running { link } => {
-            if let Ok(mut wire) = Wire::open(seen.link(link)) {
+            if let Ok(mut wire) = PacketSocket::open(seen.link(link)) {
                 drop(wire.announce(param.wanted.ip)); // a full queue is not fatal; the announcement is repeated
             }
             Ok(true)
@@ -128,12 +139,12 @@ async fn once(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<bool>
 
 /// Ownership token: a file in a private directory that names the current process. Without that
 /// directory there is no token, and bursts simply run to completion.
-pub(super) struct Token {
+pub(super) struct OwnershipToken {
     file: Option<PathBuf>,
     mine: String,
 }
 
-impl Token {
+impl OwnershipToken {
     fn none() -> Self {
         Self {
             file: None,
@@ -142,16 +153,16 @@ impl Token {
     }
 
     /// Takes over the token from any previous owner.
-    pub(super) fn take(path: Option<PathBuf>) -> Self {
+    pub(super) fn acquire(path: Option<PathBuf>) -> Self {
         let mine = format!("{}.{}", std::process::id(), crate::clock::Mono::now().0);
         let file = path.filter(|path| {
-            drop(make_room(path));
+            drop(create_token_dir(path));
             write_private(path, &mine).is_ok()
         });
         Self { file, mine }
     }
 
-    pub(super) fn is_mine(&self) -> bool {
+    pub(super) fn is_owned(&self) -> bool {
         match &self.file {
             None => true,
             Some(file) => fs::read_to_string(file).is_ok_and(|now| now == self.mine),
@@ -160,20 +171,20 @@ impl Token {
 }
 
 /// Signals a running announcer to exit.
-pub(super) fn end(env: &Env, param: &Param) {
+pub(super) fn stop_announcer(env: &Env, param: &VipParams) {
     if let Some(path) = token_path(env, param) {
         drop(fs::remove_file(path));
     }
 }
 
 /// Creates the token's private directory.
-pub(super) fn make_room(path: &Path) -> io::Result<()> {
+pub(super) fn create_token_dir(path: &Path) -> io::Result<()> {
     let parent = path.parent().unwrap_or(Path::new("/"));
     let mut directory = fs::DirBuilder::new();
     directory.recursive(true).mode(0o700).create(parent)
 }
 
-pub(super) fn token_path(env: &Env, param: &Param) -> Option<PathBuf> {
+pub(super) fn token_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
     let state = match env.get("HA_RSCTMP") {
         Some(dir) => PathBuf::from(dir),
         None => PathBuf::from("/run/resource-agents"),

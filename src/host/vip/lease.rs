@@ -6,45 +6,45 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::announce::{self, Token};
-use super::param::Param;
+use super::announce::{self, OwnershipToken};
+use super::param::VipParams;
 use super::plan;
 use crate::clock::Mono;
 use crate::net::lease::RENEW_MS;
-use crate::net::link::{self, Kernel};
+use crate::net::link::{self, RouteNetlink};
 use crate::ocf::{self, Env};
 
 /// Default state directory of a node.
-const NODE: &str = "/var/lib/systole";
+const DEFAULT_STATE_DIR: &str = "/var/lib/systole";
 
 /// Main loop of the holder. It exits when the address is gone or a newer holder has taken over.
-pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
+pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
     ocf::leave();
     // Realtime priority keeps a busy host from losing the address. This is best effort.
     drop(crate::process::favour_this_thread());
-    let token = Token::take(path(env, param));
-    let kernel = Kernel::connect().map_err(io::Error::other)?;
+    let token = OwnershipToken::acquire(path(env, param));
+    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
     let mut is_missed = false;
     loop {
         let mut pause_ms = RENEW_MS;
         {
             // `stop` takes the same lock, so a removed address is never added back.
             let _alone = link::lock()?;
-            if !token.is_mine() {
+            if !token.is_owned() {
                 return Ok(());
             }
             // A dump may miss an entry while links change, so two dumps must confirm that it is
             // gone.
             let seen = kernel.seen(None).await.ok();
-            match seen.and_then(|seen| plan::renewed(&param.wanted, &seen)) {
+            match seen.and_then(|seen| plan::address_to_renew(&param.wanted, &seen)) {
                 None if is_missed => return Ok(()),
                 None => is_missed = true,
                 Some(address) => {
                     is_missed = false;
-                    if !is_abandoned(env) {
+                    if !is_guard_dead(env) {
                         // There are further attempts before the lease expires.
                         drop(kernel.hold(&address).await);
-                    } else if let Some(end) = short_lease_end(env) {
+                    } else if let Some(end) = short_lease_expiry(env) {
                         // Expiry in the kernel takes up to four seconds, but another node takes
                         // over sooner.
                         if end <= Mono::now() {
@@ -62,14 +62,14 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
 }
 
 /// When the address must be gone, as the guard last published it.
-fn short_lease_end(env: &Env) -> Option<Mono> {
+fn short_lease_expiry(env: &Env) -> Option<Mono> {
     let text = fs::read_to_string(env.get("OCF_RESKEY_CRM_meta_lease_file")?).ok()?;
     let end = text.split(' ').next()?.parse().ok();
     end.filter(|end| *end != 0).map(Mono)
 }
 
 /// Signals a running holder to exit.
-pub(super) fn end(env: &Env, param: &Param) {
+pub(super) fn stop_holder(env: &Env, param: &VipParams) {
     if let Some(path) = path(env, param) {
         drop(fs::remove_file(path));
     }
@@ -77,14 +77,16 @@ pub(super) fn end(env: &Env, param: &Param) {
 
 /// Whether the node's guard was killed and no daemon has restarted it. A guard removes its socket
 /// on a clean exit; if there never was one, something else manages the address.
-fn is_abandoned(env: &Env) -> bool {
-    let node = env.get("SYSTOLE_DIR").map_or(Path::new(NODE), Path::new);
+fn is_guard_dead(env: &Env) -> bool {
+    let node = env
+        .get("SYSTOLE_DIR")
+        .map_or(Path::new(DEFAULT_STATE_DIR), Path::new);
     let lock = File::open(node.join("guard.lock"));
     let is_held = |lock: File| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock));
     node.join("guard.sock").exists() && !lock.is_ok_and(is_held)
 }
 
-fn path(env: &Env, param: &Param) -> Option<PathBuf> {
+fn path(env: &Env, param: &VipParams) -> Option<PathBuf> {
     let token = announce::token_path(env, param)?;
     let name = token.file_name()?.to_str()?;
     Some(token.with_file_name(format!("{name}.lease")))

@@ -1,8 +1,8 @@
 //! OCF metadata of the agent.
 
-use crate::ocf::{About, Parameter, parameter};
+use crate::ocf::{OcfMetadata, Parameter, parameter};
 
-pub(super) const ABOUT: About = About {
+pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
     name: "IPaddr2",
     short: "Virtual IPv4 and IPv6 addresses",
     long: "Adds a virtual IPv4 or IPv6 address to an interface and announces it to the network, \

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 
-use crate::ocf::{self, Env, Refusal};
+use crate::ocf::{self, Env, OcfError};
 
 /// Which broadcast address an IPv4 address gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(crate) enum Broadcast {
 
 /// The address as configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct AddressConfig {
     pub(crate) ip: IpAddr,
     pub(crate) nic: Option<String>,
     pub(crate) prefix: Option<u8>,
@@ -36,7 +36,7 @@ pub(crate) struct Wanted {
 
 /// Announcement settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Announcing {
+pub(crate) struct AnnounceSettings {
     pub(crate) count: u32,
     pub(crate) interval_ms: u64,
     /// Announcements that each monitor sends.
@@ -52,9 +52,9 @@ pub(crate) struct Announcing {
 
 /// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Param {
-    pub(crate) wanted: Wanted,
-    pub(crate) announcing: Announcing,
+pub(crate) struct VipParams {
+    pub(crate) wanted: AddressConfig,
+    pub(crate) announcing: AnnounceSettings,
     pub(crate) namespace: Option<String>,
     /// How long connections may continue on the old node after a planned move; 0 disables draining.
     pub(crate) drain_s: u32,
@@ -62,13 +62,13 @@ pub(crate) struct Param {
 
 /// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need:
 /// such a resource cannot have started, and a failed stop gets the node fenced.
-pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
+pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfError> {
     let given = |name: &str| {
         env.get(&format!("OCF_RESKEY_{name}"))
             .map(|v| v.trim())
             .filter(|v| !v.is_empty())
     };
-    let ip = read_ip(given("ip"))?;
+    let ip = parse_ip(given("ip"))?;
     let (nic, nic_label) = match given("nic").map(|nic| nic.split_once(':').unwrap_or((nic, ""))) {
         Some((nic, label)) => (Some(nic.to_owned()), Some(label).filter(|l| !l.is_empty())),
         None => (None, None),
@@ -78,8 +78,8 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
         .or(nic_label)
         .filter(|_| ip.is_ipv4())
         .map(str::to_owned);
-    let lenient = |read: Result<Wanted, Refusal>| match read {
-        Err(_) if stopping => Ok(Wanted::bare(ip, nic.clone())),
+    let lenient = |read: Result<AddressConfig, OcfError>| match read {
+        Err(_) if stopping => Ok(AddressConfig::minimal(ip, nic.clone())),
         other => other,
     };
     let wanted = lenient((|| {
@@ -87,28 +87,30 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
             && v6.is_unicast_link_local()
             && nic.is_none()
         {
-            return Err(Refusal::config(format!(
+            return Err(OcfError::config(format!(
                 "parameter nic: required for the link-local address {ip}; set nic to the interface"
             )));
         }
         if is_true(env, "unique_clone_address", false)? {
-            return Err(Refusal::config(
+            return Err(OcfError::config(
                 "parameter unique_clone_address: not supported; give each clone its own resource and ip",
             ));
         }
-        Ok(Wanted {
+        Ok(AddressConfig {
             ip,
             nic: nic.clone(),
             prefix: given("cidr_netmask")
-                .map(|v| read_prefix(v, ip))
+                .map(|v| parse_prefix(v, ip))
                 .transpose()?,
             label,
-            broadcast: read_broadcast(given("broadcast"))?,
+            broadcast: parse_broadcast(given("broadcast"))?,
             preferred_s: match given("preferred_lft") {
                 None | Some("forever") => None,
-                Some(s) => Some(number("preferred_lft", s)?),
+                Some(s) => Some(parse_number("preferred_lft", s)?),
             },
-            proto: given("proto").map(|v| number("proto", v)).transpose()?,
+            proto: given("proto")
+                .map(|v| parse_number("proto", v))
+                .transpose()?,
             nodad: is_true(env, "nodad", false)?,
             noprefixroute: is_true(env, "noprefixroute", false)?,
             lvs_support: is_true(env, "lvs_support", false)?,
@@ -116,11 +118,11 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
             lease: is_true(env, "lease", false)?,
         })
     })())?;
-    let announcing = match read_announcing(env) {
-        Err(_) if stopping => Announcing::default(),
+    let announcing = match parse_announce_settings(env) {
+        Err(_) if stopping => AnnounceSettings::default(),
         other => other?,
     };
-    let drain_s = match given("drain").map(|v| number("drain", v)).transpose() {
+    let drain_s = match given("drain").map(|v| parse_number("drain", v)).transpose() {
         Err(_) if stopping => 0,
         other => other?.unwrap_or(0),
     };
@@ -130,13 +132,13 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
             && v6.is_unicast_link_local()
             && drain_s > 0
         {
-            return Err(Refusal::config(format!(
+            return Err(OcfError::config(format!(
                 "parameter drain: not supported for the link-local address {ip}; remove the \
                  parameter"
             )));
         }
     }
-    Ok(Param {
+    Ok(VipParams {
         wanted,
         announcing,
         namespace,
@@ -144,9 +146,9 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
     })
 }
 
-impl Wanted {
+impl AddressConfig {
     /// Minimal settings, sufficient to remove the address.
-    fn bare(ip: IpAddr, nic: Option<String>) -> Self {
+    fn minimal(ip: IpAddr, nic: Option<String>) -> Self {
         Self {
             ip,
             nic,
@@ -164,7 +166,7 @@ impl Wanted {
     }
 }
 
-impl Default for Announcing {
+impl Default for AnnounceSettings {
     fn default() -> Self {
         Self {
             count: 5,
@@ -178,14 +180,14 @@ impl Default for Announcing {
     }
 }
 
-fn read_announcing(env: &Env) -> Result<Announcing, Refusal> {
-    let default = Announcing::default();
+fn parse_announce_settings(env: &Env) -> Result<AnnounceSettings, OcfError> {
+    let default = AnnounceSettings::default();
     let read = |name: &str, default: u64| match env.get(&format!("OCF_RESKEY_{name}")) {
-        Some(v) if !v.trim().is_empty() => number(name, v.trim()),
+        Some(v) if !v.trim().is_empty() => parse_number(name, v.trim()),
         _ => Ok(default),
     };
     let count = |name, default| read(name, u64::from(default)).map(|n| n.min(10_000) as u32);
-    Ok(Announcing {
+    Ok(AnnounceSettings {
         count: count("arp_count", default.count)?,
         interval_ms: read("arp_interval", default.interval_ms)?,
         refresh_count: count("arp_count_refresh", default.refresh_count)?,
@@ -198,7 +200,7 @@ fn read_announcing(env: &Env) -> Result<Announcing, Refusal> {
 
 /// Rejects a globally unique clone, which would share the address by hashing. That needs CLUSTERIP,
 /// which kernels no longer have.
-fn refuse_shared_clone(env: &Env) -> Result<(), Refusal> {
+fn refuse_shared_clone(env: &Env) -> Result<(), OcfError> {
     let meta = |name: &str| {
         env.get(&format!("OCF_RESKEY_CRM_meta_{name}"))
             .map(String::as_str)
@@ -208,38 +210,38 @@ fn refuse_shared_clone(env: &Env) -> Result<(), Refusal> {
         .and_then(|v| v.parse::<u32>().ok())
         .is_some_and(|n| n > 1);
     if unique && several {
-        return Err(Refusal::config(
+        return Err(OcfError::config(
             "clone with globally-unique=true: one address on several nodes needs CLUSTERIP, which kernels no longer have; use one VIP per node",
         ));
     }
     Ok(())
 }
 
-fn read_ip(given: Option<&str>) -> Result<IpAddr, Refusal> {
+fn parse_ip(given: Option<&str>) -> Result<IpAddr, OcfError> {
     let Some(text) = given else {
-        return Err(Refusal::config(
+        return Err(OcfError::config(
             "parameter ip: missing; set it to the virtual address, for example ip=192.0.2.10",
         ));
     };
     if let Some((ip, prefix)) = text.split_once('/') {
-        return Err(Refusal::config(format!(
+        return Err(OcfError::config(format!(
             "parameter ip: '{text}' contains a prefix; write ip={ip} cidr_netmask={prefix}"
         )));
     }
     let ip = IpAddr::from_str(text).map_err(|_| {
-        Refusal::config(format!(
+        OcfError::config(format!(
             "parameter ip: '{text}' is neither an IPv4 nor an IPv6 address"
         ))
     })?;
     if ip.is_unspecified() || ip.is_multicast() || ip == IpAddr::V4(Ipv4Addr::BROADCAST) {
-        return Err(Refusal::config(format!(
+        return Err(OcfError::config(format!(
             "parameter ip: {ip} can't be a host's address; use a unicast address"
         )));
     }
     Ok(ip)
 }
 
-fn read_prefix(text: &str, ip: IpAddr) -> Result<u8, Refusal> {
+fn parse_prefix(text: &str, ip: IpAddr) -> Result<u8, OcfError> {
     let max = if ip.is_ipv4() { 32 } else { 128 };
     if let (Ok(mask), true) = (Ipv4Addr::from_str(text), ip.is_ipv4()) {
         let bits = u32::from(mask);
@@ -249,33 +251,33 @@ fn read_prefix(text: &str, ip: IpAddr) -> Result<u8, Refusal> {
     }
     match text.parse::<u8>() {
         Ok(prefix) if prefix <= max => Ok(prefix),
-        _ => Err(Refusal::config(format!(
+        _ => Err(OcfError::config(format!(
             "parameter cidr_netmask: '{text}' is not a prefix length from 0 to {max}"
         ))),
     }
 }
 
-fn read_broadcast(given: Option<&str>) -> Result<Broadcast, Refusal> {
+fn parse_broadcast(given: Option<&str>) -> Result<Broadcast, OcfError> {
     match given {
         None | Some("+") => Ok(Broadcast::Computed),
         Some("-") => Ok(Broadcast::None),
         Some(text) => text.parse().map(Broadcast::Given).map_err(|_| {
-            Refusal::config(format!(
+            OcfError::config(format!(
                 "parameter broadcast: '{text}' is not an IPv4 address"
             ))
         }),
     }
 }
 
-fn number<T: FromStr>(name: &str, text: &str) -> Result<T, Refusal> {
+fn parse_number<T: FromStr>(name: &str, text: &str) -> Result<T, OcfError> {
     text.parse().map_err(|_| {
-        Refusal::config(format!(
+        OcfError::config(format!(
             "parameter {name}: '{text}' is not a number in its range"
         ))
     })
 }
 
-fn is_true(env: &Env, name: &str, default: bool) -> Result<bool, Refusal> {
+fn is_true(env: &Env, name: &str, default: bool) -> Result<bool, OcfError> {
     let text = env.get(&format!("OCF_RESKEY_{name}"));
     Ok(ocf::truth(name, text.map(String::as_str))?.unwrap_or(default))
 }
@@ -294,13 +296,13 @@ mod tests {
     }
 
     fn reason(text: &str) -> String {
-        let refusal = read(&env(text), false).unwrap_err();
+        let refusal = parse_params(&env(text), false).unwrap_err();
         format!("{}: {}", refusal.exit, refusal.reason)
     }
 
     #[test]
     fn parses_common_parameters() {
-        let param = read(
+        let param = parse_params(
             &env("ip=10.0.0.9 nic=eth0:web cidr_netmask=255.255.255.0 arp_count=3 run_arping=yes"),
             false,
         )
@@ -342,7 +344,8 @@ mod tests {
 
     #[test]
     fn stop_ignores_invalid_start_parameters() {
-        let param = read(&env("ip=10.0.0.1 cidr_netmask=nonsense arp_count=x"), true).unwrap();
+        let param =
+            parse_params(&env("ip=10.0.0.1 cidr_netmask=nonsense arp_count=x"), true).unwrap();
         assert_eq!(param.wanted.prefix, None);
     }
 }

@@ -3,13 +3,13 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use super::param::{Broadcast, Wanted};
-use crate::net::{NewAddress, Seen, SeenAddress, SeenLink, Step, broadcast_of};
-use crate::ocf::Refusal;
+use super::param::{AddressConfig, Broadcast};
+use crate::net::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
+use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
 /// Initial lifetime of a leased address, covering the holder's startup, in seconds.
-const FIRST_S: u32 = 10;
+const INITIAL_LIFETIME_S: u32 = 10;
 
 /// The state of the address on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,31 +28,35 @@ pub(crate) enum Health {
 
 /// Where the address belongs: link and prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Home {
+pub(crate) struct AddressPlacement {
     pub(crate) link: u32,
     pub(crate) prefix: u8,
 }
 
 /// Returns the steps that add the address.
-pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), Refusal> {
-    let home = find_home(wanted, seen)?;
+pub(crate) fn start(
+    wanted: &AddressConfig,
+    seen: &NetworkSnapshot,
+) -> Result<(AddressPlacement, Vec<NetworkChange>), OcfError> {
+    let home = find_placement(wanted, seen)?;
     let link = seen.link(home.link);
     let label = kernel_label(wanted, link)?;
     let mut steps = Vec::new();
     if !link.up {
-        steps.push(Step::LinkUp { link: link.index });
+        steps.push(NetworkChange::LinkUp { link: link.index });
     }
     for old in seen.addresses.iter().filter(|a| a.ip == wanted.ip) {
         let on_loopback = seen.links.iter().any(|l| l.index == old.link && l.loopback);
         if old.link == home.link {
-            if old.prefix == home.prefix && label_fits(old, label.as_deref()) && !old.dad_failed {
+            if old.prefix == home.prefix && label_matches(old, label.as_deref()) && !old.dad_failed
+            {
                 return Ok((home, steps));
             }
             steps.push(remove(old));
         } else if on_loopback && wanted.lvs_support {
             steps.push(remove(old));
         } else if !on_loopback {
-            return Err(Refusal::new(
+            return Err(OcfError::new(
                 OcfExit::ERROR,
                 format!(
                     "address {} is already on interface {}; remove it there, or set nic={}",
@@ -63,7 +67,7 @@ pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), R
             ));
         }
     }
-    steps.push(Step::Add(NewAddress {
+    steps.push(NetworkChange::Add(NewAddress {
         link: home.link,
         ip: wanted.ip,
         prefix: home.prefix,
@@ -74,7 +78,7 @@ pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), R
             Broadcast::Given(_) | Broadcast::None => None,
         },
         preferred_s: wanted.preferred_s,
-        valid_s: wanted.lease.then_some(FIRST_S),
+        valid_s: wanted.lease.then_some(INITIAL_LIFETIME_S),
         proto: wanted.proto,
         nodad: wanted.nodad,
         noprefixroute: wanted.noprefixroute,
@@ -85,12 +89,12 @@ pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), R
 /// Returns the steps that remove the address; none if it is absent. `promotes` tells whether a link
 /// promotes secondaries.
 pub(crate) fn stop(
-    wanted: &Wanted,
-    seen: &Seen,
-    promotes: impl Fn(&SeenLink) -> bool,
-) -> Vec<Step> {
+    wanted: &AddressConfig,
+    seen: &NetworkSnapshot,
+    promotes: impl Fn(&LinkInfo) -> bool,
+) -> Vec<NetworkChange> {
     let mut steps = Vec::new();
-    for here in places(wanted, seen) {
+    for here in managed_instances(wanted, seen) {
         steps.push(remove(here));
         // Removing a primary IPv4 address also removes the secondaries of its subnet, unless
         // promote_secondaries is set. Add them back.
@@ -100,14 +104,14 @@ pub(crate) fn stop(
                     && other.secondary
                     && other.prefix == here.prefix
                     && other.ip != here.ip
-                    && contains(here.ip, here.prefix, other.ip)
+                    && subnet_contains(here.ip, here.prefix, other.ip)
             });
-            steps.extend(endangered.map(|other| Step::Add(restore(other))));
+            steps.extend(endangered.map(|other| NetworkChange::Add(restore(other))));
         }
         if wanted.lvs_support
             && let Some(lo) = seen.links.iter().find(|l| l.loopback)
         {
-            steps.push(Step::Add(NewAddress {
+            steps.push(NetworkChange::Add(NewAddress {
                 link: lo.index,
                 ip: wanted.ip,
                 prefix: full_prefix(wanted.ip),
@@ -125,8 +129,11 @@ pub(crate) fn stop(
 }
 
 /// Returns the current address for a lease renewal, or `None` if it is absent.
-pub(crate) fn renewed(wanted: &Wanted, seen: &Seen) -> Option<NewAddress> {
-    let here = places(wanted, seen).next()?;
+pub(crate) fn address_to_renew(
+    wanted: &AddressConfig,
+    seen: &NetworkSnapshot,
+) -> Option<NewAddress> {
+    let here = managed_instances(wanted, seen).next()?;
     Some(NewAddress {
         preferred_s: wanted.preferred_s,
         proto: wanted.proto,
@@ -137,11 +144,13 @@ pub(crate) fn renewed(wanted: &Wanted, seen: &Seen) -> Option<NewAddress> {
 }
 
 /// Checks whether the address is present and working.
-pub(crate) fn check(wanted: &Wanted, seen: &Seen) -> Health {
-    let Some(here) = places(wanted, seen).next() else {
+pub(crate) fn check(wanted: &AddressConfig, seen: &NetworkSnapshot) -> Health {
+    let Some(here) = managed_instances(wanted, seen).next() else {
         return Health::NotRunning {
             reason: match &wanted.nic {
-                Some(nic) if seen.find(nic).is_none() => format!("interface {nic} does not exist"),
+                Some(nic) if seen.find_link(nic).is_none() => {
+                    format!("interface {nic} does not exist")
+                }
                 Some(nic) => format!("address {} is not on interface {nic}", wanted.ip),
                 None => format!("address {} is on no interface", wanted.ip),
             },
@@ -169,14 +178,14 @@ pub(crate) fn check(wanted: &Wanted, seen: &Seen) -> Health {
     }
     if wanted.check_link && !(link.up && link.carrier) {
         return Health::Failed {
-            reason: link_trouble(link),
+            reason: describe_link_problem(link),
         };
     }
     Health::Running { link: link.index }
 }
 
 /// Describes why an interface cannot carry the address.
-pub(crate) fn link_trouble(link: &SeenLink) -> String {
+pub(crate) fn describe_link_problem(link: &LinkInfo) -> String {
     if link.up {
         format!(
             "interface {} has no link (state {}); check cable and switch",
@@ -191,18 +200,21 @@ pub(crate) fn link_trouble(link: &SeenLink) -> String {
 }
 
 /// The interface and prefix for the address: the ones given, or those of the subnet or route it belongs to.
-pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
+pub(crate) fn find_placement(
+    wanted: &AddressConfig,
+    seen: &NetworkSnapshot,
+) -> Result<AddressPlacement, OcfError> {
     let nic = match &wanted.nic {
         None => None,
-        Some(name) => Some(seen.find(name).ok_or_else(|| {
-            Refusal::new(
+        Some(name) => Some(seen.find_link(name).ok_or_else(|| {
+            OcfError::new(
                 OcfExit::NOT_INSTALLED,
                 format!("parameter nic: interface {name} does not exist on this node; `ip link` lists those that do"),
             )
         })?),
     };
     if let (Some(nic), Some(prefix)) = (nic, wanted.prefix) {
-        return Ok(Home {
+        return Ok(AddressPlacement {
             link: nic.index,
             prefix,
         });
@@ -223,7 +235,9 @@ pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
         .map(|r| (r.link, r.destination, r.prefix));
     let best = |candidates: &mut dyn Iterator<Item = (u32, IpAddr, u8)>| {
         candidates
-            .filter(|(link, net, prefix)| usable(*link) && contains(*net, *prefix, wanted.ip))
+            .filter(|(link, net, prefix)| {
+                usable(*link) && subnet_contains(*net, *prefix, wanted.ip)
+            })
             .max_by_key(|(link, _, prefix)| {
                 let link = seen.link(*link);
                 (
@@ -235,21 +249,21 @@ pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
     };
     let found = best(&mut { on_subnet }).or_else(|| best(&mut { routed }));
     // The address may already be present as the only one in its subnet.
-    let present = places(wanted, seen).next();
+    let present = managed_instances(wanted, seen).next();
     match (found, nic, present) {
-        (Some((link, _, prefix)), _, _) => Ok(Home {
+        (Some((link, _, prefix)), _, _) => Ok(AddressPlacement {
             link,
             prefix: wanted.prefix.unwrap_or(prefix),
         }),
-        (None, _, Some(here)) => Ok(Home {
+        (None, _, Some(here)) => Ok(AddressPlacement {
             link: here.link,
             prefix: wanted.prefix.unwrap_or(here.prefix),
         }),
-        (None, Some(nic), None) => Ok(Home {
+        (None, Some(nic), None) => Ok(AddressPlacement {
             link: nic.index,
             prefix: full_prefix(wanted.ip),
         }),
-        (None, None, None) => Err(Refusal::new(
+        (None, None, None) => Err(OcfError::new(
             OcfExit::NOT_INSTALLED,
             format!(
                 "parameter nic: missing, and no interface of this node has a subnet or route for {}; set nic (and cidr_netmask)",
@@ -261,26 +275,29 @@ pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
 
 /// Returns the managed instances of the address: on the configured interface, or else on any but
 /// loopback.
-fn places<'a>(wanted: &'a Wanted, seen: &'a Seen) -> impl Iterator<Item = &'a SeenAddress> {
+fn managed_instances<'a>(
+    wanted: &'a AddressConfig,
+    seen: &'a NetworkSnapshot,
+) -> impl Iterator<Item = &'a AddressInfo> {
     seen.addresses.iter().filter(|a| {
         a.ip == wanted.ip
             && seen.links.iter().any(|l| {
                 l.index == a.link
                     && match &wanted.nic {
-                        Some(nic) => l.is_called(nic),
+                        Some(nic) => l.has_name(nic),
                         None => !l.loopback,
                     }
             })
     })
 }
 
-fn kernel_label(wanted: &Wanted, link: &SeenLink) -> Result<Option<String>, Refusal> {
+fn kernel_label(wanted: &AddressConfig, link: &LinkInfo) -> Result<Option<String>, OcfError> {
     let Some(label) = &wanted.label else {
         return Ok(None);
     };
     let full = format!("{}:{label}", link.name);
     if full.len() > 15 {
-        return Err(Refusal::new(
+        return Err(OcfError::new(
             OcfExit::INVALID_PARAM,
             format!(
                 "parameter iflabel: '{full}' is longer than the 15 characters a label may have; shorten iflabel to {}",
@@ -291,19 +308,19 @@ fn kernel_label(wanted: &Wanted, link: &SeenLink) -> Result<Option<String>, Refu
     Ok(Some(full))
 }
 
-fn label_fits(address: &SeenAddress, label: Option<&str>) -> bool {
+fn label_matches(address: &AddressInfo, label: Option<&str>) -> bool {
     label.is_none() || address.label.as_deref() == label
 }
 
-fn remove(address: &SeenAddress) -> Step {
-    Step::Remove {
+fn remove(address: &AddressInfo) -> NetworkChange {
+    NetworkChange::Remove {
         link: address.link,
         ip: address.ip,
         prefix: address.prefix,
     }
 }
 
-fn restore(address: &SeenAddress) -> NewAddress {
+fn restore(address: &AddressInfo) -> NewAddress {
     NewAddress {
         link: address.link,
         ip: address.ip,
@@ -322,7 +339,7 @@ fn full_prefix(ip: IpAddr) -> u8 {
     if ip.is_ipv4() { 32 } else { 128 }
 }
 
-fn contains(net: IpAddr, prefix: u8, ip: IpAddr) -> bool {
+fn subnet_contains(net: IpAddr, prefix: u8, ip: IpAddr) -> bool {
     let bits = |ip: IpAddr| match ip {
         IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
         IpAddr::V6(v6) => Ipv6Addr::to_bits(v6),

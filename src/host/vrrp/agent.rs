@@ -4,26 +4,26 @@ use std::io::{self, Read, Write};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use super::control::{self, Answer, Request};
+use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease;
-use super::param::{self, Param};
+use super::param::{self, VrrpParams};
 use super::{attribute, no_accept, speaker, vmac};
 use crate::clock::Mono;
-use crate::net::link::Kernel;
+use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
-use crate::ocf::{self, Env, Refusal};
+use crate::ocf::{self, Env, OcfError};
 use crate::terms::OcfExit;
 
 /// Maximum wait for the speaker to leave the fault state, for example on an interface that just
 /// came up.
-const FIT_MS: u64 = 5000;
-const LOOK: Duration = Duration::from_millis(10);
+const FAULT_CLEAR_WAIT_MS: u64 = 5000;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
+pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Refusal::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
     runtime.block_on(async {
         match action {
             "start" => start(env).await.map(drop),
@@ -33,10 +33,10 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
             "reload" | "reload-agent" => reload(env).await,
             "validate-all" => validate(env).await.map(drop),
             "speak" => {
-                let param = param::read(env)?;
+                let param = param::parse_params(env)?;
                 ocf::leave();
                 let done = speaker::run(env, param).await;
-                done.map_err(|e| Refusal::error(format!("the VRRP speaker failed: {e}")))
+                done.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
             _ => monitor(env).await,
         }
@@ -44,33 +44,33 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
     Ok(OcfExit::OK)
 }
 
-async fn start(env: &Env) -> Result<Answer, Refusal> {
+async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     let param = validate(env).await?;
-    if let Some(answer) = ask(env, &Request::Reload(env.clone())).await? {
-        return answer.refusal.map_or(Ok(answer_of(env).await?), Err);
+    if let Some(answer) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
+        return answer.refusal.map_or(Ok(query_status(env).await?), Err);
     }
-    await_absence(&param).await?;
+    await_address_expiry(&param).await?;
     let mut child =
-        spawn(env).map_err(|e| Refusal::error(format!("failed to start the speaker: {e}")))?;
-    let until = Mono::now().plus(FIT_MS);
+        spawn(env).map_err(|e| OcfError::error(format!("failed to start the speaker: {e}")))?;
+    let until = Mono::now().plus(FAULT_CLEAR_WAIT_MS);
     loop {
         if let Ok(Some(_)) = child.try_wait() {
-            return Err(last_words(&mut child));
+            return Err(startup_error(&mut child));
         }
-        match ask(env, &Request::Status).await? {
+        match request_speaker(env, &SpeakerRequest::Status).await? {
             Some(answer) if answer.state != "fault" => return Ok(answer),
             Some(answer) if Mono::now() >= until => {
-                end(env, &Request::Stop).await?;
-                return Err(Refusal::error(answer.text));
+                stop_speaker(env, &SpeakerRequest::Stop).await?;
+                return Err(OcfError::error(answer.text));
             }
             None if Mono::now() >= until => {
                 // Kill our child, since it is unreachable.
                 let _ = child.kill();
-                return Err(Refusal::error(
+                return Err(OcfError::error(
                     "the VRRP speaker did not open its control socket".to_owned(),
                 ));
             }
-            _ => tokio::time::sleep(LOOK).await,
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
@@ -82,154 +82,157 @@ fn spawn(env: &Env) -> io::Result<Child> {
     command.spawn()
 }
 
-fn last_words(child: &mut Child) -> Refusal {
+fn startup_error(child: &mut Child) -> OcfError {
     let mut said = String::new();
     if let Some(stderr) = &mut child.stderr {
         let _ = stderr.take(4096).read_to_string(&mut said);
     }
     let reason = said.trim().trim_start_matches("ocf-exit-reason:");
-    Refusal::error(format!("the VRRP speaker exited at startup: {reason}"))
+    OcfError::error(format!("the VRRP speaker exited at startup: {reason}"))
 }
 
-async fn answer_of(env: &Env) -> Result<Answer, Refusal> {
-    let answer = ask(env, &Request::Status).await?;
-    answer.ok_or_else(|| Refusal::error("the VRRP speaker exited unexpectedly".to_owned()))
+async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
+    let answer = request_speaker(env, &SpeakerRequest::Status).await?;
+    answer.ok_or_else(|| OcfError::error("the VRRP speaker exited unexpectedly".to_owned()))
 }
 
 /// Waits for the addresses of a killed speaker to expire. Any that remain belong to something else
 /// and are not touched.
-async fn await_absence(param: &Param) -> Result<(), Refusal> {
-    let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
+async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
+    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     let until = Mono::now().plus(lease::GONE_MS);
     loop {
         let seen = kernel
             .seen(None)
             .await
-            .map_err(|e| Refusal::error(e.to_string()))?;
+            .map_err(|e| OcfError::error(e.to_string()))?;
         let here = seen
             .addresses
             .iter()
-            .find(|here| param.all().any(|wanted| wanted.ip == here.ip));
+            .find(|here| param.all_addresses().any(|wanted| wanted.ip == here.ip));
         match here {
             None => return Ok(()),
             Some(here) if Mono::now() >= until => {
                 let name = &seen.link(here.link).name;
-                return Err(Refusal::error(format!(
+                return Err(OcfError::error(format!(
                     "address {} is already on interface {name}; remove it, because the VRRP \
                      speaker adds it itself",
                     here.ip
                 )));
             }
-            Some(_) => tokio::time::sleep(5 * LOOK).await,
+            Some(_) => tokio::time::sleep(5 * POLL_INTERVAL).await,
         }
     }
 }
 
 /// Stops the speaker without a priority 0 advert. The attribute is kept for the target node to
 /// read.
-async fn migrate_to(env: &Env) -> Result<(), Refusal> {
-    if ask(env, &Request::Status).await?.is_none() {
-        return Err(Refusal::new(
+async fn migrate_to(env: &Env) -> Result<(), OcfError> {
+    if request_speaker(env, &SpeakerRequest::Status)
+        .await?
+        .is_none()
+    {
+        return Err(OcfError::new(
             OcfExit::NOT_RUNNING,
             "the VRRP speaker is not running",
         ));
     }
-    end(env, &Request::HandOver).await
+    stop_speaker(env, &SpeakerRequest::HandOver).await
 }
 
 /// Starts the speaker, as master immediately if the source node's speaker was master.
-async fn migrate_from(env: &Env) -> Result<(), Refusal> {
+async fn migrate_from(env: &Env) -> Result<(), OcfError> {
     let source = env.get("OCF_RESKEY_CRM_meta_migrate_source");
     let was = match source {
         // The attribute stays until the old node's stop, which comes after this.
-        Some(node) => attribute::on(env, node).await,
+        Some(node) => attribute::state_on_node(env, node).await,
         None => None,
     };
     let begun = Mono::now();
     start(env).await?;
-    let param = param::read(env)?;
+    let param = param::parse_params(env)?;
     // After this long, external peers have taken over, so a normal election applies.
     let patience_ms = u64::from(param.missed) * u64::from(param.interval_ms);
     if was.as_deref() == Some("master") && Mono::now() < begun.plus(patience_ms) {
-        ask(env, &Request::Inherit).await?;
+        request_speaker(env, &SpeakerRequest::Inherit).await?;
     }
     Ok(())
 }
 
-async fn stop(env: &Env) -> Result<(), Refusal> {
-    end(env, &Request::Stop).await?;
+async fn stop(env: &Env) -> Result<(), OcfError> {
+    stop_speaker(env, &SpeakerRequest::Stop).await?;
     attribute::remove(env).await;
     Ok(())
 }
 
 /// Stops the speaker, kills it if it does not respond, and waits until its addresses are gone.
-async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
-    let was_here = control::path(env).exists();
-    if control::ask(env, request).await.is_err() {
+async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfError> {
+    let was_here = control::socket_path(env).exists();
+    if control::send_request(env, request).await.is_err() {
         let killed = control::kill(env).await;
         killed.map_err(|e| {
-            Refusal::error(format!("failed to kill the unresponsive VRRP speaker: {e}"))
+            OcfError::error(format!("failed to kill the unresponsive VRRP speaker: {e}"))
         })?;
     }
-    if param::refuses(env) {
+    if param::may_have_drop_rules(env) {
         // A killed speaker leaves its rules behind.
         let opened = no_accept::remove(env).await;
         opened.map_err(|e| {
-            Refusal::error(format!("failed to remove the rules of accept=false: {e}"))
+            OcfError::error(format!("failed to remove the rules of accept=false: {e}"))
         })?;
     }
     if was_here {
         remove_interface(env).await;
     }
-    let ours = param::leftovers(env);
-    let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
+    let ours = param::addresses_to_remove(env);
+    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     // An address that outlasts this wait was added permanently by something else.
     let until = Mono::now().plus(lease::GONE_MS);
     while Mono::now() < until {
         let seen = kernel.seen(None).await;
-        let seen = seen.map_err(|e| Refusal::error(e.to_string()))?;
+        let seen = seen.map_err(|e| OcfError::error(e.to_string()))?;
         let is_ours = |ip| ours.iter().any(|address| address.ip == ip);
         if !seen.addresses.iter().any(|here| is_ours(here.ip)) {
             break;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Removes the virtual MAC interface that a killed speaker left behind.
 async fn remove_interface(env: &Env) {
-    if let Ok(param) = param::read(env)
+    if let Ok(param) = param::parse_params(env)
         && param.vmac
-        && let Ok(holder) = lease::Holder::connect()
-        && let Ok(seen) = holder.seen().await
-        && let Some(base) = seen.find(&param.interface)
+        && let Ok(holder) = lease::AddressManager::connect()
+        && let Ok(seen) = holder.snapshot().await
+        && let Some(base) = seen.find_link(&param.interface)
         && let Some(own) = vmac::find(&seen, base.index, param.vrid, param.is_v4)
     {
         vmac::remove(holder.handle(), own.index).await;
     }
 }
 
-async fn reload(env: &Env) -> Result<(), Refusal> {
-    param::read(env)?;
-    match ask(env, &Request::Reload(env.clone())).await? {
+async fn reload(env: &Env) -> Result<(), OcfError> {
+    param::parse_params(env)?;
+    match request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         Some(answer) => answer.refusal.map_or(Ok(()), Err),
-        None => Err(Refusal::new(
+        None => Err(OcfError::new(
             OcfExit::NOT_RUNNING,
             "the VRRP speaker is not running",
         )),
     }
 }
 
-async fn monitor(env: &Env) -> Result<(), Refusal> {
-    match ask(env, &Request::Status).await? {
+async fn monitor(env: &Env) -> Result<(), OcfError> {
+    match request_speaker(env, &SpeakerRequest::Status).await? {
         // A probe that finds nothing needs no exit reason.
-        None if ocf::is_probe(env) => Err(Refusal::new(OcfExit::NOT_RUNNING, "")),
-        None => Err(Refusal::new(
+        None if ocf::is_probe(env) => Err(OcfError::new(OcfExit::NOT_RUNNING, "")),
+        None => Err(OcfError::new(
             OcfExit::NOT_RUNNING,
             "the VRRP speaker has exited",
         )),
-        Some(answer) if answer.state == "fault" => Err(Refusal::error(answer.text)),
+        Some(answer) if answer.state == "fault" => Err(OcfError::error(answer.text)),
         Some(answer) => {
             // This output is for operators; the cluster uses the attribute.
             drop(writeln!(io::stdout(), "{}", answer.text));
@@ -238,21 +241,23 @@ async fn monitor(env: &Env) -> Result<(), Refusal> {
     }
 }
 
-async fn validate(env: &Env) -> Result<Param, Refusal> {
-    let param = param::read(env)?;
-    let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
+async fn validate(env: &Env) -> Result<VrrpParams, OcfError> {
+    let param = param::parse_params(env)?;
+    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     let seen = kernel
         .seen(None)
         .await
-        .map_err(|e| Refusal::error(e.to_string()))?;
-    if param.is_closed() {
+        .map_err(|e| OcfError::error(e.to_string()))?;
+    if param.drops_packets() {
         let nft = Nft::find();
-        nft.map_err(|e| Refusal::new(OcfExit::NOT_INSTALLED, format!("accept=false: {e}")))?;
+        nft.map_err(|e| OcfError::new(OcfExit::NOT_INSTALLED, format!("accept=false: {e}")))?;
     }
-    let named = param.all().filter_map(|address| address.dev.as_ref());
+    let named = param
+        .all_addresses()
+        .filter_map(|address| address.dev.as_ref());
     for name in std::iter::once(&param.interface).chain(named) {
-        if seen.find(name).is_none() {
-            return Err(Refusal::new(
+        if seen.find_link(name).is_none() {
+            return Err(OcfError::new(
                 OcfExit::NOT_INSTALLED,
                 format!(
                     "interface {name} does not exist on this node; `ip link` lists those that do"
@@ -263,10 +268,13 @@ async fn validate(env: &Env) -> Result<Param, Refusal> {
     Ok(param)
 }
 
-async fn ask(env: &Env, request: &Request) -> Result<Option<Answer>, Refusal> {
-    let answer = control::ask(env, request).await;
+async fn request_speaker(
+    env: &Env,
+    request: &SpeakerRequest,
+) -> Result<Option<SpeakerResponse>, OcfError> {
+    let answer = control::send_request(env, request).await;
     answer.map_err(|e| {
-        Refusal::error(format!(
+        OcfError::error(format!(
             "the VRRP speaker is running but does not respond: {e}"
         ))
     })

@@ -3,18 +3,18 @@
 
 use std::collections::VecDeque;
 
-use super::param::Announcing;
+use super::param::GarpSettings;
 
 /// Pending announcement times.
 #[derive(Default)]
-pub(super) struct Bursts {
+pub(super) struct AnnounceSchedule {
     at_us: VecDeque<u64>,
     refresh_us: Option<u64>,
 }
 
-impl Bursts {
+impl AnnounceSchedule {
     /// Starts the schedule, right after the first announcement.
-    pub(super) fn begin(&mut self, now_us: u64, says: Announcing) {
+    pub(super) fn begin(&mut self, now_us: u64, says: GarpSettings) {
         let pause_us = says.interval_ms * 1000;
         let burst = |from_us: u64, first: u32| {
             (first..says.count).map(move |i| from_us + u64::from(i) * pause_us)
@@ -33,7 +33,7 @@ impl Bursts {
     }
 
     /// Whether an announcement is due. One covers all that are overdue.
-    pub(super) fn is_due(&mut self, now_us: u64, says: Announcing) -> bool {
+    pub(super) fn is_due(&mut self, now_us: u64, says: GarpSettings) -> bool {
         let is_due = self.next_us().is_some_and(|at| at <= now_us);
         while self.at_us.front().is_some_and(|at| *at <= now_us) {
             self.at_us.pop_front();
@@ -51,13 +51,13 @@ mod tests {
 
     #[test]
     fn addresses_are_announced_in_two_bursts() {
-        let says = Announcing {
+        let says = GarpSettings {
             count: 3,
             interval_ms: 200,
             again_ms: 5000,
             refresh_ms: 60_000,
         };
-        let mut bursts = Bursts::default();
+        let mut bursts = AnnounceSchedule::default();
         assert!(!bursts.is_due(u64::MAX, says), "nobody has begun");
         bursts.begin(0, says);
         let mut said_ms = Vec::new();

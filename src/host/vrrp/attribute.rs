@@ -8,26 +8,26 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::control::name;
+use super::control::resource_name;
 use super::status::Story;
 use crate::clock::Mono;
 use crate::ocf::Env;
-use crate::process::{Ended, How, Spec, run};
+use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
 
 /// Timeout of `attrd_updater`.
-const LIMIT: Duration = Duration::from_secs(5);
-const AGAIN: Duration = Duration::from_secs(5);
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The detailed status, which no rule reads, is refreshed after this many state updates.
-const STORY_AGAIN: u32 = 12;
+const STATUS_REFRESH_EVERY: u32 = 12;
 /// Minimum interval between updates of the detailed status.
-const STORY_PAUSE_MS: u64 = 1000;
-const TOOL: &str = "attrd_updater";
+const STATUS_MIN_INTERVAL_MS: u64 = 1000;
+const ATTRD_UPDATER: &str = "attrd_updater";
 
 /// Starts the thread, which publishes the latest status until the sender is dropped.
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
+pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
     let env = env.clone();
     let (sender, mut stories) = watch::channel(Story::default());
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -42,7 +42,7 @@ pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
                 while changed.is_ok() {
                     let story = stories.borrow_and_update().clone();
                     // Refresh periodically, since a restarted daemon has lost the attribute.
-                    let _ = call(&env, "", &["-U", &story.state]).await;
+                    let _ = run_attrd_updater(&env, "", &["-U", &story.state]).await;
                     let value = story.value();
                     times += 1;
                     let is_new = value != said;
@@ -50,13 +50,15 @@ pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
                     // write per advert. After a stop, which removes both attributes, neither may be
                     // set again.
                     let is_due = Mono::now() >= next && stories.has_changed().is_ok();
-                    if is_due && (is_new || times >= STORY_AGAIN) {
-                        let is_known = call(&env, "#", &["-U", &value]).await.is_some();
+                    if is_due && (is_new || times >= STATUS_REFRESH_EVERY) {
+                        let is_known = run_attrd_updater(&env, "#", &["-U", &value])
+                            .await
+                            .is_some();
                         said = if is_known { value } else { String::new() };
-                        (times, next) = (0, Mono::now().plus(STORY_PAUSE_MS));
+                        (times, next) = (0, Mono::now().plus(STATUS_MIN_INTERVAL_MS));
                     }
                     let pause = if is_due || !is_new {
-                        AGAIN
+                        REFRESH_INTERVAL
                     } else {
                         next.wait_from(Mono::now())
                     };
@@ -72,32 +74,35 @@ pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
 pub(super) async fn remove(env: &Env) {
     for kind in ["", "#"] {
         // Outside a cluster there is no attribute to remove.
-        let _ = call(env, kind, &["-D"]).await;
+        let _ = run_attrd_updater(env, kind, &["-D"]).await;
     }
 }
 
 /// Returns the state attribute of another node.
-pub(super) async fn on(env: &Env, node: &str) -> Option<String> {
-    let said = call(env, "", &["-Q", "-N", node]).await?.stdout.text();
+pub(super) async fn state_on_node(env: &Env, node: &str) -> Option<String> {
+    let said = run_attrd_updater(env, "", &["-Q", "-N", node])
+        .await?
+        .stdout
+        .text();
     let (_, value) = said.split_once("value=\"")?;
     Some(value.split('"').next()?.to_owned())
 }
 
 /// Runs `attrd_updater`. `kind` is the prefix of the attribute name.
-async fn call(env: &Env, kind: &str, words: &[&str]) -> Option<Ended> {
+async fn run_attrd_updater(env: &Env, kind: &str, words: &[&str]) -> Option<ProcessOutput> {
     let path = env
         .get("PATH")
         .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
     let tool = path
         .split(':')
-        .map(|dir| Path::new(dir).join(TOOL))
+        .map(|dir| Path::new(dir).join(ATTRD_UPDATER))
         .find(|tool| tool.is_file())?;
     // Clone instances share the name of their clone.
-    let resource = name(env).split(':').next().unwrap_or_default();
-    let mut spec = Spec::new(tool)
+    let resource = resource_name(env).split(':').next().unwrap_or_default();
+    let mut spec = ProcessSpec::new(tool)
         .arg("-n")
         .arg(format!("{kind}vrrp-{resource}"))
-        .timeout(LIMIT);
+        .timeout(UPDATE_TIMEOUT);
     for word in words {
         spec = spec.arg(word);
     }
@@ -105,5 +110,5 @@ async fn call(env: &Env, kind: &str, words: &[&str]) -> Option<Ended> {
         spec = spec.env(name, value);
     }
     let ended = run(spec, std::future::pending()).await;
-    (ended.how == How::Exited(0)).then_some(ended)
+    (ended.how == ProcessExit::Exited(0)).then_some(ended)
 }

@@ -13,18 +13,18 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
-use super::sync_group::Stand;
-use crate::ocf::{Env, Refusal};
+use super::sync_group::SyncMemberState;
+use crate::ocf::{Env, OcfError};
 
 /// Response timeout. A speaker normally responds within milliseconds, so exceeding it means that it
 /// is hung.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a request, which may contain all resource parameters.
-const LONGEST: u64 = 1 << 20;
+const MAX_REQUEST_BYTES: u64 = 1 << 20;
 
 /// A request to the speaker.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(super) enum SpeakerRequest {
     /// Report the current state.
     Status,
     /// Apply changed parameters.
@@ -36,29 +36,29 @@ pub(super) enum Request {
     /// Exit silently, because another speaker of the cluster takes over.
     HandOver,
     /// State update from another local speaker in the same sync group.
-    Together(Stand),
+    Together(SyncMemberState),
 }
 
 /// The speaker's response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Answer {
+pub(super) struct SpeakerResponse {
     /// State, as published in the node attribute.
     pub(super) state: String,
     /// Human-readable status.
     pub(super) text: String,
     /// Error, if the request failed.
-    pub(super) refusal: Option<Refusal>,
+    pub(super) refusal: Option<OcfError>,
     /// State for the other members of the sync group.
     #[serde(default)]
-    pub(super) stand: Option<Stand>,
+    pub(super) stand: Option<SyncMemberState>,
 }
 
 /// Returns the path of the resource's control socket.
-pub(super) fn path(env: &Env) -> PathBuf {
-    path_of(env, name(env))
+pub(super) fn socket_path(env: &Env) -> PathBuf {
+    socket_path_for(env, resource_name(env))
 }
 
-fn path_of(env: &Env, name: &str) -> PathBuf {
+fn socket_path_for(env: &Env, name: &str) -> PathBuf {
     let state = env
         .get("HA_RSCTMP")
         .map_or("/run/resource-agents", String::as_str);
@@ -69,7 +69,7 @@ fn path_of(env: &Env, name: &str) -> PathBuf {
 }
 
 /// Returns the resource name.
-pub(super) fn name(env: &Env) -> &str {
+pub(super) fn resource_name(env: &Env) -> &str {
     env.get("OCF_RESOURCE_INSTANCE")
         .map_or("default", String::as_str)
 }
@@ -78,21 +78,24 @@ pub(super) fn name(env: &Env) -> &str {
 ///
 /// # Errors
 /// Fails if it is running but does not respond.
-pub(super) async fn ask(env: &Env, request: &Request) -> io::Result<Option<Answer>> {
-    ask_of(env, name(env), request, PATIENCE).await
+pub(super) async fn send_request(
+    env: &Env,
+    request: &SpeakerRequest,
+) -> io::Result<Option<SpeakerResponse>> {
+    send_request_to(env, resource_name(env), request, RESPONSE_TIMEOUT).await
 }
 
 /// Sends a request to the speaker of the named resource, with the given timeout.
 ///
 /// # Errors
 /// Fails if it is running but does not respond.
-pub(super) async fn ask_of(
+pub(super) async fn send_request_to(
     env: &Env,
     name: &str,
-    request: &Request,
+    request: &SpeakerRequest,
     patience: Duration,
-) -> io::Result<Option<Answer>> {
-    let Ok(mut stream) = UnixStream::connect(path_of(env, name)).await else {
+) -> io::Result<Option<SpeakerResponse>> {
+    let Ok(mut stream) = UnixStream::connect(socket_path_for(env, name)).await else {
         return Ok(None);
     };
     let mut line = serde_json::to_vec(request)?;
@@ -106,10 +109,10 @@ pub(super) async fn ask_of(
     };
     let answer = match tokio::time::timeout(patience, talk).await? {
         // The speaker was killed and the kernel was still closing its sockets.
-        Err(error) if is_end(&error) => return Ok(None),
+        Err(error) if is_disconnect(&error) => return Ok(None),
         answer => answer?,
     };
-    if matches!(request, Request::Stop | Request::HandOver) {
+    if matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver) {
         // The connection closes once the speaker has cleaned up.
         let mut rest = String::new();
         tokio::time::timeout(patience, reader.read_to_string(&mut rest)).await??;
@@ -117,14 +120,14 @@ pub(super) async fn ask_of(
     Ok(Some(answer))
 }
 
-fn is_end(error: &io::Error) -> bool {
+fn is_disconnect(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset};
     matches!(error.kind(), ConnectionReset | BrokenPipe)
 }
 
 /// Kills an unresponsive speaker. Its addresses expire by themselves.
 pub(super) async fn kill(env: &Env) -> io::Result<()> {
-    let Ok(stream) = UnixStream::connect(path(env)).await else {
+    let Ok(stream) = UnixStream::connect(socket_path(env)).await else {
         return Ok(());
     };
     // The kernel reports the PID of the listening process.
@@ -145,14 +148,14 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
 }
 
 /// A request and its response channel.
-pub(super) type Asked = (Request, oneshot::Sender<Answer>);
+pub(super) type PendingRequest = (SpeakerRequest, oneshot::Sender<SpeakerResponse>);
 
 /// Listens on the control socket, replacing a stale one, until the receiver is dropped.
 ///
 /// # Errors
 /// Fails if the socket cannot be created.
-pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<Asked>> {
-    let path = path(env);
+pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<PendingRequest>> {
+    let path = socket_path(env);
     let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     fs::DirBuilder::new()
         .recursive(true)
@@ -180,13 +183,13 @@ pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<Asked>> {
     Ok(receiver)
 }
 
-async fn serve(mut stream: UnixStream, speaker: mpsc::Sender<Asked>) -> Option<()> {
+async fn serve(mut stream: UnixStream, speaker: mpsc::Sender<PendingRequest>) -> Option<()> {
     let (reader, mut writer) = stream.split();
     let mut line = String::new();
-    let mut reader = BufReader::new(reader.take(LONGEST));
+    let mut reader = BufReader::new(reader.take(MAX_REQUEST_BYTES));
     reader.read_line(&mut line).await.ok()?;
-    let request: Request = serde_json::from_str(&line).ok()?;
-    let is_last = matches!(request, Request::Stop | Request::HandOver);
+    let request: SpeakerRequest = serde_json::from_str(&line).ok()?;
+    let is_last = matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver);
     let (answer, answered) = oneshot::channel();
     speaker.send((request, answer)).await.ok()?;
     let mut line = serde_json::to_vec(&answered.await.ok()?).ok()?;

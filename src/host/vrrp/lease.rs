@@ -3,22 +3,22 @@
 
 use rtnetlink::Handle;
 
-use super::param::Address;
+use super::param::VirtualAddress;
 pub(super) use crate::net::lease::GONE_MS;
 use crate::net::lease::RENEW_MS;
-use crate::net::link::{Kernel, LinkError, promotes_secondaries};
-use crate::net::{NewAddress, Seen, Step, broadcast_of};
+use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
+use crate::net::{NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
 
 /// Renewal interval.
-pub(super) const RENEW_US: u64 = RENEW_MS * 1000;
+pub(super) const RENEW_INTERVAL_US: u64 = RENEW_MS * 1000;
 
 /// Netlink handle for managing a speaker's addresses.
-pub(super) struct Holder {
-    kernel: Kernel,
+pub(super) struct AddressManager {
+    kernel: RouteNetlink,
     handle: Handle,
 }
 
-impl Holder {
+impl AddressManager {
     /// Opens the netlink connections.
     ///
     /// # Errors
@@ -27,7 +27,7 @@ impl Holder {
         let (connection, handle, _) = rtnetlink::new_connection().map_err(LinkError::Socket)?;
         tokio::spawn(connection);
         Ok(Self {
-            kernel: Kernel::connect()?,
+            kernel: RouteNetlink::connect()?,
             handle,
         })
     }
@@ -41,7 +41,7 @@ impl Holder {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub(super) async fn seen(&self) -> Result<Seen, LinkError> {
+    pub(super) async fn snapshot(&self) -> Result<NetworkSnapshot, LinkError> {
         self.kernel.seen(None).await
     }
 
@@ -49,7 +49,11 @@ impl Holder {
     ///
     /// # Errors
     /// Returns the kernel's error, with the address.
-    pub(super) async fn hold(&self, link: u32, address: &Address) -> Result<(), String> {
+    pub(super) async fn add_or_renew(
+        &self,
+        link: u32,
+        address: &VirtualAddress,
+    ) -> Result<(), String> {
         let (ip, prefix) = (address.ip, address.prefix);
         let wanted = NewAddress {
             link,
@@ -72,9 +76,15 @@ impl Holder {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub(super) async fn release(&self, link: u32, address: &Address) -> Result<(), LinkError> {
-        let Address { ip, prefix, .. } = *address;
-        self.kernel.apply(&Step::Remove { link, ip, prefix }).await
+    pub(super) async fn release(
+        &self,
+        link: u32,
+        address: &VirtualAddress,
+    ) -> Result<(), LinkError> {
+        let VirtualAddress { ip, prefix, .. } = *address;
+        self.kernel
+            .apply(&NetworkChange::Remove { link, ip, prefix })
+            .await
     }
 }
 
@@ -83,16 +93,16 @@ impl Holder {
 ///
 /// # Errors
 /// Names the missing interface.
-pub(super) fn homes<'a>(
-    addresses: impl Iterator<Item = &'a Address>,
+pub(super) fn resolve_interfaces<'a>(
+    addresses: impl Iterator<Item = &'a VirtualAddress>,
     home: u32,
-    seen: &Seen,
-) -> Result<Vec<(u32, Address)>, String> {
+    seen: &NetworkSnapshot,
+) -> Result<Vec<(u32, VirtualAddress)>, String> {
     addresses
         .map(|address| {
             let link = match &address.dev {
                 None => seen.link(home),
-                Some(dev) => seen.find(dev).ok_or_else(|| {
+                Some(dev) => seen.find_link(dev).ok_or_else(|| {
                     format!("interface {dev} of address {} does not exist", address.ip)
                 })?,
             };

@@ -49,7 +49,7 @@ pub struct Settings {
 
 /// State of the other local speakers in the sync group (keepalived's `vrrp_sync_group`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Others {
+pub enum SyncGroupState {
     /// There are none, or they impose no constraint.
     #[default]
     Free,
@@ -82,7 +82,7 @@ pub enum Event {
     /// Settings changed.
     Configured(Settings),
     /// The state of the sync group changed.
-    Others(Others),
+    Others(SyncGroupState),
     /// The cluster's previous speaker was master and has handed over to this one.
     Inherited,
     /// The speaker stops, and an external peer should take over.
@@ -108,7 +108,7 @@ pub enum Effect {
 
 /// A master whose adverts are received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Other {
+pub struct PeerMaster {
     /// Source address of its adverts.
     pub from: IpAddr,
     /// Its priority.
@@ -121,7 +121,7 @@ pub enum State {
     /// The speaker cannot take part in the election.
     Fault(String),
     /// Another speaker is master, or none is yet.
-    Backup(Option<Other>),
+    Backup(Option<PeerMaster>),
     /// No adverts arrive, but another host has the addresses.
     Contested(Mac),
     /// This speaker holds the addresses.
@@ -164,7 +164,7 @@ impl State {
 
 /// Master-down timer of a backup.
 #[derive(Debug, Clone, Copy, Default)]
-struct Patience {
+struct MasterDownTimer {
     /// Time at which this speaker becomes master.
     down_us: u64,
     /// Time of the first probe.
@@ -176,7 +176,7 @@ struct Patience {
 }
 
 /// Number of probes before taking the addresses, since one may be lost.
-const QUESTIONS: u32 = 3;
+const PROBE_COUNT: u32 = 3;
 
 /// Election state machine of one speaker.
 #[derive(Debug, Clone)]
@@ -185,13 +185,13 @@ pub struct Machine {
     state: State,
     /// Advert interval of the current master, or the local one if there is none.
     master_interval_us: u64,
-    patience: Patience,
+    patience: MasterDownTimer,
     next_advert_us: u64,
     /// Times of the first and last advert from a lower-priority master.
     lower_us: Option<(u64, u64)>,
     /// Whether the speaker has not yet joined an election.
     is_new: bool,
-    others: Others,
+    others: SyncGroupState,
     /// Until this time, another speaker counts as master and must not be replaced.
     obeys_until_us: u64,
 }
@@ -203,17 +203,17 @@ impl Machine {
             master_interval_us: settings.interval_us,
             settings,
             state: State::Fault("the interface has not been checked yet".to_owned()),
-            patience: Patience::default(),
+            patience: MasterDownTimer::default(),
             next_advert_us: 0,
             lower_us: None,
             is_new: true,
-            others: Others::Free,
+            others: SyncGroupState::Free,
             obeys_until_us: 0,
         }
     }
 
     /// Returns the state of the sync group.
-    pub fn others(&self) -> Others {
+    pub fn others(&self) -> SyncGroupState {
         self.others
     }
 
@@ -239,7 +239,7 @@ impl Machine {
             State::Fault(_) | State::Ended => None,
             State::Master => Some(self.next_advert_us),
             State::Backup(_) | State::Contested(_) => {
-                let question = self.question_us().filter(|_| self.settings.ask);
+                let question = self.next_probe_us().filter(|_| self.settings.ask);
                 Some(question.map_or(self.patience.down_us, |at| at.min(self.patience.down_us)))
             }
         }
@@ -250,10 +250,10 @@ impl Machine {
         if self.state == State::Ended {
             return;
         }
-        if self.state == State::Master && self.is_late(now_us) {
+        if self.state == State::Master && self.has_stalled(now_us) {
             // A peer has taken over or is about to, so listen first.
             effects.push(Effect::Drop);
-            self.back_up(now_us, None, 1);
+            self.become_backup(now_us, None, 1);
         }
         match event {
             Event::Fit => {
@@ -262,15 +262,15 @@ impl Machine {
                 }
             }
             Event::Unfit(why) => {
-                self.let_go(true, effects);
+                self.resign(true, effects);
                 self.state = State::Fault(why);
             }
             Event::Stopped => {
-                self.let_go(true, effects);
+                self.resign(true, effects);
                 self.state = State::Ended;
             }
             Event::HandedOver => {
-                self.let_go(false, effects);
+                self.resign(false, effects);
                 self.state = State::Ended;
             }
             Event::Configured(settings) => {
@@ -285,28 +285,28 @@ impl Machine {
             }
             Event::Inherited => {
                 if matches!(self.state, State::Backup(_) | State::Contested(_)) {
-                    self.take_over(now_us, effects);
+                    self.become_master(now_us, effects);
                 }
             }
-            Event::Others(others) => self.follow(now_us, others, effects),
-            Event::Claimed(mac) => self.claimed(now_us, mac),
+            Event::Others(others) => self.follow_sync_group(now_us, others, effects),
+            Event::Claimed(mac) => self.on_address_claimed(now_us, mac),
             Event::Heard {
                 from,
                 priority,
                 interval_us,
             } => {
-                let other = Other { from, priority };
+                let other = PeerMaster { from, priority };
                 match self.state {
-                    State::Master => self.heard_as_master(now_us, other, interval_us, effects),
+                    State::Master => self.on_advert_as_master(now_us, other, interval_us, effects),
                     State::Backup(_) | State::Contested(_) => {
-                        self.heard_as_backup(now_us, other, interval_us);
+                        self.on_advert_as_backup(now_us, other, interval_us);
                     }
                     State::Fault(_) | State::Ended => {}
                 }
             }
             Event::Woke => match self.state {
-                State::Master => self.speak_if_due(now_us, effects),
-                State::Backup(_) | State::Contested(_) => self.wait_on(now_us, effects),
+                State::Master => self.advertise_if_due(now_us, effects),
+                State::Backup(_) | State::Contested(_) => self.on_backup_timer(now_us, effects),
                 State::Fault(_) | State::Ended => {}
             },
         }
@@ -324,28 +324,34 @@ impl Machine {
         self.is_new = false;
         self.lower_us = None;
         self.master_interval_us = self.settings.interval_us;
-        self.back_up(now_us + delay_us, None, intervals);
+        self.become_backup(now_us + delay_us, None, intervals);
         // Any master has advertised by then. The sync group waits for that too.
         self.obeys_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
-        if self.settings.priority == u8::MAX && delay_us == 0 && self.others != Others::Wait {
-            self.take_over(now_us, effects);
+        if self.settings.priority == u8::MAX && delay_us == 0 && self.others != SyncGroupState::Wait
+        {
+            self.become_master(now_us, effects);
         }
     }
 
     /// Follows the sync group, whose members win or lose an election together.
-    fn follow(&mut self, now_us: u64, others: Others, effects: &mut Vec<Effect>) {
+    fn follow_sync_group(
+        &mut self,
+        now_us: u64,
+        others: SyncGroupState,
+        effects: &mut Vec<Effect>,
+    ) {
         self.others = others;
         let is_backup = matches!(self.state, State::Backup(_) | State::Contested(_));
-        if others == Others::Wait && self.state == State::Master {
+        if others == SyncGroupState::Wait && self.state == State::Master {
             // Resign, so that the group's new master can take these addresses without waiting.
-            self.let_go(true, effects);
-            self.back_up(now_us, None, self.settings.missed);
-        } else if others == Others::Lead && is_backup && now_us >= self.obeys_until_us {
-            self.take_over(now_us, effects);
+            self.resign(true, effects);
+            self.become_backup(now_us, None, self.settings.missed);
+        } else if others == SyncGroupState::Lead && is_backup && now_us >= self.obeys_until_us {
+            self.become_master(now_us, effects);
         }
     }
 
-    fn let_go(&mut self, says_farewell: bool, effects: &mut Vec<Effect>) {
+    fn resign(&mut self, says_farewell: bool, effects: &mut Vec<Effect>) {
         if self.state == State::Master {
             if says_farewell {
                 effects.push(Effect::Advertise(0));
@@ -354,7 +360,7 @@ impl Machine {
         }
     }
 
-    fn take_over(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
+    fn become_master(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         self.state = State::Master;
         self.obeys_until_us = 0;
         self.master_interval_us = self.settings.interval_us;
@@ -368,70 +374,70 @@ impl Machine {
     }
 
     /// Whether this master has stalled for as long as its backups wait.
-    fn is_late(&self, now_us: u64) -> bool {
+    fn has_stalled(&self, now_us: u64) -> bool {
         let patience_us = u64::from(self.settings.missed) * self.settings.interval_us;
         now_us > self.next_advert_us + patience_us
     }
 
-    fn speak_if_due(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
+    fn advertise_if_due(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         if now_us >= self.next_advert_us {
-            self.speak(now_us, effects);
+            self.advertise(now_us, effects);
         }
     }
 
-    fn speak(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
+    fn advertise(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         effects.push(Effect::Advertise(self.settings.priority));
         self.next_advert_us = now_us + self.settings.interval_us;
     }
 
-    fn heard_as_master(
+    fn on_advert_as_master(
         &mut self,
         now_us: u64,
-        other: Other,
+        other: PeerMaster,
         interval_us: u64,
         effects: &mut Vec<Effect>,
     ) {
         let ours = (self.settings.priority, self.settings.source);
         if other.priority == 0 {
-            self.speak(now_us, effects);
+            self.advertise(now_us, effects);
         } else if (other.priority, other.from) > ours {
             if self.settings.last_word {
                 effects.push(Effect::Advertise(self.settings.priority));
             }
             effects.push(Effect::Drop);
-            self.learn(interval_us);
-            self.obey(now_us, other);
+            self.adopt_interval(interval_us);
+            self.defer_to_master(now_us, other);
         } else {
             if self.settings.answer_lower {
-                self.speak(now_us, effects);
+                self.advertise(now_us, effects);
             }
             effects.push(Effect::Announce);
         }
     }
 
-    fn heard_as_backup(&mut self, now_us: u64, other: Other, interval_us: u64) {
+    fn on_advert_as_backup(&mut self, now_us: u64, other: PeerMaster, interval_us: u64) {
         if other.priority == 0 {
             self.lower_us = None;
             self.obeys_until_us = 0;
-            self.patience = Patience {
+            self.patience = MasterDownTimer {
                 down_us: now_us + self.skew_us(),
                 is_free: true,
-                ..Patience::default()
+                ..MasterDownTimer::default()
             };
             self.state = State::Backup(None);
             return;
         }
-        self.learn(interval_us);
+        self.adopt_interval(interval_us);
         if other.priority >= self.settings.priority {
             self.lower_us = None;
-            self.obey(now_us, other);
+            self.defer_to_master(now_us, other);
             return;
         }
         let (first_us, _) = self.lower_us.unwrap_or((now_us, now_us));
         let is_obeyed =
             !self.settings.preempt || now_us < first_us + self.settings.preempt_delay_us;
         if is_obeyed {
-            self.obey(now_us, other);
+            self.defer_to_master(now_us, other);
         }
         self.lower_us = Some((first_us, now_us));
         self.state = State::Backup(Some(other));
@@ -439,15 +445,15 @@ impl Machine {
 
     /// Defers to a master that was just heard. For the sync group, it counts as present until its
     /// next advert is overdue.
-    fn obey(&mut self, now_us: u64, master: Other) {
-        self.back_up(now_us, Some(master), self.settings.missed);
+    fn defer_to_master(&mut self, now_us: u64, master: PeerMaster) {
+        self.become_backup(now_us, Some(master), self.settings.missed);
         let intervals = u64::from(self.settings.missed.min(2));
         // The sync group is updated only a few times per second.
         self.obeys_until_us = now_us + (intervals * self.master_interval_us).max(500_000);
     }
 
     /// With version 3, a backup adopts the master's interval.
-    fn learn(&mut self, interval_us: u64) {
+    fn adopt_interval(&mut self, interval_us: u64) {
         if self.settings.version == Version::V3 && interval_us > 0 {
             self.master_interval_us = interval_us;
         }
@@ -462,7 +468,7 @@ impl Machine {
     }
 
     /// Enters the backup state and waits for `intervals` missed adverts.
-    fn back_up(&mut self, now_us: u64, master: Option<Other>, intervals: u32) {
+    fn become_backup(&mut self, now_us: u64, master: Option<PeerMaster>, intervals: u32) {
         let interval_us = self.master_interval_us;
         let silent_us = now_us + u64::from(intervals) * interval_us;
         // When waiting for a single advert, allow most of the interval before probing.
@@ -471,7 +477,7 @@ impl Machine {
         } else {
             interval_us / 4
         };
-        self.patience = Patience {
+        self.patience = MasterDownTimer {
             down_us: silent_us + self.skew_us(),
             ask_us: silent_us - early_us,
             asked: 0,
@@ -481,33 +487,34 @@ impl Machine {
     }
 
     /// Returns the time of the next probe, if any remain.
-    fn question_us(&self) -> Option<u64> {
-        let Patience {
+    fn next_probe_us(&self) -> Option<u64> {
+        let MasterDownTimer {
             down_us,
             ask_us,
             asked,
             is_free,
         } = self.patience;
-        let pause_us = down_us.saturating_sub(ask_us) / u64::from(QUESTIONS);
-        (!is_free && asked < QUESTIONS).then(|| ask_us + u64::from(asked) * pause_us)
+        let pause_us = down_us.saturating_sub(ask_us) / u64::from(PROBE_COUNT);
+        (!is_free && asked < PROBE_COUNT).then(|| ask_us + u64::from(asked) * pause_us)
     }
 
     /// Whether a lower-priority master was heard recently. It needs no probe, since it yields on
     /// receiving our advert.
-    fn hears_lower(&self, now_us: u64) -> bool {
+    fn has_lower_priority_master(&self, now_us: u64) -> bool {
         self.lower_us
             .is_some_and(|(_, last_us)| now_us < last_us + 2 * self.master_interval_us)
     }
 
-    fn wait_on(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        let asks = self.settings.ask && !self.patience.is_free && !self.hears_lower(now_us);
+    fn on_backup_timer(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
+        let asks =
+            self.settings.ask && !self.patience.is_free && !self.has_lower_priority_master(now_us);
         if asks && self.patience.asked == 0 && now_us >= self.patience.down_us {
             // This speaker stalled. Give a peer that took over meanwhile time to answer.
             let window_us = self.patience.down_us - self.patience.ask_us;
             self.patience.ask_us = now_us;
             self.patience.down_us = now_us + window_us;
         }
-        if let Some(at_us) = self.question_us()
+        if let Some(at_us) = self.next_probe_us()
             && now_us >= at_us
             && now_us < self.patience.down_us
         {
@@ -519,25 +526,32 @@ impl Machine {
         if now_us < self.patience.down_us {
             return;
         }
-        if self.others == Others::Wait {
+        if self.others == SyncGroupState::Wait {
             // Probe again before the next timeout.
-            self.back_up(now_us, None, 1);
+            self.become_backup(now_us, None, 1);
         } else {
-            self.take_over(now_us, effects);
+            self.become_master(now_us, effects);
         }
     }
 
-    fn claimed(&mut self, now_us: u64, mac: Mac) {
-        let asks = self.settings.ask && self.patience.asked > 0 && !self.hears_lower(now_us);
+    fn on_address_claimed(&mut self, now_us: u64, mac: Mac) {
+        let asks =
+            self.settings.ask && self.patience.asked > 0 && !self.has_lower_priority_master(now_us);
         if !asks || !matches!(self.state, State::Backup(_) | State::Contested(_)) {
             return;
         }
         // Probe again after one interval.
-        self.back_up(now_us, None, 2);
+        self.become_backup(now_us, None, 2);
         self.obeys_until_us = self.patience.down_us;
         self.state = State::Contested(mac);
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::PeerMaster as Other;
+#[doc(hidden)]
+pub use self::SyncGroupState as Others;
 
 #[cfg(test)]
 mod tests;

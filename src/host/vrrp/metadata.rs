@@ -1,8 +1,8 @@
 //! OCF metadata of the agent.
 
-use crate::ocf::{About, Parameter, parameter};
+use crate::ocf::{OcfMetadata, Parameter, parameter};
 
-pub(super) const ABOUT: About = About {
+pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
     name: "vrrp",
     short: "Virtual addresses shared with keepalived or routers (VRRP)",
     long: "Takes part in the election of a VRRP virtual router, so that a cluster can share \
@@ -346,15 +346,15 @@ mod tests {
     /// Every documented parameter is parsed, and each documented default matches the actual one.
     #[test]
     fn metadata_matches_parser() {
-        let plain = param::read(&env(None)).unwrap();
+        let plain = param::parse_params(&env(None)).unwrap();
         for Parameter { name, default, .. } in PARAMETERS {
             if let Some(default) = default {
-                let said = param::read(&env(Some((name, default)))).unwrap();
+                let said = param::parse_params(&env(Some((name, default)))).unwrap();
                 assert_eq!(said, plain, "default of {name}");
             }
             // Any text is a valid interface, resource or user name, or password.
             if !["interface", "auth_pass", "together", "notify_user"].contains(name) {
-                let refusal = param::read(&env(Some((name, "nonsense")))).unwrap_err();
+                let refusal = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");
                 assert!(refusal.reason.starts_with(&prefix), "{}", refusal.reason);
             }

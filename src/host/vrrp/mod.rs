@@ -37,7 +37,7 @@ use crate::ocf;
 /// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;
-    Some(ocf::main(&metadata::ABOUT, rest, agent::run))
+    Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
 }
 
 // Released library paths.

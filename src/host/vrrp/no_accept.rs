@@ -5,15 +5,15 @@
 
 use std::net::IpAddr;
 
-use super::control::name;
-use super::param::Param;
+use super::control::resource_name;
+use super::param::VrrpParams;
 use crate::net::nft::{Nft, NftError};
 use crate::ocf::Env;
 
 /// Returns the nftables table name of the resource.
-fn table(env: &Env) -> String {
+fn nft_table_name(env: &Env) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-    let name: String = name(env).chars().map(plain).collect();
+    let name: String = resource_name(env).chars().map(plain).collect();
     format!("systole_vrrp_{name}")
 }
 
@@ -21,11 +21,11 @@ fn table(env: &Env) -> String {
 ///
 /// # Errors
 /// Returns the `nft` error, prefixed with the parameter.
-pub(super) async fn set(env: &Env, param: &Param) -> Result<(), String> {
-    let ips: Vec<IpAddr> = param.all().map(|address| address.ip).collect();
+pub(super) async fn apply_rules(env: &Env, param: &VrrpParams) -> Result<(), String> {
+    let ips: Vec<IpAddr> = param.all_addresses().map(|address| address.ip).collect();
     let done = match Nft::find() {
-        _ if !param.is_closed() => remove(env).await,
-        Ok(nft) => nft.apply(text(&table(env), &ips)).await,
+        _ if !param.drops_packets() => remove(env).await,
+        Ok(nft) => nft.apply(render_table(&nft_table_name(env), &ips)).await,
         Err(missing) => Err(missing),
     };
     let accept = param.accept;
@@ -39,7 +39,9 @@ pub(super) async fn set(env: &Env, param: &Param) -> Result<(), String> {
 pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
     // Without `nft`, no rules can have been installed.
     let Ok(nft) = Nft::find() else { return Ok(()) };
-    let done = nft.ask(&["delete", "table", "inet", &table(env)]).await;
+    let done = nft
+        .ask(&["delete", "table", "inet", &nft_table_name(env)])
+        .await;
     match done {
         Err(error) if !error.is_absent() => Err(error),
         _ => Ok(()),
@@ -47,7 +49,7 @@ pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
 }
 
 /// Renders the table. IPv6 neighbour discovery is exempt, so that the addresses stay resolvable.
-fn text(table: &str, ips: &[IpAddr]) -> String {
+fn render_table(table: &str, ips: &[IpAddr]) -> String {
     let side = |word: &str| -> String {
         let rule = |ip: &IpAddr| match ip {
             IpAddr::V4(_) => format!("    ip {word} {ip} drop\n"),
@@ -72,6 +74,6 @@ mod tests {
     #[test]
     fn packets_of_neighbours_are_let_in() {
         let ips = ["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
-        insta::assert_snapshot!(text("systole_vrrp_gw", &ips));
+        insta::assert_snapshot!(render_table("systole_vrrp_gw", &ips));
     }
 }

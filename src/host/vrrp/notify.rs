@@ -17,18 +17,18 @@ use tokio::sync::mpsc;
 use crate::ocf::Env;
 use crate::process::fifo::write_line;
 use crate::process::nss::ids;
-use crate::process::{How, Spec, run, signal_text};
+use crate::process::{ProcessExit, ProcessSpec, run, signal_text};
 
 /// Timeout of a script, so that it cannot block the queue.
-const LIMIT: Duration = Duration::from_secs(60);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Total time allowed for pending scripts after the speaker stops. The agent does not wait for
 /// them.
-const AT_THE_END: Duration = Duration::from_secs(180);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Event to notify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum NotifyEvent {
     Master,
     Backup,
     Fault,
@@ -40,7 +40,7 @@ pub(super) enum Said {
 
 /// Notify scripts and their settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Notify {
+pub(super) struct NotifyConfig {
     master: Vec<String>,
     backup: Vec<String>,
     fault: Vec<String>,
@@ -53,17 +53,17 @@ pub(super) struct Notify {
     who: Option<(String, String)>,
 }
 
-impl Notify {
+impl NotifyConfig {
     /// Parses the notify parameters.
     ///
     /// # Errors
     /// Returns the invalid parameter and a hint.
-    pub(super) fn read<'a>(
+    pub(super) fn parse<'a>(
         text: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Result<Self, (&'static str, String)> {
         let program = |name| {
             let said = text(name).unwrap_or_default();
-            let words = words(said);
+            let words = split_quoted(said);
             match words.as_ref().map(|words| words.first()) {
                 Some(None) => Ok(Vec::new()),
                 Some(Some(first)) if first.starts_with('/') => Ok(words.unwrap_or_default()),
@@ -110,12 +110,12 @@ impl Notify {
     }
 
     /// Whether any notification is configured.
-    pub(super) fn is_wanted(&self) -> bool {
+    pub(super) fn is_configured(&self) -> bool {
         *self != Self::default()
     }
 
     /// Returns the command lines to run for a state, in order.
-    fn calls(&self, word: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
+    fn command_lines(&self, word: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
         let own = match word {
             "MASTER" => &self.master,
             "BACKUP" => &self.backup,
@@ -126,8 +126,8 @@ impl Notify {
             _ => &self.lower,
         };
         let mut calls = vec![own.clone()];
-        if word != LOWER && !self.any.is_empty() {
-            let (kind, name, priority) = self.named(resource, priority);
+        if word != LOWER_PRIORITY_EVENT && !self.any.is_empty() {
+            let (kind, name, priority) = self.script_arguments(resource, priority);
             let more = [kind, name, word.to_owned(), priority];
             calls.push(self.any.iter().cloned().chain(more).collect());
         }
@@ -136,7 +136,7 @@ impl Notify {
     }
 
     /// Returns the kind, name and priority passed to scripts. Groups have priority 0.
-    fn named(&self, resource: &str, priority: u8) -> (String, String, String) {
+    fn script_arguments(&self, resource: &str, priority: u8) -> (String, String, String) {
         let (kind, name) = match &self.who {
             Some((kind, name)) => (kind.as_str(), name.as_str()),
             None => ("INSTANCE", resource),
@@ -146,31 +146,31 @@ impl Notify {
     }
 }
 
-const LOWER: &str = "MASTER_RX_LOWER_PRI";
+const LOWER_PRIORITY_EVENT: &str = "MASTER_RX_LOWER_PRI";
 
 /// A queued notification.
-struct Call {
-    notify: Notify,
-    said: Said,
+struct QueuedNotification {
+    notify: NotifyConfig,
+    said: NotifyEvent,
     priority: u8,
 }
 
 /// Handle to the notification thread.
-pub(super) struct Caller {
-    calls: mpsc::UnboundedSender<Call>,
+pub(super) struct ScriptNotifier {
+    calls: mpsc::UnboundedSender<QueuedNotification>,
     /// Whether a lower-priority notification is queued. These are coalesced, since adverts arrive
     /// faster than scripts finish.
     lower: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
-impl Caller {
+impl ScriptNotifier {
     /// Starts the thread. Script failures are passed to `log`.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
     pub(super) fn start(env: &Env, log: fn(&Env, &str)) -> io::Result<Self> {
-        let (calls, mut called) = mpsc::unbounded_channel::<Call>();
+        let (calls, mut called) = mpsc::unbounded_channel::<QueuedNotification>();
         let env = env.clone();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -180,13 +180,13 @@ impl Caller {
         let thread = std::thread::Builder::new().name("notify".into());
         let thread = thread.spawn(move || {
             // Scripts of the previous speaker may still be running.
-            let _turn = turn(&env);
+            let _turn = acquire_notify_lock(&env);
             runtime.block_on(async {
                 while let Some(call) = called.recv().await {
-                    if call.said == Said::Lower {
+                    if call.said == NotifyEvent::Lower {
                         waits.store(false, Ordering::Relaxed);
                     }
-                    tell(&env, call, log).await;
+                    run_notification(&env, call, log).await;
                 }
             });
         })?;
@@ -198,14 +198,14 @@ impl Caller {
     }
 
     /// Queues a notification after all earlier ones.
-    pub(super) fn tell(&self, notify: &Notify, said: Said, priority: u8) {
-        let waits = said == Said::Lower && self.lower.load(Ordering::Relaxed);
-        if notify.is_wanted() && !waits {
-            if said == Said::Lower {
+    pub(super) fn enqueue(&self, notify: &NotifyConfig, said: NotifyEvent, priority: u8) {
+        let waits = said == NotifyEvent::Lower && self.lower.load(Ordering::Relaxed);
+        if notify.is_configured() && !waits {
+            if said == NotifyEvent::Lower {
                 self.lower.store(true, Ordering::Relaxed);
             }
             let notify = notify.clone();
-            let call = Call {
+            let call = QueuedNotification {
                 notify,
                 said,
                 priority,
@@ -220,13 +220,13 @@ impl Caller {
         let Self { calls, thread, .. } = self;
         drop(calls);
         let ended = tokio::task::spawn_blocking(move || thread.join());
-        let _ = tokio::time::timeout(AT_THE_END, ended).await;
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, ended).await;
     }
 }
 
 /// Takes the resource's notify lock, waiting for the previous speaker's scripts to finish.
-fn turn(env: &Env) -> io::Result<std::fs::File> {
-    let path = super::control::path(env).with_extension("notify");
+fn acquire_notify_lock(env: &Env) -> io::Result<std::fs::File> {
+    let path = super::control::socket_path(env).with_extension("notify");
     let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     std::fs::DirBuilder::new()
         .recursive(true)
@@ -237,27 +237,27 @@ fn turn(env: &Env) -> io::Result<std::fs::File> {
     Ok(file)
 }
 
-async fn tell(env: &Env, call: Call, log: fn(&Env, &str)) {
-    let Call {
+async fn run_notification(env: &Env, call: QueuedNotification, log: fn(&Env, &str)) {
+    let QueuedNotification {
         notify,
         said,
         priority,
     } = call;
     let word = match said {
-        Said::Master => "MASTER",
-        Said::Backup => "BACKUP",
-        Said::Fault => "FAULT",
-        Said::Stop => "STOP",
-        Said::Lower => LOWER,
+        NotifyEvent::Master => "MASTER",
+        NotifyEvent::Backup => "BACKUP",
+        NotifyEvent::Fault => "FAULT",
+        NotifyEvent::Stop => "STOP",
+        NotifyEvent::Lower => LOWER_PRIORITY_EVENT,
     };
-    let resource = super::control::name(env);
-    for words in notify.calls(word, resource, priority) {
-        if let Err(why) = call_program(&words, notify.user.as_deref()).await {
+    let resource = super::control::resource_name(env);
+    for words in notify.command_lines(word, resource, priority) {
+        if let Err(why) = run_script(&words, notify.user.as_deref()).await {
             log(env, &format!("{}: {why}", words.join(" ")));
         }
     }
     if let Some(fifo) = &notify.fifo {
-        let (kind, name, priority) = notify.named(resource, priority);
+        let (kind, name, priority) = notify.script_arguments(resource, priority);
         let line = format!("{kind} \"{name}\" {word} {priority}");
         if let Err(error) = write_line(Path::new(fifo), &line) {
             log(
@@ -268,12 +268,12 @@ async fn tell(env: &Env, call: Call, log: fn(&Env, &str)) {
     }
 }
 
-async fn call_program(words: &[String], user: Option<&str>) -> Result<(), String> {
+async fn run_script(words: &[String], user: Option<&str>) -> Result<(), String> {
     let (program, arguments) = words.split_first().ok_or("empty command line")?;
-    let mut spec = Spec::new(program)
+    let mut spec = ProcessSpec::new(program)
         .env("PATH", PATH)
         .env("LANG", "C")
-        .timeout(LIMIT);
+        .timeout(SCRIPT_TIMEOUT);
     spec.args = arguments.iter().map(OsString::from).collect();
     spec.output_limit = 1024;
     if let Some(user) = user {
@@ -284,19 +284,21 @@ async fn call_program(words: &[String], user: Option<&str>) -> Result<(), String
     }
     let ended = run(spec, std::future::pending()).await;
     match ended.how {
-        How::Exited(0) => Ok(()),
-        How::Exited(status) => Err(format!(
+        ProcessExit::Exited(0) => Ok(()),
+        ProcessExit::Exited(status) => Err(format!(
             "exit status {status}: {}",
             ended.stderr.text().trim()
         )),
-        How::Signaled(signal) => Err(signal_text(signal)),
-        How::TimedOut | How::Stopped => Err(format!("killed after {} s", LIMIT.as_secs())),
-        How::CannotExec(_, error) => Err(format!("failed to execute: {error}")),
+        ProcessExit::Signaled(signal) => Err(signal_text(signal)),
+        ProcessExit::TimedOut | ProcessExit::Stopped => {
+            Err(format!("killed after {} s", SCRIPT_TIMEOUT.as_secs()))
+        }
+        ProcessExit::CannotExec(_, error) => Err(format!("failed to execute: {error}")),
     }
 }
 
 /// Whether this node is leaving the cluster, according to its `shutdown` attribute.
-pub(super) async fn leaves(env: &Env) -> bool {
+pub(super) async fn is_node_shutting_down(env: &Env) -> bool {
     let path = env.get("PATH").map_or(PATH, String::as_str);
     let mut places = path
         .split(':')
@@ -304,7 +306,7 @@ pub(super) async fn leaves(env: &Env) -> bool {
     let Some(tool) = places.find(|tool| tool.is_file()) else {
         return false;
     };
-    let mut spec = Spec::new(tool).timeout(Duration::from_secs(2));
+    let mut spec = ProcessSpec::new(tool).timeout(Duration::from_secs(2));
     let words = [
         "--name",
         "shutdown",
@@ -319,11 +321,11 @@ pub(super) async fn leaves(env: &Env) -> bool {
     }
     let ended = run(spec, std::future::pending()).await;
     let since = ended.stdout.text();
-    ended.how == How::Exited(0) && !["", "0"].contains(&since.trim())
+    ended.how == ProcessExit::Exited(0) && !["", "0"].contains(&since.trim())
 }
 
 /// Splits at whitespace outside quotes. No shell is involved.
-fn words(text: &str) -> Option<Vec<String>> {
+fn split_quoted(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut open: Option<String> = None;
     let mut quote = None;
@@ -346,18 +348,18 @@ fn words(text: &str) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    fn notify(given: &'static [(&'static str, &'static str)]) -> Notify {
+    fn notify(given: &'static [(&'static str, &'static str)]) -> NotifyConfig {
         let text = |name| {
             given
                 .iter()
                 .find(|(known, _)| *known == name)
                 .map(|it| it.1)
         };
-        Notify::read(text).unwrap()
+        NotifyConfig::parse(text).unwrap()
     }
 
-    fn calls(notify: &Notify, word: &str) -> String {
-        let calls = notify.calls(word, "gw", 150);
+    fn calls(notify: &NotifyConfig, word: &str) -> String {
+        let calls = notify.command_lines(word, "gw", 150);
         let lines: Vec<String> = calls.iter().map(|words| words.join("|")).collect();
         lines.join(" then ")
     }
@@ -379,7 +381,7 @@ mod tests {
             "/bin/n|backup then /bin/any|x|INSTANCE|gw|STOP|150"
         );
         assert_eq!(calls(&all, "FAULT"), "/bin/any|x|INSTANCE|gw|FAULT|150");
-        assert_eq!(calls(&all, LOWER), "/bin/lower");
+        assert_eq!(calls(&all, LOWER_PRIORITY_EVENT), "/bin/lower");
         let group = notify(&[("notify", "/bin/any"), ("notify_as", "GROUP G 1")]);
         assert_eq!(calls(&group, "MASTER"), "/bin/any|GROUP|G 1|MASTER|0");
     }
@@ -393,17 +395,17 @@ mod tests {
             format!("/bin/sh -c 'echo {word} >> {heard}; {then}'")
         };
         let (lower, backup) = (line("lower", "sleep 0.3"), line("backup", ":"));
-        let notify = Notify::read(|name| match name {
+        let notify = NotifyConfig::parse(|name| match name {
             "notify_master_rx_lower_pri" => Some(lower.as_str()),
             "notify_backup" => Some(backup.as_str()),
             _ => None,
         });
         let env = Env::from([("HA_RSCTMP".to_owned(), dir.path().display().to_string())]);
-        let caller = Caller::start(&env, |_, _| {}).unwrap();
+        let caller = ScriptNotifier::start(&env, |_, _| {}).unwrap();
         for _ in 0..100 {
-            caller.tell(notify.as_ref().unwrap(), Said::Lower, 150);
+            caller.enqueue(notify.as_ref().unwrap(), NotifyEvent::Lower, 150);
         }
-        caller.tell(notify.as_ref().unwrap(), Said::Backup, 150);
+        caller.enqueue(notify.as_ref().unwrap(), NotifyEvent::Backup, 150);
         caller.finish().await;
         let heard = std::fs::read_to_string(heard).unwrap();
         let heard: Vec<&str> = heard.lines().collect();

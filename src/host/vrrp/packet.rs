@@ -22,10 +22,10 @@ pub const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 18);
 /// VRRP multicast group for IPv6.
 pub const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0x12);
 
-const HEADER: usize = 8;
-const PASSWORD: usize = 8;
-const AH_HEADER: usize = 24;
-const DIGEST: usize = 12;
+const HEADER_LEN: usize = 8;
+const PASSWORD_LEN: usize = 8;
+const AH_HEADER_LEN: usize = 24;
+const DIGEST_LEN: usize = 12;
 /// Traffic class "network control", which routers prioritize.
 pub const TRAFFIC_CLASS: u8 = 0xc0;
 
@@ -54,7 +54,7 @@ pub enum Auth {
     /// No authentication.
     None,
     /// Plain-text password.
-    Pass([u8; PASSWORD]),
+    Pass([u8; PASSWORD_LEN]),
     /// IPsec authentication header.
     Ah,
 }
@@ -62,14 +62,14 @@ pub enum Auth {
 impl Auth {
     /// Pads or truncates a password to the field length.
     pub fn pass(password: &str) -> Self {
-        let mut padded = [0; PASSWORD];
+        let mut padded = [0; PASSWORD_LEN];
         for (to, from) in padded.iter_mut().zip(password.bytes()) {
             *to = from;
         }
         Self::Pass(padded)
     }
 
-    fn number(self) -> u8 {
+    fn type_code(self) -> u8 {
         match self {
             Self::None => 0,
             Self::Pass(_) => 1,
@@ -117,13 +117,13 @@ pub struct Datagram<'a> {
     /// TTL or hop limit. 255 shows that the packet was not routed.
     pub ttl: u8,
     /// Authentication header, if present.
-    pub seal: Option<Seal<'a>>,
+    pub seal: Option<AuthHeader<'a>>,
     message: &'a [u8],
 }
 
 /// An authentication header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seal<'a> {
+pub struct AuthHeader<'a> {
     /// Sequence number, for replay protection.
     pub sequence: u32,
     packet: &'a [u8],
@@ -132,7 +132,7 @@ pub struct Seal<'a> {
 
 /// Error for a malformed advert.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum MalformedAdvert {
     /// Shorter than a header or than its declared length.
     #[error("packet is too short ({0} bytes)")]
     Short(usize),
@@ -149,31 +149,31 @@ impl<'a> Datagram<'a> {
     ///
     /// # Errors
     /// Fails if the packet is truncated.
-    pub fn v4(packet: &'a [u8]) -> Result<Self, Unreadable> {
-        let short = || Unreadable::Short(packet.len());
+    pub fn v4(packet: &'a [u8]) -> Result<Self, MalformedAdvert> {
+        let short = || MalformedAdvert::Short(packet.len());
         let header_len = usize::from(packet.first().ok_or_else(short)? & 0xf) * 4;
-        let total = usize::from(number(packet, 2).ok_or_else(short)?);
+        let total = usize::from(read_u16(packet, 2).ok_or_else(short)?);
         let packet = packet.get(..total).ok_or_else(short)?;
         if header_len < 20 || packet.len() < header_len {
             return Err(short());
         }
         let (seal, message_at) = if packet[9] == AH {
             let sequence = packet
-                .get(header_len + 8..header_len + AH_HEADER)
+                .get(header_len + 8..header_len + AH_HEADER_LEN)
                 .ok_or_else(short)?;
             let sequence = u32::from_be_bytes([sequence[0], sequence[1], sequence[2], sequence[3]]);
-            let seal = Seal {
+            let seal = AuthHeader {
                 sequence,
                 packet,
                 header_len,
             };
-            (Some(seal), header_len + AH_HEADER)
+            (Some(seal), header_len + AH_HEADER_LEN)
         } else {
             (None, header_len)
         };
         Ok(Self {
-            from: address_v4(&packet[12..16]).into(),
-            to: address_v4(&packet[16..20]).into(),
+            from: read_ipv4(&packet[12..16]).into(),
+            to: read_ipv4(&packet[16..20]).into(),
             ttl: packet[8],
             seal,
             message: &packet[message_at..],
@@ -200,30 +200,32 @@ impl<'a> Datagram<'a> {
     ///
     /// # Errors
     /// Fails if the message is malformed.
-    pub fn advert(&self) -> Result<(Advert, Checksum), Unreadable> {
+    pub fn advert(&self) -> Result<(Advert, Checksum), MalformedAdvert> {
         let message = self.message;
-        if message.len() < HEADER {
-            return Err(Unreadable::Short(message.len()));
+        if message.len() < HEADER_LEN {
+            return Err(MalformedAdvert::Short(message.len()));
         }
         let version = match message[0] {
             0x21 => Version::V2,
             0x31 => Version::V3,
-            other => return Err(Unreadable::Unknown(other >> 4, other & 0xf)),
+            other => return Err(MalformedAdvert::Unknown(other >> 4, other & 0xf)),
         };
         let is_v4 = self.from.is_ipv4();
         let has_password = version == Version::V2 && is_v4;
         let size = if is_v4 { 4 } else { 16 };
-        let end = HEADER + usize::from(message[3]) * size;
-        let expected = end + if has_password { PASSWORD } else { 0 };
+        let end = HEADER_LEN + usize::from(message[3]) * size;
+        let expected = end + if has_password { PASSWORD_LEN } else { 0 };
         // Ignore trailing bytes: they would only count if checksummed, which no sender does.
         let message = message
             .get(..expected)
-            .ok_or(Unreadable::Short(message.len()))?;
-        let form = self.form(version, message).ok_or(Unreadable::Checksum)?;
-        let addresses = message[HEADER..end].chunks(size).map(address).collect();
+            .ok_or(MalformedAdvert::Short(message.len()))?;
+        let form = self
+            .detect_checksum_variant(version, message)
+            .ok_or(MalformedAdvert::Checksum)?;
+        let addresses = message[HEADER_LEN..end].chunks(size).map(read_ip).collect();
         let auth = match (has_password, message[4]) {
             (true, 1) => {
-                let mut password = [0; PASSWORD];
+                let mut password = [0; PASSWORD_LEN];
                 password.copy_from_slice(&message[end..]);
                 Auth::Pass(password)
             }
@@ -245,18 +247,18 @@ impl<'a> Datagram<'a> {
         Ok((advert, form))
     }
 
-    fn form(&self, version: Version, message: &[u8]) -> Option<Checksum> {
+    fn detect_checksum_variant(&self, version: Version, message: &[u8]) -> Option<Checksum> {
         [Checksum::Pseudo, Checksum::Plain, Checksum::Group]
             .into_iter()
-            .find(|form| sum(version, *form, self.from, self.to, message) == 0)
+            .find(|form| compute_checksum(version, *form, self.from, self.to, message) == 0)
     }
 }
 
-impl Seal<'_> {
+impl AuthHeader<'_> {
     /// Whether the signature is valid for this password.
     pub fn is_by(&self, password: &str) -> bool {
-        let at = self.header_len + AH_HEADER - DIGEST;
-        digest(self.packet, self.header_len, password) == self.packet[at..at + DIGEST]
+        let at = self.header_len + AH_HEADER_LEN - DIGEST_LEN;
+        digest(self.packet, self.header_len, password) == self.packet[at..at + DIGEST_LEN]
     }
 }
 
@@ -272,7 +274,11 @@ impl Advert {
         let has_password = self.version == Version::V2 && from.is_ipv4();
         match self.version {
             Version::V2 => {
-                bytes.push(if has_password { self.auth.number() } else { 0 });
+                bytes.push(if has_password {
+                    self.auth.type_code()
+                } else {
+                    0
+                });
                 bytes.push(u8::try_from(self.interval_ms.div_ceil(1000)).unwrap_or(u8::MAX));
             }
             Version::V3 => bytes.extend(((self.interval_ms / 10).min(0xfff) as u16).to_be_bytes()),
@@ -287,10 +293,10 @@ impl Advert {
         if has_password {
             bytes.extend(match self.auth {
                 Auth::Pass(password) => password,
-                Auth::None | Auth::Ah => [0; PASSWORD],
+                Auth::None | Auth::Ah => [0; PASSWORD_LEN],
             });
         }
-        let sum = sum(self.version, form, from, to, &bytes);
+        let sum = compute_checksum(self.version, form, from, to, &bytes);
         bytes[6..8].copy_from_slice(&sum.to_be_bytes());
         bytes
     }
@@ -298,7 +304,7 @@ impl Advert {
 
 /// IPv4 header fields for an outgoing advert.
 #[derive(Debug, Clone, Copy)]
-pub struct Envelope<'a> {
+pub struct Ipv4HeaderFields<'a> {
     /// Source address.
     pub from: Ipv4Addr,
     /// Destination: the multicast group or a peer.
@@ -311,11 +317,11 @@ pub struct Envelope<'a> {
     pub ah_password: Option<&'a str>,
 }
 
-impl Envelope<'_> {
+impl Ipv4HeaderFields<'_> {
     /// Builds the complete IPv4 packet.
     pub fn around(&self, message: &[u8]) -> Vec<u8> {
         let ah_len = if self.ah_password.is_some() {
-            AH_HEADER
+            AH_HEADER_LEN
         } else {
             0
         };
@@ -328,16 +334,16 @@ impl Envelope<'_> {
         packet.extend([0, 0]);
         packet.extend(self.from.octets());
         packet.extend(self.to.octets());
-        let sum = folded(&packet, 0);
+        let sum = fold_checksum(&packet, 0);
         packet[10..12].copy_from_slice(&sum.to_be_bytes());
         if let Some(password) = self.ah_password {
             packet.extend([VRRP, 4, 0, 0]);
             packet.extend(self.from.octets());
             packet.extend(self.number.to_be_bytes());
-            packet.extend([0; DIGEST]);
+            packet.extend([0; DIGEST_LEN]);
             packet.extend(message);
             let digest = digest(&packet, 20, password);
-            packet[20 + AH_HEADER - DIGEST..20 + AH_HEADER].copy_from_slice(&digest);
+            packet[20 + AH_HEADER_LEN - DIGEST_LEN..20 + AH_HEADER_LEN].copy_from_slice(&digest);
         } else {
             packet.extend(message);
         }
@@ -347,70 +353,84 @@ impl Envelope<'_> {
 
 /// HMAC-MD5-96 over the packet with its mutable fields zeroed. // spec keepalived §2.5
 // Quirk: RFC 4302 also zeroes the TTL; keepalived does not.
-fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST] {
+fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST_LEN] {
     let mut clean = packet.to_vec();
     clean[1] = 0;
     clean[10..12].fill(0);
-    clean[header_len + AH_HEADER - DIGEST..header_len + AH_HEADER].fill(0);
+    clean[header_len + AH_HEADER_LEN - DIGEST_LEN..header_len + AH_HEADER_LEN].fill(0);
     let mut mac =
         Hmac::<Md5>::new_from_slice(password.as_bytes()).expect("HMAC takes keys of any length");
     mac.update(&clean);
     let whole = mac.finalize().into_bytes();
-    let mut digest = [0; DIGEST];
-    digest.copy_from_slice(&whole[..DIGEST]);
+    let mut digest = [0; DIGEST_LEN];
+    digest.copy_from_slice(&whole[..DIGEST_LEN]);
     digest
 }
 
 /// Computes the checksum. The result is 0 for a message that already contains the correct one.
-fn sum(version: Version, form: Checksum, from: IpAddr, to: IpAddr, message: &[u8]) -> u16 {
+fn compute_checksum(
+    version: Version,
+    form: Checksum,
+    from: IpAddr,
+    to: IpAddr,
+    message: &[u8],
+) -> u16 {
     let addresses = match (version, form, from, to) {
         (Version::V2, _, IpAddr::V4(_), _) | (_, Checksum::Plain, IpAddr::V4(_), _) => {
-            return folded(message, 0);
+            return fold_checksum(message, 0);
         }
         (_, Checksum::Group, IpAddr::V4(from), _) => {
-            sum_of(&from.octets()) + sum_of(&GROUP_V4.octets())
+            sum_words(&from.octets()) + sum_words(&GROUP_V4.octets())
         }
         _ => sum_of_ip(from) + sum_of_ip(to),
     };
-    folded(message, addresses + u64::from(VRRP) + message.len() as u64)
+    fold_checksum(message, addresses + u64::from(VRRP) + message.len() as u64)
 }
 
 fn sum_of_ip(ip: IpAddr) -> u64 {
     match ip {
-        IpAddr::V4(ip) => sum_of(&ip.octets()),
-        IpAddr::V6(ip) => sum_of(&ip.octets()),
+        IpAddr::V4(ip) => sum_words(&ip.octets()),
+        IpAddr::V6(ip) => sum_words(&ip.octets()),
     }
 }
 
-fn sum_of(bytes: &[u8]) -> u64 {
+fn sum_words(bytes: &[u8]) -> u64 {
     bytes
         .chunks(2)
         .map(|pair| u64::from(pair[0]) << 8 | u64::from(*pair.get(1).unwrap_or(&0)))
         .sum()
 }
 
-fn folded(bytes: &[u8], more: u64) -> u16 {
-    let mut sum = sum_of(bytes) + more;
+fn fold_checksum(bytes: &[u8], more: u64) -> u16 {
+    let mut sum = sum_words(bytes) + more;
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
     }
     !(sum as u16)
 }
 
-fn number(bytes: &[u8], at: usize) -> Option<u16> {
+fn read_u16(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_be_bytes([*bytes.get(at)?, *bytes.get(at + 1)?]))
 }
 
-fn address_v4(bytes: &[u8]) -> Ipv4Addr {
+fn read_ipv4(bytes: &[u8]) -> Ipv4Addr {
     Ipv4Addr::new(bytes[0], bytes[1], bytes[2], bytes[3])
 }
 
-fn address(bytes: &[u8]) -> IpAddr {
+fn read_ip(bytes: &[u8]) -> IpAddr {
     match <[u8; 16]>::try_from(bytes) {
         Ok(ip) => Ipv6Addr::from(ip).into(),
-        Err(_) => address_v4(bytes).into(),
+        Err(_) => read_ipv4(bytes).into(),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AuthHeader as Seal;
+#[doc(hidden)]
+pub use self::Ipv4HeaderFields as Envelope;
+#[doc(hidden)]
+pub use self::MalformedAdvert as Unreadable;
 
 #[cfg(test)]
 mod tests;

@@ -4,19 +4,19 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use super::machine::Settings;
-use super::notify::Notify;
+use super::notify::NotifyConfig;
 use super::packet::{Auth, Checksum, GROUP_V4, GROUP_V6, Version};
-use super::validate::Expected;
-use crate::ocf::{self, Env, Refusal};
+use super::validate::ExpectedAdvert;
+use crate::ocf::{self, Env, OcfError};
 
-fn config(parameter: &str, reason: impl std::fmt::Display) -> Refusal {
+fn param_error(parameter: &str, reason: impl std::fmt::Display) -> OcfError {
     let reason = format!("parameter {parameter}: {reason}");
-    Refusal::config(reason)
+    OcfError::config(reason)
 }
 
 /// A virtual address held by the master.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Address {
+pub(super) struct VirtualAddress {
     pub(super) ip: IpAddr,
     pub(super) prefix: u8,
     /// Interface, if different from the speaker's.
@@ -26,7 +26,7 @@ pub(super) struct Address {
 
 /// Announcement settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Announcing {
+pub(super) struct GarpSettings {
     pub(super) count: u32,
     pub(super) interval_ms: u64,
     /// Delay from the first burst to the second; 0 disables it.
@@ -37,7 +37,7 @@ pub(super) struct Announcing {
 
 /// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Param {
+pub(super) struct VrrpParams {
     pub(super) interface: String,
     pub(super) vrid: u8,
     pub(super) is_v4: bool,
@@ -45,9 +45,9 @@ pub(super) struct Param {
     pub(super) vmac: bool,
     pub(super) version: Version,
     /// Addresses listed in adverts.
-    pub(super) addresses: Vec<Address>,
+    pub(super) addresses: Vec<VirtualAddress>,
     /// Addresses that move with them but are not advertised.
-    pub(super) excluded: Vec<Address>,
+    pub(super) excluded: Vec<VirtualAddress>,
     pub(super) source: Option<IpAddr>,
     pub(super) group: IpAddr,
     pub(super) peers: Vec<IpAddr>,
@@ -71,28 +71,28 @@ pub(super) struct Param {
     pub(super) accept: bool,
     /// Other resources in the sync group.
     pub(super) together: Vec<String>,
-    pub(super) announcing: Announcing,
-    pub(super) notify: Notify,
+    pub(super) announcing: GarpSettings,
+    pub(super) notify: NotifyConfig,
 }
 
 /// Parses the parameters.
-pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
-    let given = Given(env);
+pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
+    let given = RawParams(env);
     let interface = given.text("interface").ok_or_else(|| {
-        config(
+        param_error(
             "interface",
             "missing; set it to the interface on which the other speakers are, for example eth0",
         )
     })?;
-    let addresses = addresses("addresses", given.text("addresses").unwrap_or_default())?;
-    let excluded = self::addresses("excluded", given.text("excluded").unwrap_or_default())?;
+    let addresses = parse_addresses("addresses", given.text("addresses").unwrap_or_default())?;
+    let excluded = self::parse_addresses("excluded", given.text("excluded").unwrap_or_default())?;
     let source: Option<IpAddr> = given.parsed("source", "an address")?;
     let peers = given
         .text("peers")
         .unwrap_or_default()
         .split([',', ' '])
         .filter(|peer| !peer.is_empty())
-        .map(|peer| ip("peers", peer))
+        .map(|peer| parse_ip("peers", peer))
         .collect::<Result<Vec<_>, _>>()?;
     let families: Vec<(&str, IpAddr)> = addresses
         .iter()
@@ -102,7 +102,7 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
         .collect();
     let is_v4 = families.first().is_none_or(|(_, ip)| ip.is_ipv4());
     if let Some((parameter, ip)) = families.iter().find(|(_, ip)| ip.is_ipv4() != is_v4) {
-        return Err(config(
+        return Err(param_error(
             parameter,
             format!(
                 "{ip} has a different IP version from the other addresses; a virtual router has \
@@ -114,13 +114,13 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
         2 => Version::V2,
         _ => Version::V3,
     };
-    let (auth, ah_password) = auth(&given, version == Version::V2 && is_v4)?;
+    let (auth, ah_password) = parse_auth(&given, version == Version::V2 && is_v4)?;
     let multicast_ttl = if peers.is_empty() { 255 } else { 0 };
-    Ok(Param {
+    Ok(VrrpParams {
         interface: interface.to_owned(),
         vrid: match given.text("vrid") {
             None => {
-                return Err(config(
+                return Err(param_error(
                     "vrid",
                     "missing; set it to the virtual_router_id of the other speakers",
                 ));
@@ -128,7 +128,7 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
             Some(_) => given.number("vrid", 0, 1, 255)? as u8,
         },
         is_v4,
-        vmac: given.truth("vmac", false)?,
+        vmac: given.boolean("vmac", false)?,
         version,
         addresses,
         excluded,
@@ -158,54 +158,54 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
             Some("plain") => Some(Checksum::Plain),
             Some("group") => Some(Checksum::Group),
             Some(other) => {
-                return Err(config(
+                return Err(param_error(
                     "checksum",
                     format!("'{other}' is not one of auto, pseudo, plain, group"),
                 ));
             }
         },
-        trusts_master: given.truth("skip_check_adv_addr", false)?,
+        trusts_master: given.boolean("skip_check_adv_addr", false)?,
         priority: given.number("priority", 100, 1, 255)? as u8,
-        interval_ms: interval_ms(&given, version)?,
+        interval_ms: parse_interval_ms(&given, version)?,
         missed: given.number("missed", 3, 1, 100)?,
-        preempt: given.truth("preempt", true)?,
+        preempt: given.boolean("preempt", true)?,
         preempt_delay_ms: given.number("preempt_delay", 0, 0, 1000)? * 1000,
-        ask: given.truth("ask", true)?,
-        answer_lower: !given.truth("lower_prio_no_advert", false)?,
-        last_word: given.truth("higher_prio_send_advert", false)?,
+        ask: given.boolean("ask", true)?,
+        answer_lower: !given.boolean("lower_prio_no_advert", false)?,
+        last_word: given.boolean("higher_prio_send_advert", false)?,
         startup_delay_ms: given.number("startup_delay", 0, 0, 1000)? * 1000,
-        accept: given.truth("accept", true)?,
-        together: together(&given)?,
-        announcing: Announcing {
+        accept: given.boolean("accept", true)?,
+        together: parse_sync_group(&given)?,
+        announcing: GarpSettings {
             count: given.number("arp_count", 5, 0, 10_000)?,
             interval_ms: given.number("arp_interval", 200, 1, 3_600_000)?.into(),
             again_ms: given.number("arp_again", 5000, 0, 3_600_000)?.into(),
             refresh_ms: u64::from(given.number("arp_refresh", 0, 0, 1_000_000)?) * 1000,
         },
-        notify: Notify::read(|name| given.text(name))
-            .map_err(|(name, reason)| config(name, reason))?,
+        notify: NotifyConfig::parse(|name| given.text(name))
+            .map_err(|(name, reason)| param_error(name, reason))?,
     })
 }
 
 /// Parses only the addresses, for removal. Errors are ignored, since such a resource cannot have
 /// started.
-pub(super) fn leftovers(env: &Env) -> Vec<Address> {
-    let given = Given(env);
+pub(super) fn addresses_to_remove(env: &Env) -> Vec<VirtualAddress> {
+    let given = RawParams(env);
     ["addresses", "excluded"]
         .iter()
-        .filter_map(|name| addresses(name, given.text(name)?).ok())
+        .filter_map(|name| parse_addresses(name, given.text(name)?).ok())
         .flatten()
         .collect()
 }
 
 /// Whether rules for `accept=false` may have been installed.
-pub(super) fn refuses(env: &Env) -> bool {
-    Given(env).truth("accept", true) == Ok(false)
+pub(super) fn may_have_drop_rules(env: &Env) -> bool {
+    RawParams(env).boolean("accept", true) == Ok(false)
 }
 
-impl Param {
+impl VrrpParams {
     /// Returns all addresses, advertised or excluded.
-    pub(super) fn all(&self) -> impl Iterator<Item = &Address> {
+    pub(super) fn all_addresses(&self) -> impl Iterator<Item = &VirtualAddress> {
         self.addresses.iter().chain(&self.excluded)
     }
 
@@ -227,13 +227,13 @@ impl Param {
     }
 
     /// Whether packets for the addresses are dropped. An owner always accepts them.
-    pub(super) fn is_closed(&self) -> bool {
+    pub(super) fn drops_packets(&self) -> bool {
         !self.accept && self.priority != u8::MAX
     }
 
     /// Returns the expected properties of peers' adverts.
-    pub(super) fn expected(&self) -> Expected {
-        Expected {
+    pub(super) fn expected_advert(&self) -> ExpectedAdvert {
+        ExpectedAdvert {
             version: self.version,
             vrid: self.vrid,
             interval_ms: self.interval_ms,
@@ -247,7 +247,7 @@ impl Param {
     }
 }
 
-fn together(given: &Given<'_>) -> Result<Vec<String>, Refusal> {
+fn parse_sync_group(given: &RawParams<'_>) -> Result<Vec<String>, OcfError> {
     let own = given.0.get("OCF_RESOURCE_INSTANCE");
     let words = given.text("together").unwrap_or_default();
     let words = words.split([',', ' ']).filter(|word| !word.is_empty());
@@ -255,7 +255,7 @@ fn together(given: &Given<'_>) -> Result<Vec<String>, Refusal> {
     let others = words.filter(|word| own.is_none_or(|own| own != word));
     let others: Vec<String> = others.map(str::to_owned).collect();
     match others.iter().find(|name| name.contains(['/', '='])) {
-        Some(name) => Err(config(
+        Some(name) => Err(param_error(
             "together",
             format!(
                 "'{name}' is not a valid resource name; list other VRRP resources, for example \
@@ -266,7 +266,10 @@ fn together(given: &Given<'_>) -> Result<Vec<String>, Refusal> {
     }
 }
 
-fn auth(given: &Given<'_>, is_possible: bool) -> Result<(Auth, Option<String>), Refusal> {
+fn parse_auth(
+    given: &RawParams<'_>,
+    is_possible: bool,
+) -> Result<(Auth, Option<String>), OcfError> {
     let password = given.text("auth_pass");
     let kind = given
         .text("auth_type")
@@ -276,14 +279,14 @@ fn auth(given: &Given<'_>, is_possible: bool) -> Result<(Auth, Option<String>), 
         return Ok((Auth::None, None));
     }
     if !is_possible {
-        return Err(config(
+        return Err(param_error(
             "auth_type",
             "authentication requires version 2 with IPv4; remove auth_type and auth_pass, which \
              peers ignore anyway",
         ));
     }
     let Some(password) = password else {
-        return Err(config(
+        return Err(param_error(
             "auth_pass",
             format!("missing; auth_type={kind} needs it"),
         ));
@@ -291,14 +294,14 @@ fn auth(given: &Given<'_>, is_possible: bool) -> Result<(Auth, Option<String>), 
     match kind.as_str() {
         "pass" => Ok((Auth::pass(password), None)),
         "ah" => Ok((Auth::Ah, Some(password.to_owned()))),
-        other => Err(config(
+        other => Err(param_error(
             "auth_type",
             format!("'{other}' is not one of none, pass, ah"),
         )),
     }
 }
 
-fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
+fn parse_interval_ms(given: &RawParams<'_>, version: Version) -> Result<u32, OcfError> {
     let (least, greatest) = match version {
         Version::V2 => (1.0, 255.0),
         Version::V3 => (0.01, 40.95),
@@ -312,7 +315,7 @@ fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
         Version::V3 => seconds,
     };
     if !(least..=greatest).contains(&seconds) {
-        return Err(config(
+        return Err(param_error(
             "advert_int",
             format!(
                 "{seconds} s is outside the range of {least} to {greatest} s that version {} \
@@ -325,21 +328,21 @@ fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
 }
 
 /// Parses comma-separated addresses in `ip address` syntax.
-fn addresses(parameter: &str, text: &str) -> Result<Vec<Address>, Refusal> {
+fn parse_addresses(parameter: &str, text: &str) -> Result<Vec<VirtualAddress>, OcfError> {
     text.split(',')
         .map(str::trim)
         .filter(|one| !one.is_empty())
-        .map(|one| address(parameter, one))
+        .map(|one| parse_address(parameter, one))
         .collect()
 }
 
-fn address(parameter: &str, text: &str) -> Result<Address, Refusal> {
+fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError> {
     let mut words = text.split_whitespace();
     let first = words.next().unwrap_or_default();
     let (bare, prefix) = first.split_once('/').unwrap_or((first, ""));
-    let ip = ip(parameter, bare)?;
+    let ip = parse_ip(parameter, bare)?;
     if ip.is_unspecified() || ip.is_multicast() {
-        return Err(config(
+        return Err(param_error(
             parameter,
             format!("{ip} can't be a host's address; use a unicast address"),
         ));
@@ -350,14 +353,14 @@ fn address(parameter: &str, text: &str) -> Result<Address, Refusal> {
         text => match text.parse() {
             Ok(prefix) if prefix <= longest => prefix,
             _ => {
-                return Err(config(
+                return Err(param_error(
                     parameter,
                     format!("'{first}' has no prefix length from 0 to {longest}"),
                 ));
             }
         },
     };
-    let mut address = Address {
+    let mut address = VirtualAddress {
         ip,
         prefix,
         dev: None,
@@ -369,7 +372,7 @@ fn address(parameter: &str, text: &str) -> Result<Address, Refusal> {
             ("dev", Some(name)) => address.dev = Some(name),
             ("label", Some(name)) => address.label = Some(name),
             _ => {
-                return Err(config(
+                return Err(param_error(
                     parameter,
                     format!(
                         "unexpected '{word}' in '{text}'; an address may be followed by `dev \
@@ -382,42 +385,42 @@ fn address(parameter: &str, text: &str) -> Result<Address, Refusal> {
     Ok(address)
 }
 
-fn ip(parameter: &str, text: &str) -> Result<IpAddr, Refusal> {
+fn parse_ip(parameter: &str, text: &str) -> Result<IpAddr, OcfError> {
     text.parse().map_err(|_| {
         let reason = format!("'{text}' is neither an IPv4 nor an IPv6 address");
-        config(parameter, reason)
+        param_error(parameter, reason)
     })
 }
 
-struct Given<'a>(&'a Env);
+struct RawParams<'a>(&'a Env);
 
-impl Given<'_> {
+impl RawParams<'_> {
     fn text(&self, name: &str) -> Option<&str> {
         let text = self.0.get(&format!("OCF_RESKEY_{name}"))?.trim();
         (!text.is_empty()).then_some(text)
     }
 
-    fn parsed<T: FromStr>(&self, name: &str, what: &str) -> Result<Option<T>, Refusal> {
+    fn parsed<T: FromStr>(&self, name: &str, what: &str) -> Result<Option<T>, OcfError> {
         let Some(text) = self.text(name) else {
             return Ok(None);
         };
         let read = text.parse();
         read.map(Some)
-            .map_err(|_| config(name, format!("'{text}' is not {what}")))
+            .map_err(|_| param_error(name, format!("'{text}' is not {what}")))
     }
 
-    fn number(&self, name: &str, default: u32, least: u32, greatest: u32) -> Result<u32, Refusal> {
+    fn number(&self, name: &str, default: u32, least: u32, greatest: u32) -> Result<u32, OcfError> {
         match self.text(name).map(|text| (text, text.parse())) {
             None => Ok(default),
             Some((_, Ok(number))) if (least..=greatest).contains(&number) => Ok(number),
-            Some((text, _)) => Err(config(
+            Some((text, _)) => Err(param_error(
                 name,
                 format!("'{text}' is not a number from {least} to {greatest}"),
             )),
         }
     }
 
-    fn truth(&self, name: &str, default: bool) -> Result<bool, Refusal> {
+    fn boolean(&self, name: &str, default: bool) -> Result<bool, OcfError> {
         Ok(ocf::truth(name, self.text(name))?.unwrap_or(default))
     }
 }
@@ -436,7 +439,7 @@ mod tests {
 
     #[test]
     fn parses_common_parameters() {
-        let param = read(&env(
+        let param = parse_params(&env(
             "interface=eth0; vrid=51; auth_pass=1234; priority=150; \
              addresses=192.0.2.100/24, 192.0.2.101 dev eth1 label eth1:a; excluded=2001:db8::9/64",
         ))
@@ -449,7 +452,7 @@ mod tests {
         );
         assert_eq!(param.addresses[1].dev.as_deref(), Some("eth1"));
         assert!(param.excluded[0].ip.is_ipv6());
-        let six = read(&env(
+        let six = parse_params(&env(
             "interface=eth0; vrid=1; addresses=fe80::1/64; advert_int=0.01",
         ));
         let six = six.unwrap();
@@ -493,7 +496,7 @@ mod tests {
                 "advert_int: 41 s is outside the range of 0.01 to 40.95 s that version 3 supports",
             ),
         ] {
-            let refusal = read(&env(text)).unwrap_err();
+            let refusal = parse_params(&env(text)).unwrap_err();
             assert_eq!(refusal.exit, OcfExit::NOT_CONFIGURED);
             assert_eq!(refusal.reason, format!("parameter {reason}"), "{text}");
         }

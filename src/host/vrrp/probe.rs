@@ -11,16 +11,16 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::io::unix::AsyncFd;
 
-use super::timer::watched;
-use crate::net::SeenLink;
+use super::timer::register_fd;
+use crate::net::LinkInfo;
 use crate::net::garp::Mac;
 
-const ARP: u16 = 0x0806;
+const ETHERTYPE_ARP: u16 = 0x0806;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
 
 /// Probe sockets of one interface. They receive only ARP and ICMPv6.
-pub(super) struct Probe {
+pub(super) struct AddressProbe {
     mac: Mac,
     index: u32,
     arp: AsyncFd<OwnedFd>,
@@ -28,12 +28,12 @@ pub(super) struct Probe {
     icmp: Option<AsyncFd<Socket>>,
 }
 
-impl Probe {
+impl AddressProbe {
     /// Opens the interface.
     ///
     /// # Errors
     /// Fails if it is not Ethernet or permission is denied.
-    pub(super) fn open(link: &SeenLink) -> io::Result<Self> {
+    pub(super) fn open(link: &LinkInfo) -> io::Result<Self> {
         let mac = Mac::try_from(link.mac.as_slice()).map_err(|_| {
             let name = &link.name;
             io::Error::other(format!("interface {name} has no Ethernet address"))
@@ -41,25 +41,25 @@ impl Probe {
         Ok(Self {
             mac,
             index: link.index,
-            arp: watched(arp_socket(link)?)?,
-            icmp: icmp_socket(link).and_then(watched).ok(),
+            arp: register_fd(arp_socket(link)?)?,
+            icmp: icmp_socket(link).and_then(register_fd).ok(),
         })
     }
 
     /// Sends a probe for each address, after discarding replies to earlier probes.
-    pub(super) fn ask(&self, ips: impl Iterator<Item = IpAddr>) {
+    pub(super) fn send_probes(&self, ips: impl Iterator<Item = IpAddr>) {
         while self.read_arp().is_ok() {}
         while self.icmp.as_ref().is_some_and(|s| read_icmp(s).is_ok()) {}
         for ip in ips {
             // A send error is treated as a lost probe, which is repeated.
             match (ip, &self.icmp) {
                 (IpAddr::V4(ip), _) => {
-                    let question = question_v4(self.mac, ip);
+                    let question = build_arp_probe(self.mac, ip);
                     let _ = send(&self.arp, &question, SendFlags::empty());
                 }
                 (IpAddr::V6(ip), Some(socket)) => {
-                    let to = SocketAddrV6::new(group_of(ip), 0, 0, self.index);
-                    let question = question_v6(self.mac, ip);
+                    let to = SocketAddrV6::new(solicited_node_group(ip), 0, 0, self.index);
+                    let question = build_solicitation(self.mac, ip);
                     drop(socket.get_ref().send_to(&question, &SockAddr::from(to)));
                 }
                 (IpAddr::V6(_), None) => {}
@@ -68,7 +68,7 @@ impl Probe {
     }
 
     /// Waits until another host claims an address.
-    pub(super) async fn answer(&self) -> io::Result<(Mac, IpAddr)> {
+    pub(super) async fn recv_claim(&self) -> io::Result<(Mac, IpAddr)> {
         loop {
             let found = tokio::select! {
                 ready = self.arp.readable() => {
@@ -96,7 +96,7 @@ impl Probe {
     fn read_arp(&self) -> io::Result<Option<(Mac, IpAddr)>> {
         let mut buffer = [0; 128];
         let (_, len) = recv(&self.arp, &mut buffer, RecvFlags::empty())?;
-        Ok(answer_v4(&buffer[..len.min(buffer.len())]))
+        Ok(parse_arp_claim(&buffer[..len.min(buffer.len())]))
     }
 }
 
@@ -120,11 +120,11 @@ async fn readable(
 fn read_icmp(socket: &AsyncFd<Socket>) -> io::Result<Option<(Mac, IpAddr)>> {
     let mut buffer = [0; 256];
     let (_, len) = recv(socket.get_ref().as_fd(), &mut buffer, RecvFlags::empty())?;
-    Ok(answer_v6(&buffer[..len.min(buffer.len())]))
+    Ok(parse_ndp_claim(&buffer[..len.min(buffer.len())]))
 }
 
 /// Opens a packet socket for ARP only. It receives nothing until it is bound.
-fn arp_socket(link: &SeenLink) -> io::Result<OwnedFd> {
+fn arp_socket(link: &LinkInfo) -> io::Result<OwnedFd> {
     let socket = socket(
         AddressFamily::Packet,
         SockType::Raw,
@@ -140,7 +140,7 @@ fn arp_socket(link: &SeenLink) -> io::Result<OwnedFd> {
         flags: 0,
     };
     let config = Config {
-        channel_type: ChannelType::Layer3(ARP),
+        channel_type: ChannelType::Layer3(ETHERTYPE_ARP),
         socket_fd: Some(socket.try_clone()?.into_raw_fd()),
         promiscuous: false,
         ..Config::default()
@@ -150,7 +150,7 @@ fn arp_socket(link: &SeenLink) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-fn icmp_socket(link: &SeenLink) -> io::Result<Socket> {
+fn icmp_socket(link: &LinkInfo) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
@@ -160,11 +160,11 @@ fn icmp_socket(link: &SeenLink) -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn question_v4(mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
+fn build_arp_probe(mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
     let mut frame = Vec::with_capacity(60);
     frame.extend([0xff; 6]);
     frame.extend(mac);
-    frame.extend(ARP.to_be_bytes());
+    frame.extend(ETHERTYPE_ARP.to_be_bytes());
     frame.extend([0, 1, 0x08, 0, 6, 4, 0, 1]);
     frame.extend(mac);
     frame.extend([0; 4 + 6]);
@@ -174,7 +174,7 @@ fn question_v4(mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
 }
 
 /// Returns the MAC and address claimed by an ARP frame: a reply or a master's announcement.
-fn answer_v4(frame: &[u8]) -> Option<(Mac, IpAddr)> {
+fn parse_arp_claim(frame: &[u8]) -> Option<(Mac, IpAddr)> {
     if frame.get(12..20)? != [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] {
         return None;
     }
@@ -184,13 +184,13 @@ fn answer_v4(frame: &[u8]) -> Option<(Mac, IpAddr)> {
 }
 
 /// Returns the solicited-node multicast group of the address (RFC 4291, 2.7.1).
-fn group_of(ip: Ipv6Addr) -> Ipv6Addr {
+fn solicited_node_group(ip: Ipv6Addr) -> Ipv6Addr {
     let [.., a, b] = ip.segments();
     Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | (a & 0xff), b)
 }
 
 /// Builds a solicitation without the checksum, which the kernel fills in.
-fn question_v6(mac: Mac, ip: Ipv6Addr) -> Vec<u8> {
+fn build_solicitation(mac: Mac, ip: Ipv6Addr) -> Vec<u8> {
     let mut message = vec![SOLICITATION, 0, 0, 0, 0, 0, 0, 0];
     message.extend(ip.octets());
     message.extend([1, 1]);
@@ -198,7 +198,7 @@ fn question_v6(mac: Mac, ip: Ipv6Addr) -> Vec<u8> {
     message
 }
 
-fn answer_v6(message: &[u8]) -> Option<(Mac, IpAddr)> {
+fn parse_ndp_claim(message: &[u8]) -> Option<(Mac, IpAddr)> {
     if *message.first()? != ADVERTISEMENT {
         return None;
     }
@@ -219,23 +219,23 @@ mod tests {
     fn replies_are_distinguished_from_probes() {
         let mac = [2, 0, 0, 0, 0, 9];
         let ip = Ipv4Addr::new(192, 0, 2, 100);
-        let question = question_v4(mac, ip);
+        let question = build_arp_probe(mac, ip);
         assert_eq!(question[38..42], ip.octets());
-        assert_eq!(answer_v4(&question), None, "a probe claims nothing");
+        assert_eq!(parse_arp_claim(&question), None, "a probe claims nothing");
         let mut answer = question;
         answer[21] = 2;
         answer[28..32].copy_from_slice(&ip.octets());
-        assert_eq!(answer_v4(&answer), Some((mac, ip.into())));
+        assert_eq!(parse_arp_claim(&answer), Some((mac, ip.into())));
 
         let ip: Ipv6Addr = "2001:db8::12:3456".parse().unwrap();
-        assert_eq!(group_of(ip).to_string(), "ff02::1:ff12:3456");
-        let mut message = question_v6(mac, ip);
-        assert_eq!(answer_v6(&message), None);
+        assert_eq!(solicited_node_group(ip).to_string(), "ff02::1:ff12:3456");
+        let mut message = build_solicitation(mac, ip);
+        assert_eq!(parse_ndp_claim(&message), None);
         message[0] = ADVERTISEMENT;
         message[24] = 2;
-        assert_eq!(answer_v6(&message), Some((mac, ip.into())));
+        assert_eq!(parse_ndp_claim(&message), Some((mac, ip.into())));
         for len in 0..message.len() {
-            assert_eq!(answer_v6(&message[..len]), None);
+            assert_eq!(parse_ndp_claim(&message[..len]), None);
         }
     }
 }

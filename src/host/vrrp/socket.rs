@@ -8,16 +8,16 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrIn6, recvmsg, sets
 use socket2::{Domain, InterfaceIndexOrAddress, Protocol, SockAddr, Socket, Type};
 use tokio::io::unix::AsyncFd;
 
-use super::packet::{AH, Advert, Checksum, Datagram, Envelope, TRAFFIC_CLASS, VRRP};
-use super::param::Param;
-use super::timer::watched;
-use crate::net::SeenLink;
+use super::packet::{AH, Advert, Checksum, Datagram, Ipv4HeaderFields, TRAFFIC_CLASS, VRRP};
+use super::param::VrrpParams;
+use super::timer::register_fd;
+use crate::net::LinkInfo;
 
 /// `IPPROTO_RAW`: packets are sent with their IP header.
-const WITH_HEADER: i32 = 255;
+const IPPROTO_RAW: i32 = 255;
 
 /// Advert sockets of one interface.
-pub(super) struct Wire {
+pub(super) struct AdvertSocket {
     from: IpAddr,
     /// Destinations: the multicast group or all peers.
     to: Vec<IpAddr>,
@@ -32,22 +32,22 @@ pub(super) struct Wire {
     buffer: Vec<u8>,
 }
 
-impl Wire {
+impl AdvertSocket {
     /// Opens the sockets and joins the group. `home` is the interface that carries the virtual
     /// addresses.
     ///
     /// # Errors
     /// Returns the kernel's error.
     pub(super) fn open(
-        param: &Param,
-        link: &SeenLink,
-        home: &SeenLink,
+        param: &VrrpParams,
+        link: &LinkInfo,
+        home: &LinkInfo,
         from: IpAddr,
     ) -> io::Result<Self> {
         let group = param.peers.is_empty().then_some(param.group);
         let (sender, receiver, signed) = match from {
             IpAddr::V4(_) => {
-                let sender = Socket::new(Domain::IPV4, Type::RAW, Some(WITH_HEADER.into()))?;
+                let sender = Socket::new(Domain::IPV4, Type::RAW, Some(IPPROTO_RAW.into()))?;
                 sender.set_header_included_v4(true)?;
                 sender.set_multicast_loop_v4(false)?;
                 // Send from the virtual MAC, if any, so that switches learn its port.
@@ -66,8 +66,8 @@ impl Wire {
             ttl: param.ttl,
             link: link.index,
             sender,
-            receiver: watched(receiver)?,
-            signed: signed.map(watched).transpose()?,
+            receiver: register_fd(receiver)?,
+            signed: signed.map(register_fd).transpose()?,
             // Start from the clock: peers drop AH packets whose sequence number does not increase,
             // even across a restart.
             number: crate::clock::wall_s() as u32,
@@ -76,7 +76,7 @@ impl Wire {
     }
 
     /// Returns the source address of adverts.
-    pub(super) fn from(&self) -> IpAddr {
+    pub(super) fn source_ip(&self) -> IpAddr {
         self.from
     }
 
@@ -98,7 +98,7 @@ impl Wire {
             let message = advert.message(self.from, *to, form);
             let sent = match (self.from, to) {
                 (IpAddr::V4(from), IpAddr::V4(to)) => {
-                    let envelope = Envelope {
+                    let envelope = Ipv4HeaderFields {
                         from,
                         to: *to,
                         ttl: self.ttl,
@@ -139,7 +139,7 @@ impl Wire {
     }
 
     /// Returns the next packet, if any. Malformed IP packets are discarded.
-    pub(super) fn next(&mut self) -> Option<Datagram<'_>> {
+    pub(super) fn try_recv(&mut self) -> Option<Datagram<'_>> {
         if self.from.is_ipv6() {
             let (from, to, hop_limit, len) = self
                 .receiver
@@ -176,7 +176,7 @@ impl TryNow for AsyncFd<Socket> {
     }
 }
 
-fn receiver_v4(protocol: u8, group: Option<IpAddr>, link: &SeenLink) -> io::Result<Socket> {
+fn receiver_v4(protocol: u8, group: Option<IpAddr>, link: &LinkInfo) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::RAW, Some(i32::from(protocol).into()))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
@@ -190,9 +190,9 @@ fn receiver_v4(protocol: u8, group: Option<IpAddr>, link: &SeenLink) -> io::Resu
 }
 
 fn socket_v6(
-    param: &Param,
+    param: &VrrpParams,
     group: Option<IpAddr>,
-    link: &SeenLink,
+    link: &LinkInfo,
     from: Ipv6Addr,
 ) -> io::Result<Socket> {
     let protocol = Protocol::from(i32::from(VRRP));
@@ -240,12 +240,12 @@ fn read_v6(socket: &Socket, buffer: &mut [u8]) -> io::Result<(Ipv6Addr, Ipv6Addr
 
 /// Returns the source address of adverts: the configured one, or the interface's first non-virtual
 /// address.
-pub(super) fn source(
-    param: &Param,
-    link: &SeenLink,
-    addresses: &[crate::net::SeenAddress],
+pub(super) fn source_address(
+    param: &VrrpParams,
+    link: &LinkInfo,
+    addresses: &[crate::net::AddressInfo],
 ) -> Option<IpAddr> {
-    let is_virtual = |ip: IpAddr| param.all().any(|address| address.ip == ip);
+    let is_virtual = |ip: IpAddr| param.all_addresses().any(|address| address.ip == ip);
     // Unicast peers may be off-link.
     let wants_local = match param.peers.first() {
         Some(IpAddr::V6(peer)) => peer.is_unicast_link_local(),

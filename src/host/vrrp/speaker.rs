@@ -9,38 +9,38 @@ use rtnetlink::MulticastGroup;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::announce::Bursts;
-use super::control::{self, Answer, Request};
-use super::lease::{self, Holder};
-use super::machine::{Effect, Event, Machine, Others, State};
-use super::notify::{self, Caller, Said};
+use super::announce::AnnounceSchedule;
+use super::control::{self, SpeakerRequest, SpeakerResponse};
+use super::lease::{self, AddressManager};
+use super::machine::{Effect, Event, Machine, State, SyncGroupState};
+use super::notify::{self, NotifyEvent, ScriptNotifier};
 use super::packet::{Advert, Checksum};
-use super::param::{self, Address, Param};
-use super::probe::Probe;
-use super::socket::{self, Wire};
-use super::status::{Story, Teller};
-use super::sync_group::{self, Stand, Together};
-use super::timer::Alarm;
-use super::validate::{Dropped, Ear, Heard};
+use super::param::{self, VirtualAddress, VrrpParams};
+use super::probe::AddressProbe;
+use super::socket::{self, AdvertSocket};
+use super::status::{SpeakerStatusTracker, Story};
+use super::sync_group::{self, SyncGroupTracker, SyncMemberState};
+use super::timer::BootTimer;
+use super::validate::{AcceptedAdvert, AdvertValidator, RejectedAdvert};
 use super::{attribute, no_accept, vmac};
 use crate::clock::{boot_us, wall_s};
-use crate::net::{SeenLink, garp};
-use crate::ocf::{Env, Refusal};
+use crate::net::{LinkInfo, garp};
+use crate::ocf::{Env, OcfError};
 
 /// Interval for rechecking the interface during a fault, in addition to netlink notifications.
-const LOOK_US: u64 = 500_000;
+const RECHECK_INTERVAL_US: u64 = 500_000;
 /// How long replies to a probe are accepted.
-const ANSWERS_US: u64 = 2_000_000;
+const PROBE_REPLY_WINDOW_US: u64 = 2_000_000;
 /// Minimum interval between log messages about dropped adverts.
-const TELL_US: u64 = 60_000_000;
+const LOG_INTERVAL_US: u64 = 60_000_000;
 
 /// Reason that the loop woke up.
-enum Woken {
+enum WakeReason {
     Packets,
     Claimed(garp::Mac, std::net::IpAddr),
     Links,
-    Asked(Request, oneshot::Sender<Answer>),
-    Told(String, Option<Stand>),
+    Asked(SpeakerRequest, oneshot::Sender<SpeakerResponse>),
+    Told(String, Option<SyncMemberState>),
     Terminated,
     Time,
 }
@@ -49,109 +49,109 @@ enum Woken {
 ///
 /// # Errors
 /// Fails if the control socket or netlink cannot be opened.
-pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
-    let attribute = attribute::keep(env)?;
-    let caller = Caller::start(env, log)?;
+pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
+    let attribute = attribute::spawn_publisher(env)?;
+    let caller = ScriptNotifier::start(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     if let Err(error) = crate::process::favour_this_thread() {
         log(env, &format!("running without realtime priority: {error}"));
     }
-    stay_in_memory(env);
+    lock_memory(env);
     let groups = [MulticastGroup::Link];
     let (connection, _handle, mut links) = rtnetlink::new_multicast_connection(&groups)?;
     tokio::spawn(connection);
     let mut terminated = signal(SignalKind::terminate())?;
     let mut speaker = Speaker::new(env.clone(), param, attribute, caller)?;
-    if speaker.param.is_closed() {
-        let closed = no_accept::set(env, &speaker.param).await;
+    if speaker.param.drops_packets() {
+        let closed = no_accept::apply_rules(env, &speaker.param).await;
         closed.map_err(io::Error::other)?;
     }
-    speaker.look().await;
+    speaker.check_interface().await;
     // Listen only after the first interface check, so that clients get a meaningful state.
     let mut asked = control::listen(env)?;
     let (answers, mut told) = mpsc::channel(16);
     let stand = speaker.stand.subscribe();
-    tokio::spawn(sync_group::keep_telling(env.clone(), stand, answers));
-    let alarm = Alarm::new()?;
+    tokio::spawn(sync_group::run_state_exchange(env.clone(), stand, answers));
+    let alarm = BootTimer::new()?;
     while *speaker.machine.state() != State::Ended {
         let woken = tokio::select! {
             biased;
             // Process a late advert before a timer that expired meanwhile.
-            () = speaker.packets() => Woken::Packets,
-            (mac, ip) = speaker.claims() => Woken::Claimed(mac, ip),
-            Some((request, answer)) = asked.recv() => Woken::Asked(request, answer),
-            Some((name, stand)) = told.recv() => Woken::Told(name, stand),
-            Some(_) = links.next() => Woken::Links,
-            _ = terminated.recv() => Woken::Terminated,
-            done = alarm.until(speaker.wake_us()) => {
+            () = speaker.wait_for_packets() => WakeReason::Packets,
+            (mac, ip) = speaker.wait_for_claim() => WakeReason::Claimed(mac, ip),
+            Some((request, answer)) = asked.recv() => WakeReason::Asked(request, answer),
+            Some((name, stand)) = told.recv() => WakeReason::Told(name, stand),
+            Some(_) = links.next() => WakeReason::Links,
+            _ = terminated.recv() => WakeReason::Terminated,
+            done = alarm.sleep_until(speaker.wake_us()) => {
                 done?;
-                Woken::Time
+                WakeReason::Time
             }
         };
         speaker.handle(woken).await;
-        speaker.say_where();
+        speaker.publish_member_state();
     }
-    speaker.leave(asked).await;
+    speaker.shut_down(asked).await;
     Ok(())
 }
 
 struct Speaker {
     env: Env,
-    param: Param,
+    param: VrrpParams,
     machine: Machine,
-    ear: Ear,
-    holder: Holder,
+    ear: AdvertValidator,
+    holder: AddressManager,
     /// Sockets of the interface, while it is usable.
-    place: Option<Place>,
+    place: Option<InterfaceState>,
     /// Checksum variant for outgoing adverts.
     form: Checksum,
     renew_us: Option<u64>,
-    bursts: Bursts,
+    bursts: AnnounceSchedule,
     look_us: Option<u64>,
     answers_until_us: u64,
     /// The last advert that was dropped.
     dropped: Option<(u64, String)>,
     dropped_count: u64,
     attribute: watch::Sender<Story>,
-    teller: Teller,
-    caller: Caller,
+    teller: SpeakerStatusTracker,
+    caller: ScriptNotifier,
     /// Whether it is handing over to another speaker of the cluster.
     is_moving: bool,
     /// Whether it was a backup when it stopped, so that no backup notification is due.
     was_backup: bool,
-    together: Together,
+    together: SyncGroupTracker,
     /// Local fault, independent of the sync group.
     fault: Option<String>,
     /// Members of the sync group, and the state sent to them.
-    stand: watch::Sender<(Vec<String>, Stand)>,
+    stand: watch::Sender<(Vec<String>, SyncMemberState)>,
 }
 
 /// Sockets and state tied to the interface.
-struct Place {
-    link: SeenLink,
-    wire: Wire,
-    probe: Option<Probe>,
+struct InterfaceState {
+    link: LinkInfo,
+    wire: AdvertSocket,
+    probe: Option<AddressProbe>,
     /// All virtual addresses with their interface indexes.
-    homes: Vec<(u32, Address)>,
-    links: Vec<SeenLink>,
+    homes: Vec<(u32, VirtualAddress)>,
+    links: Vec<LinkInfo>,
 }
 
 impl Speaker {
     fn new(
         env: Env,
-        param: Param,
+        param: VrrpParams,
         attribute: watch::Sender<Story>,
-        caller: Caller,
+        caller: ScriptNotifier,
     ) -> io::Result<Self> {
         let unknown = if param.is_v4 {
             std::net::Ipv4Addr::UNSPECIFIED.into()
         } else {
             std::net::Ipv6Addr::UNSPECIFIED.into()
         };
-        let mut together = Together::default();
-        together.name(&param.together);
+        let mut together = SyncGroupTracker::default();
+        together.set_members(&param.together);
         Ok(Self {
-            stand: watch::Sender::new((param.together.clone(), Stand::default())),
+            stand: watch::Sender::new((param.together.clone(), SyncMemberState::default())),
             together,
             fault: None,
             caller,
@@ -161,21 +161,21 @@ impl Speaker {
             form: param.checksum.unwrap_or(Checksum::Pseudo),
             env,
             param,
-            ear: Ear::default(),
-            holder: Holder::connect().map_err(io::Error::other)?,
+            ear: AdvertValidator::default(),
+            holder: AddressManager::connect().map_err(io::Error::other)?,
             place: None,
             renew_us: None,
-            bursts: Bursts::default(),
+            bursts: AnnounceSchedule::default(),
             look_us: None,
             answers_until_us: 0,
             dropped: None,
             dropped_count: 0,
             attribute,
-            teller: Teller::default(),
+            teller: SpeakerStatusTracker::default(),
         })
     }
 
-    async fn packets(&self) {
+    async fn wait_for_packets(&self) {
         let Some(place) = &self.place else {
             return std::future::pending().await;
         };
@@ -185,10 +185,10 @@ impl Speaker {
         }
     }
 
-    async fn claims(&self) -> (garp::Mac, std::net::IpAddr) {
+    async fn wait_for_claim(&self) -> (garp::Mac, std::net::IpAddr) {
         let probe = self.place.as_ref().and_then(|place| place.probe.as_ref());
         if let Some(probe) = probe.filter(|_| boot_us() < self.answers_until_us)
-            && let Ok(answer) = probe.answer().await
+            && let Ok(answer) = probe.recv_claim().await
         {
             return answer;
         }
@@ -207,50 +207,50 @@ impl Speaker {
         .min()
         // Wake up periodically even when idle, in case the interface disappears without a
         // notification.
-        .unwrap_or_else(|| boot_us() + 10 * LOOK_US)
+        .unwrap_or_else(|| boot_us() + 10 * RECHECK_INTERVAL_US)
     }
 
-    async fn handle(&mut self, woken: Woken) {
+    async fn handle(&mut self, woken: WakeReason) {
         match woken {
-            Woken::Packets => self.read().await,
-            Woken::Claimed(mac, ip) => {
-                if self.param.all().any(|address| address.ip == ip) {
+            WakeReason::Packets => self.receive_adverts().await,
+            WakeReason::Claimed(mac, ip) => {
+                if self.param.all_addresses().any(|address| address.ip == ip) {
                     self.step(Event::Claimed(mac)).await;
                 }
             }
-            Woken::Links => self.look().await,
-            Woken::Terminated => self.step(Event::Stopped).await,
-            Woken::Asked(request, answer) => {
-                let said = self.obey(request).await;
+            WakeReason::Links => self.check_interface().await,
+            WakeReason::Terminated => self.step(Event::Stopped).await,
+            WakeReason::Asked(request, answer) => {
+                let said = self.handle_request(request).await;
                 // The client may have disconnected.
                 let _ = answer.send(said);
             }
-            Woken::Told(name, stand) => self.heard_of(&name, stand).await,
-            Woken::Time => self.on_time().await,
+            WakeReason::Told(name, stand) => self.on_member_state(&name, stand).await,
+            WakeReason::Time => self.on_timer().await,
         }
     }
 
     /// Handles a state update from a sync group member; `None` if it is unreachable.
-    async fn heard_of(&mut self, name: &str, stand: Option<Stand>) {
-        self.together.hear(boot_us(), name, stand);
+    async fn on_member_state(&mut self, name: &str, stand: Option<SyncMemberState>) {
+        self.together.record_state(boot_us(), name, stand);
         if self.together.fault().is_some() != matches!(self.machine.state(), State::Fault(_)) {
-            self.look().await;
+            self.check_interface().await;
         }
-        self.follow().await;
+        self.follow_sync_group().await;
     }
 
     /// Passes the sync group's state to the election.
-    async fn follow(&mut self) {
-        let others = self.together.others(boot_us());
-        let is_behind = others == Others::Lead && *self.machine.state() != State::Master;
+    async fn follow_sync_group(&mut self) {
+        let others = self.together.group_state(boot_us());
+        let is_behind = others == SyncGroupState::Lead && *self.machine.state() != State::Master;
         if others != self.machine.others() || is_behind {
             self.step(Event::Others(others)).await;
         }
     }
 
-    fn stand(&self) -> Stand {
-        Stand {
-            name: control::name(&self.env).to_owned(),
+    fn member_state(&self) -> SyncMemberState {
+        SyncMemberState {
+            name: control::resource_name(&self.env).to_owned(),
             fault: self.fault.clone(),
             is_master: *self.machine.state() == State::Master,
             obeys_until_us: self.machine.obeys_until_us(),
@@ -259,9 +259,9 @@ impl Speaker {
     }
 
     /// Updates the state for the sync group, sending it immediately if the change is significant.
-    fn say_where(&self) {
-        let now = (self.param.together.clone(), self.stand());
-        let is_new = |(names, before): &(Vec<String>, Stand)| {
+    fn publish_member_state(&self) {
+        let now = (self.param.together.clone(), self.member_state());
+        let is_new = |(names, before): &(Vec<String>, SyncMemberState)| {
             *names != now.0
                 || before.is_master != now.1.is_master
                 || before.fault != now.1.fault
@@ -275,16 +275,17 @@ impl Speaker {
     }
 
     /// Cleans up on exit and runs the final notifications.
-    async fn leave(self, asked: mpsc::Receiver<control::Asked>) {
-        self.stand.send_replace((Vec::new(), Stand::default()));
+    async fn shut_down(self, asked: mpsc::Receiver<control::PendingRequest>) {
+        self.stand
+            .send_replace((Vec::new(), SyncMemberState::default()));
         if self.param.vmac
-            && let Ok(seen) = self.holder.seen().await
-            && let Some(base) = seen.find(&self.param.interface)
+            && let Ok(seen) = self.holder.snapshot().await
+            && let Some(base) = seen.find_link(&self.param.interface)
             && let Some(own) = vmac::find(&seen, base.index, self.param.vrid, self.param.is_v4)
         {
             vmac::remove(self.holder.handle(), own.index).await;
         }
-        if self.param.is_closed()
+        if self.param.drops_packets()
             && let Err(error) = no_accept::remove(&self.env).await
         {
             self.log(&format!(
@@ -295,10 +296,10 @@ impl Speaker {
         // Dropping the receiver releases the waiting agent. In a move, clients wait too, so drop it
         // early.
         let asked = Some(asked).filter(|_| !self.is_moving);
-        if self.param.notify.is_wanted() && notify::leaves(&self.env).await {
-            self.tell(Said::Stop);
+        if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
+            self.notify(NotifyEvent::Stop);
         } else if !self.was_backup {
-            self.tell(Said::Backup);
+            self.notify(NotifyEvent::Backup);
         }
         let Self {
             attribute, caller, ..
@@ -309,76 +310,77 @@ impl Speaker {
         caller.finish().await;
     }
 
-    async fn on_time(&mut self) {
+    async fn on_timer(&mut self) {
         // Process adverts that arrived during a stall before expired timers.
-        self.read().await;
-        self.follow().await;
+        self.receive_adverts().await;
+        self.follow_sync_group().await;
         let now_us = boot_us();
         if self.machine.wake_us().is_some_and(|at| at <= now_us) {
             self.step(Event::Woke).await;
         }
         if self.renew_us.is_some_and(|at| at <= now_us) {
-            self.hold().await;
+            self.renew_addresses().await;
         }
         if self.bursts.is_due(now_us, self.param.announcing) {
             self.announce();
         }
         if self.look_us.is_some_and(|at| at <= now_us) {
-            self.look().await;
+            self.check_interface().await;
         }
     }
 
-    async fn obey(&mut self, request: Request) -> Answer {
+    async fn handle_request(&mut self, request: SpeakerRequest) -> SpeakerResponse {
         let mut refusal = None;
         match request {
-            Request::Status => self.look().await,
-            Request::Reload(env) => refusal = self.reload(env).await.err(),
-            Request::Inherit => {
-                self.together.moves(boot_us());
-                self.follow().await;
+            SpeakerRequest::Status => self.check_interface().await,
+            SpeakerRequest::Reload(env) => refusal = self.reload(env).await.err(),
+            SpeakerRequest::Inherit => {
+                self.together.start_move_grace(boot_us());
+                self.follow_sync_group().await;
                 self.step(Event::Inherited).await;
             }
-            Request::Stop => self.step(Event::Stopped).await,
-            Request::HandOver => {
-                let moving = Stand {
+            SpeakerRequest::Stop => self.step(Event::Stopped).await,
+            SpeakerRequest::HandOver => {
+                let moving = SyncMemberState {
                     is_moving: true,
-                    ..self.stand()
+                    ..self.member_state()
                 };
-                sync_group::tell(&self.env, &self.param.together, &moving).await;
+                sync_group::exchange_state(&self.env, &self.param.together, &moving).await;
                 self.is_moving = true;
                 self.step(Event::HandedOver).await;
             }
-            Request::Together(stand) => {
+            SpeakerRequest::Together(stand) => {
                 let name = stand.name.clone();
-                self.heard_of(&name, Some(stand)).await;
+                self.on_member_state(&name, Some(stand)).await;
             }
         }
         let state = self.machine.state();
         let mut text = state.text(self.param.priority);
         if let Some((at_us, why)) = &self.dropped
-            && boot_us() < at_us + TELL_US
+            && boot_us() < at_us + LOG_INTERVAL_US
         {
             text = format!("{text}; {why}");
         }
         if matches!(state, State::Backup(_))
-            && let Some(why) = self.together.waits_for(boot_us())
+            && let Some(why) = self.together.wait_reason(boot_us())
         {
             text = format!("{text}; {why}");
         }
-        Answer {
+        SpeakerResponse {
             state: state.word().to_owned(),
             text,
             refusal,
-            stand: Some(self.stand()),
+            stand: Some(self.member_state()),
         }
     }
 
-    async fn reload(&mut self, env: Env) -> Result<(), Refusal> {
-        let param = param::read(&env)?;
+    async fn reload(&mut self, env: Env) -> Result<(), OcfError> {
+        let param = param::parse_params(&env)?;
         // As on start, an address that is already on this host belongs to something else.
-        if let Ok(seen) = self.holder.seen().await {
+        if let Ok(seen) = self.holder.snapshot().await {
             let is_new = |ip: std::net::IpAddr| {
-                param.all().any(|a| a.ip == ip) && !self.param.all().any(|a| a.ip == ip)
+                param.all_addresses().any(|a| a.ip == ip)
+                    && !self.param.all_addresses().any(|a| a.ip == ip)
             };
             if let Some(here) = seen.addresses.iter().find(|here| is_new(here.ip)) {
                 let reason = format!(
@@ -387,42 +389,42 @@ impl Speaker {
                     here.ip,
                     seen.link(here.link).name
                 );
-                return Err(Refusal::new(crate::terms::OcfExit::ERROR, reason));
+                return Err(OcfError::new(crate::terms::OcfExit::ERROR, reason));
             }
         }
         // Running `nft` stalls the election, so do it only if the rules change.
-        if param.is_closed() != self.param.is_closed()
-            || (param.is_closed() && !param.all().eq(self.param.all()))
+        if param.drops_packets() != self.param.drops_packets()
+            || (param.drops_packets() && !param.all_addresses().eq(self.param.all_addresses()))
         {
-            let closed = no_accept::set(&env, &param).await;
-            closed.map_err(Refusal::error)?;
+            let closed = no_accept::apply_rules(&env, &param).await;
+            closed.map_err(OcfError::error)?;
         }
         self.env = env;
         if param == self.param {
             return Ok(());
         }
-        let had = self.held();
+        let had = self.held_addresses();
         self.form = param.checksum.unwrap_or(self.form);
         self.param = param;
-        self.together.name(&self.param.together);
+        self.together.set_members(&self.param.together);
         self.ear.forget();
-        self.teller.forget();
+        self.teller.clear_rejection();
         // Reopen the sockets, since the peers may have changed.
         self.place = None;
-        self.look().await;
-        let has = self.held();
+        self.check_interface().await;
+        let has = self.held_addresses();
         for (link, address) in had.iter().filter(|home| !has.contains(home)) {
             self.release(*link, address).await;
         }
         if *self.machine.state() == State::Master {
-            self.hold().await;
+            self.renew_addresses().await;
             self.begin_announcing();
         }
         Ok(())
     }
 
     /// Returns the addresses currently held, with their interface indexes.
-    fn held(&self) -> Vec<(u32, Address)> {
+    fn held_addresses(&self) -> Vec<(u32, VirtualAddress)> {
         let place = self.place.as_ref();
         place
             .filter(|_| *self.machine.state() == State::Master)
@@ -431,13 +433,13 @@ impl Speaker {
     }
 
     /// Checks whether the interface is usable, and opens it.
-    async fn look(&mut self) {
+    async fn check_interface(&mut self) {
         self.look_us = None;
-        let settled = self.settle().await;
+        let settled = self.open_interface().await;
         self.fault = settled.as_ref().err().cloned();
         match settled.and_then(|()| self.together.fault().map_or(Ok(()), Err)) {
             Ok(()) => {
-                let from = self.place.as_ref().map(|place| place.wire.from());
+                let from = self.place.as_ref().map(|place| place.wire.source_ip());
                 if let Some(from) = from {
                     let settings = self.param.settings(from);
                     if settings != *self.machine.settings() {
@@ -449,18 +451,18 @@ impl Speaker {
                 }
             }
             Err(why) => {
-                self.look_us = Some(boot_us() + LOOK_US);
+                self.look_us = Some(boot_us() + RECHECK_INTERVAL_US);
                 self.step(Event::Unfit(why)).await;
             }
         }
     }
 
-    async fn settle(&mut self) -> Result<(), String> {
+    async fn open_interface(&mut self) -> Result<(), String> {
         let name = &self.param.interface;
-        let seen = match self.holder.seen().await {
+        let seen = match self.holder.snapshot().await {
             // A dump may miss an entry while links change, so two dumps must confirm that it is
             // gone.
-            Ok(seen) if seen.find(name).is_none() => self.holder.seen().await,
+            Ok(seen) if seen.find_link(name).is_none() => self.holder.snapshot().await,
             seen => seen,
         };
         let seen = match seen {
@@ -469,7 +471,7 @@ impl Speaker {
             Err(_) if self.place.is_some() => return Ok(()),
             Err(error) => return Err(error.to_string()),
         };
-        let Some(link) = seen.find(name) else {
+        let Some(link) = seen.find_link(name) else {
             self.place = None;
             return Err(format!("interface {name} does not exist"));
         };
@@ -484,10 +486,10 @@ impl Speaker {
                 "interface {name} has no link (state {state}); check cable and switch"
             ));
         }
-        let source = socket::source(&self.param, link, &seen.addresses);
+        let source = socket::source_address(&self.param, link, &seen.addresses);
         let is_open = self.place.as_ref().is_some_and(|place| {
             // The source address may have moved to another host.
-            let from = place.wire.from();
+            let from = place.wire.source_ip();
             let stays = self.param.source == Some(from)
                 || source.is_none()
                 || seen.addresses.iter().any(|here| here.ip == from);
@@ -513,19 +515,19 @@ impl Speaker {
         } else if let Some(own) = vmac::find(&seen, link.index, vrid, is_v4) {
             own
         } else {
-            vmac::make(self.holder.handle(), &seen, link, vrid, is_v4).await?;
+            vmac::create(self.holder.handle(), &seen, link, vrid, is_v4).await?;
             return Err("waiting for the virtual MAC interface to come up".to_owned());
         };
-        let homes = lease::homes(self.param.all(), home.index, &seen)?;
-        let wire = Wire::open(&self.param, link, home, from)
+        let homes = lease::resolve_interfaces(self.param.all_addresses(), home.index, &seen)?;
+        let wire = AdvertSocket::open(&self.param, link, home, from)
             .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
-        let probe = Probe::open(link);
+        let probe = AddressProbe::open(link);
         if let Err(error) = &probe {
             self.log(&format!(
                 "addresses will be taken over without probing: {error}"
             ));
         }
-        self.place = Some(Place {
+        self.place = Some(InterfaceState {
             wire,
             probe: probe.ok(),
             homes,
@@ -535,13 +537,13 @@ impl Speaker {
         Ok(())
     }
 
-    async fn read(&mut self) {
-        let expected = self.param.expected();
+    async fn receive_adverts(&mut self) {
+        let expected = self.param.expected_advert();
         loop {
             let Some(place) = &mut self.place else {
                 return;
             };
-            let Some(datagram) = place.wire.next() else {
+            let Some(datagram) = place.wire.try_recv() else {
                 return;
             };
             // Some switches reflect our own adverts.
@@ -550,14 +552,14 @@ impl Speaker {
             }
             match self.ear.hear(&datagram, &expected) {
                 Ok(None) => {}
-                Ok(Some(heard)) => self.heard(heard).await,
-                Err(dropped) => self.dropped(&dropped),
+                Ok(Some(heard)) => self.on_advert(heard).await,
+                Err(dropped) => self.on_rejected_advert(&dropped),
             }
         }
     }
 
-    async fn heard(&mut self, heard: Heard) {
-        self.teller.heard(boot_us());
+    async fn on_advert(&mut self, heard: AcceptedAdvert) {
+        self.teller.record_advert(boot_us());
         if self.param.checksum.is_none() {
             self.form = heard.checksum;
         }
@@ -570,23 +572,23 @@ impl Speaker {
         })
         .await;
         if was_master && is_lower && *self.machine.state() == State::Master {
-            self.tell(Said::Lower);
+            self.notify(NotifyEvent::Lower);
         }
     }
 
-    fn tell(&self, said: Said) {
-        let Param {
+    fn notify(&self, said: NotifyEvent) {
+        let VrrpParams {
             notify, priority, ..
         } = &self.param;
-        self.caller.tell(notify, said, *priority);
+        self.caller.enqueue(notify, said, *priority);
     }
 
-    fn dropped(&mut self, dropped: &Dropped) {
+    fn on_rejected_advert(&mut self, dropped: &RejectedAdvert) {
         self.dropped_count += 1;
         let (now_us, why) = (boot_us(), dropped.to_string());
-        self.teller.dropped(now_us, dropped);
-        self.report();
-        let is_old = |(at_us, _): &(u64, String)| now_us >= at_us + TELL_US;
+        self.teller.record_rejection(now_us, dropped);
+        self.publish_status();
+        let is_old = |(at_us, _): &(u64, String)| now_us >= at_us + LOG_INTERVAL_US;
         if self.dropped.as_ref().is_none_or(is_old) {
             self.log(&format!("{why} ({} so far)", self.dropped_count));
             self.dropped = Some((now_us, why));
@@ -615,14 +617,14 @@ impl Speaker {
                     self.ear.forget();
                 }
                 match (&before, state) {
-                    (_, State::Master) => self.tell(Said::Master),
-                    (_, State::Fault(_)) => self.tell(Said::Fault),
+                    (_, State::Master) => self.notify(NotifyEvent::Master),
+                    (_, State::Fault(_)) => self.notify(NotifyEvent::Fault),
                     (before, State::Ended) => {
                         self.was_backup = matches!(before, State::Backup(_) | State::Contested(_));
                     }
                     // In both states another host has the addresses, so there is nothing to notify.
                     (State::Backup(_), State::Contested(_)) | (State::Contested(_), _) => {}
-                    (_, State::Backup(_) | State::Contested(_)) => self.tell(Said::Backup),
+                    (_, State::Backup(_) | State::Contested(_)) => self.notify(NotifyEvent::Backup),
                 }
             }
         }
@@ -634,20 +636,20 @@ impl Speaker {
             // Reopen the interface after any failure.
             self.place = None;
         }
-        self.report();
+        self.publish_status();
         if matches!(self.machine.state(), State::Fault(_)) && self.look_us.is_none() {
-            self.look_us = Some(boot_us() + LOOK_US);
+            self.look_us = Some(boot_us() + RECHECK_INTERVAL_US);
         }
     }
 
     /// Publishes status changes to the cluster.
-    fn report(&mut self) {
+    fn publish_status(&mut self) {
         let state = self.machine.state();
         if *state == State::Ended {
             return;
         }
         let (now_us, priority) = (boot_us(), self.param.priority);
-        let story = self.teller.told(now_us, wall_s(), state, priority);
+        let story = self.teller.status(now_us, wall_s(), state, priority);
         self.attribute.send_if_modified(|known| {
             let is_new = known != story;
             if is_new {
@@ -660,10 +662,10 @@ impl Speaker {
     async fn perform(&mut self, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Advertise(priority) => self.advertise(priority),
-            Effect::Take => return self.take().await,
+            Effect::Take => return self.acquire_addresses().await,
             Effect::Drop => {
                 self.renew_us = None;
-                self.bursts = Bursts::default();
+                self.bursts = AnnounceSchedule::default();
                 let homes = self.place.as_ref().map(|place| place.homes.clone());
                 for (link, address) in homes.unwrap_or_default() {
                     self.release(link, &address).await;
@@ -671,9 +673,9 @@ impl Speaker {
             }
             Effect::Announce => self.begin_announcing(),
             Effect::Ask => {
-                self.answers_until_us = boot_us() + ANSWERS_US;
+                self.answers_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
                 if let Some(probe) = self.place.as_ref().and_then(|place| place.probe.as_ref()) {
-                    probe.ask(self.param.all().map(|address| address.ip));
+                    probe.send_probes(self.param.all_addresses().map(|address| address.ip));
                 }
             }
         }
@@ -697,28 +699,28 @@ impl Speaker {
         }
     }
 
-    async fn take(&mut self) -> Result<(), String> {
-        self.renew_us = Some(boot_us() + lease::RENEW_US);
+    async fn acquire_addresses(&mut self) -> Result<(), String> {
+        self.renew_us = Some(boot_us() + lease::RENEW_INTERVAL_US);
         let place = self
             .place
             .as_ref()
             .ok_or("the interface no longer exists")?;
         for (link, address) in &place.homes {
-            self.holder.hold(*link, address).await?;
+            self.holder.add_or_renew(*link, address).await?;
         }
         Ok(())
     }
 
-    async fn hold(&mut self) {
+    async fn renew_addresses(&mut self) {
         if *self.machine.state() == State::Master
-            && let Err(why) = self.take().await
+            && let Err(why) = self.acquire_addresses().await
         {
             self.step(Event::Unfit(why)).await;
             self.place = None;
         }
     }
 
-    async fn release(&self, link: u32, address: &Address) {
+    async fn release(&self, link: u32, address: &VirtualAddress) {
         if let Err(error) = self.holder.release(link, address).await {
             // The address is no longer renewed, so it expires within two seconds.
             self.log(&error.to_string());
@@ -746,7 +748,7 @@ impl Speaker {
             if here.is_empty() {
                 continue;
             }
-            let Ok(mut wire) = garp::Wire::open(link) else {
+            let Ok(mut wire) = garp::PacketSocket::open(link) else {
                 continue;
             };
             for (_, address) in here {
@@ -764,7 +766,7 @@ impl Speaker {
 }
 
 /// Locks memory so that paging cannot delay the election.
-fn stay_in_memory(env: &Env) {
+fn lock_memory(env: &Env) {
     use rustix::mm::{MlockAllFlags, mlockall};
     if let Err(error) = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT) {
         log(
@@ -777,7 +779,7 @@ fn stay_in_memory(env: &Env) {
 /// Logs to syslog, since this process's output is not read.
 fn log(env: &Env, text: &str) {
     const DAEMON_NOTICE: u8 = 3 << 3 | 5;
-    let name = control::name(env);
+    let name = control::resource_name(env);
     let line = format!(
         "<{DAEMON_NOTICE}>systole-vrrp[{}]: {name}: {text}",
         std::process::id()

@@ -7,15 +7,15 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::machine::State;
-use super::validate::{Dropped, Why};
+use super::validate::{RejectReason, RejectedAdvert};
 use crate::net::garp::mac_text;
 
 /// Time without a peer's advert after which the network is reported as quiet.
 const QUIET_US: u64 = 3_600_000_000;
 /// Minimum time before the reported rejection reason is replaced.
-const REFUSED_US: u64 = 60_000_000;
+const REJECTION_HOLD_US: u64 = 60_000_000;
 /// How long a dropped advert is reported.
-const DROPPED_US: u64 = 180_000_000;
+const REJECTION_EXPIRY_US: u64 = 180_000_000;
 
 /// Detailed status of a speaker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct Story {
     pub mac: Option<String>,
     /// Adverts that are being rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub refused: Option<Refused>,
+    pub refused: Option<RejectionDetails>,
     /// Time since which no peer has sent an advert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet_since_s: Option<i64>,
@@ -48,7 +48,7 @@ pub struct Story {
 
 /// Details of rejected adverts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refused {
+pub struct RejectionDetails {
     /// Sender address.
     pub from: IpAddr,
     /// Reason for the rejection, with a hint.
@@ -58,14 +58,14 @@ pub struct Refused {
     pub cure: Option<(String, String)>,
 }
 
-impl Refused {
-    fn of(dropped: &Dropped) -> Self {
+impl RejectionDetails {
+    fn from_rejected(dropped: &RejectedAdvert) -> Self {
         let cure = match &dropped.why {
-            Why::Version(theirs, _) => Some(("version", theirs.to_string())),
-            Why::AuthType(theirs @ ("none" | "pass" | "ah"), _) => {
+            RejectReason::Version(theirs, _) => Some(("version", theirs.to_string())),
+            RejectReason::AuthType(theirs @ ("none" | "pass" | "ah"), _) => {
                 Some(("auth_type", (*theirs).to_owned()))
             }
-            Why::Interval(theirs, _) => Some(("advert_int", theirs.to_string())),
+            RejectReason::Interval(theirs, _) => Some(("advert_int", theirs.to_string())),
             _ => None,
         };
         Self {
@@ -99,7 +99,7 @@ impl Story {
 /// Maintains the status. Internal times come from [`crate::clock::boot_us`]; reported times are
 /// wall-clock.
 #[derive(Debug, Default)]
-pub(super) struct Teller {
+pub(super) struct SpeakerStatusTracker {
     story: Story,
     heard_us: Option<u64>,
     dropped_us: u64,
@@ -107,29 +107,35 @@ pub(super) struct Teller {
     refused_us: u64,
 }
 
-impl Teller {
+impl SpeakerStatusTracker {
     /// Records a valid advert from a peer.
-    pub(super) fn heard(&mut self, now_us: u64) {
+    pub(super) fn record_advert(&mut self, now_us: u64) {
         self.heard_us = Some(now_us);
     }
 
     /// Records a rejected advert from a peer.
-    pub(super) fn dropped(&mut self, now_us: u64, dropped: &Dropped) {
+    pub(super) fn record_rejection(&mut self, now_us: u64, dropped: &RejectedAdvert) {
         (self.heard_us, self.dropped_us) = (Some(now_us), now_us);
         // Rate-limit updates: some reasons contain a different number for each advert.
-        if self.story.refused.is_none() || now_us >= self.refused_us + REFUSED_US {
+        if self.story.refused.is_none() || now_us >= self.refused_us + REJECTION_HOLD_US {
             self.refused_us = now_us;
-            self.story.refused = Some(Refused::of(dropped));
+            self.story.refused = Some(RejectionDetails::from_rejected(dropped));
         }
     }
 
     /// Clears the rejection after a parameter change, which may have fixed it.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_rejection(&mut self) {
         self.story.refused = None;
     }
 
     /// Returns the current status.
-    pub(super) fn told(&mut self, now_us: u64, now_s: i64, state: &State, priority: u8) -> &Story {
+    pub(super) fn status(
+        &mut self,
+        now_us: u64,
+        now_s: i64,
+        state: &State,
+        priority: u8,
+    ) -> &Story {
         let last = &self.story;
         let word = state.word();
         let (master, mac) = match state {
@@ -154,65 +160,72 @@ impl Teller {
             refused: last
                 .refused
                 .clone()
-                .filter(|_| now_us < self.dropped_us + DROPPED_US),
+                .filter(|_| now_us < self.dropped_us + REJECTION_EXPIRY_US),
             quiet_since_s: (silent_us > QUIET_US).then(|| last.quiet_since_s.unwrap_or(began_s)),
         };
         &self.story
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::RejectionDetails as Refused;
+
 #[cfg(test)]
 mod tests {
-    use super::super::machine::Other;
+    use super::super::machine::PeerMaster;
     use super::*;
 
     const SECOND_US: u64 = 1_000_000;
 
     #[test]
     fn status_changes_only_on_significant_events() {
-        let mut teller = Teller::default();
+        let mut teller = SpeakerStatusTracker::default();
         let from = "192.0.2.7".parse().unwrap();
-        let other = |priority| State::Backup(Some(Other { from, priority }));
-        let first = teller.told(0, 1000, &other(110), 100).clone();
+        let other = |priority| State::Backup(Some(PeerMaster { from, priority }));
+        let first = teller.status(0, 1000, &other(110), 100).clone();
         assert_eq!(first.text, "backup of 192.0.2.7 (priority 110, ours 100)");
         assert_eq!((first.since_s, first.master_priority), (1000, Some(110)));
-        teller.heard(SECOND_US);
-        assert_eq!(*teller.told(SECOND_US, 1001, &other(110), 100), first);
-        let dropped = Dropped {
+        teller.record_advert(SECOND_US);
+        assert_eq!(*teller.status(SECOND_US, 1001, &other(110), 100), first);
+        let dropped = RejectedAdvert {
             from,
-            why: Why::Interval(2, 1),
+            why: RejectReason::Interval(2, 1),
         };
-        teller.dropped(2 * SECOND_US, &dropped);
-        let told = teller.told(2 * SECOND_US, 1002, &other(110), 100).clone();
+        teller.record_rejection(2 * SECOND_US, &dropped);
+        let told = teller.status(2 * SECOND_US, 1002, &other(110), 100).clone();
         let refused = told.refused.clone().unwrap();
         let cure = Some(("advert_int".into(), "2".into()));
         assert_eq!(refused.cure, cure);
         assert_eq!(Story::read(&told.value()), Some(told));
-        let other_way = Dropped {
+        let other_way = RejectedAdvert {
             from,
-            why: Why::Replayed(1, 2),
+            why: RejectReason::Replayed(1, 2),
         };
-        teller.dropped(3 * SECOND_US, &other_way);
-        let later = teller.told(3 * SECOND_US, 1003, &other(110), 100);
+        teller.record_rejection(3 * SECOND_US, &other_way);
+        let later = teller.status(3 * SECOND_US, 1003, &other(110), 100);
         assert_eq!(later.refused, Some(refused));
-        assert_eq!(*teller.told(200 * SECOND_US, 1200, &other(110), 100), first);
+        assert_eq!(
+            *teller.status(200 * SECOND_US, 1200, &other(110), 100),
+            first
+        );
     }
 
     #[test]
     fn quiet_period_starts_at_last_advert() {
-        let mut teller = Teller::default();
-        teller.heard(0);
+        let mut teller = SpeakerStatusTracker::default();
+        teller.record_advert(0);
         let hour_us = 3600 * SECOND_US;
         let mut quiet = |now_us: u64| {
             let now_s = i64::try_from(now_us / SECOND_US).unwrap();
-            let told = teller.told(now_us, now_s, &State::Master, 100);
+            let told = teller.status(now_us, now_s, &State::Master, 100);
             told.quiet_since_s
         };
         assert_eq!(quiet(hour_us), None);
         assert_eq!(quiet(hour_us + 5 * SECOND_US), Some(0));
         assert_eq!(quiet(30 * hour_us), Some(0));
-        teller.heard(31 * hour_us);
-        let told = teller.told(31 * hour_us, 0, &State::Master, 100);
+        teller.record_advert(31 * hour_us);
+        let told = teller.status(31 * hour_us, 0, &State::Master, 100);
         assert_eq!(told.quiet_since_s, None);
     }
 }

@@ -9,20 +9,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 
-use super::control::{self, Request};
-use super::machine::Others;
+use super::control::{self, SpeakerRequest};
+use super::machine::SyncGroupState;
 use crate::ocf::Env;
 
 /// Interval of state updates, in addition to those on change.
-const AGAIN: Duration = Duration::from_millis(200);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 /// Response timeout, after which a member counts as absent.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Grace period for absent members while the cluster moves the group one speaker at a time.
-const MOVING_US: u64 = 10_000_000;
+const MOVE_GRACE_US: u64 = 10_000_000;
 
 /// State of one sync group member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stand {
+pub(super) struct SyncMemberState {
     /// Resource name.
     pub(super) name: String,
     /// Its own fault, independent of the other members.
@@ -36,15 +36,15 @@ pub(super) struct Stand {
 
 /// Known state of the other members.
 #[derive(Debug, Default)]
-pub(super) struct Together {
+pub(super) struct SyncGroupTracker {
     /// State by name; `None` if the member does not respond.
-    known: BTreeMap<String, Option<Stand>>,
+    known: BTreeMap<String, Option<SyncMemberState>>,
     moving_until_us: u64,
 }
 
-impl Together {
+impl SyncGroupTracker {
     /// Sets the member list.
-    pub(super) fn name(&mut self, names: &[String]) {
+    pub(super) fn set_members(&mut self, names: &[String]) {
         self.known.retain(|name, _| names.contains(name));
         for name in names {
             self.known.entry(name.clone()).or_default();
@@ -52,20 +52,20 @@ impl Together {
     }
 
     /// Records a member's state, or `None` if it did not respond.
-    pub(super) fn hear(&mut self, now_us: u64, name: &str, stand: Option<Stand>) {
+    pub(super) fn record_state(&mut self, now_us: u64, name: &str, stand: Option<SyncMemberState>) {
         let Some(known) = self.known.get_mut(name) else {
             return;
         };
         let is_moving = stand.as_ref().is_some_and(|stand| stand.is_moving);
         *known = stand.filter(|_| !is_moving);
         if is_moving {
-            self.moves(now_us);
+            self.start_move_grace(now_us);
         }
     }
 
     /// Starts the grace period of a move, during which absent members are tolerated.
-    pub(super) fn moves(&mut self, now_us: u64) {
-        self.moving_until_us = now_us + MOVING_US;
+    pub(super) fn start_move_grace(&mut self, now_us: u64) {
+        self.moving_until_us = now_us + MOVE_GRACE_US;
     }
 
     /// Returns a member's fault, which applies to the whole group.
@@ -79,19 +79,19 @@ impl Together {
     }
 
     /// Returns the group's constraint on the local election.
-    pub(super) fn others(&self, now_us: u64) -> Others {
+    pub(super) fn group_state(&self, now_us: u64) -> SyncGroupState {
         let mut there = self.known.values().flatten();
-        if self.waits_for(now_us).is_some() {
-            Others::Wait
+        if self.wait_reason(now_us).is_some() {
+            SyncGroupState::Wait
         } else if there.any(|stand| stand.is_master) {
-            Others::Lead
+            SyncGroupState::Lead
         } else {
-            Others::Free
+            SyncGroupState::Free
         }
     }
 
     /// Describes the member that prevents this speaker from becoming master.
-    pub(super) fn waits_for(&self, now_us: u64) -> Option<String> {
+    pub(super) fn wait_reason(&self, now_us: u64) -> Option<String> {
         self.known.iter().find_map(|(name, stand)| match stand {
             None if now_us < self.moving_until_us => None,
             None => Some(format!(
@@ -109,14 +109,14 @@ impl Together {
 }
 
 /// Sends state updates to the members until the receiver of their responses is dropped.
-pub(super) async fn keep_telling(
+pub(super) async fn run_state_exchange(
     env: Env,
-    mut stand: watch::Receiver<(Vec<String>, Stand)>,
-    answers: mpsc::Sender<(String, Option<Stand>)>,
+    mut stand: watch::Receiver<(Vec<String>, SyncMemberState)>,
+    answers: mpsc::Sender<(String, Option<SyncMemberState>)>,
 ) {
     loop {
         let (names, ours) = stand.borrow_and_update().clone();
-        for (name, answer) in tell(&env, &names, &ours).await {
+        for (name, answer) in exchange_state(&env, &names, &ours).await {
             if answers.send((name, answer)).await.is_err() {
                 return;
             }
@@ -124,7 +124,7 @@ pub(super) async fn keep_telling(
         let pause = if names.is_empty() {
             Duration::MAX
         } else {
-            AGAIN
+            UPDATE_INTERVAL
         };
         if let Ok(Err(_)) = tokio::time::timeout(pause, stand.changed()).await {
             return;
@@ -133,14 +133,14 @@ pub(super) async fn keep_telling(
 }
 
 /// Sends the local state to all members concurrently and returns theirs.
-pub(super) async fn tell(
+pub(super) async fn exchange_state(
     env: &Env,
     names: &[String],
-    ours: &Stand,
-) -> Vec<(String, Option<Stand>)> {
+    ours: &SyncMemberState,
+) -> Vec<(String, Option<SyncMemberState>)> {
     let asked = names.iter().map(|name| async move {
-        let request = Request::Together(ours.clone());
-        let answer = control::ask_of(env, name, &request, PATIENCE).await;
+        let request = SpeakerRequest::Together(ours.clone());
+        let answer = control::send_request_to(env, name, &request, RESPONSE_TIMEOUT).await;
         let stand = answer.ok().flatten().and_then(|answer| answer.stand);
         (name.clone(), stand)
     });
@@ -153,44 +153,55 @@ mod tests {
 
     #[test]
     fn all_are_master_or_none() {
-        let mut together = Together::default();
-        assert_eq!(together.others(0), Others::Free, "who is alone is free");
-        together.name(&["a".to_owned(), "b".to_owned()]);
-        let stand = |name: &str| Stand {
+        let mut together = SyncGroupTracker::default();
+        assert_eq!(
+            together.group_state(0),
+            SyncGroupState::Free,
+            "who is alone is free"
+        );
+        together.set_members(&["a".to_owned(), "b".to_owned()]);
+        let stand = |name: &str| SyncMemberState {
             name: name.to_owned(),
-            ..Stand::default()
+            ..SyncMemberState::default()
         };
-        together.hear(1, "a", Some(stand("a")));
-        assert_eq!(together.others(1), Others::Wait, "b is not there");
-        let obeys = Stand {
+        together.record_state(1, "a", Some(stand("a")));
+        assert_eq!(
+            together.group_state(1),
+            SyncGroupState::Wait,
+            "b is not there"
+        );
+        let obeys = SyncMemberState {
             obeys_until_us: 9,
             ..stand("b")
         };
-        together.hear(1, "b", Some(obeys));
-        assert_eq!(together.others(8), Others::Wait);
-        assert_eq!(together.others(9), Others::Free);
-        let master = Stand {
+        together.record_state(1, "b", Some(obeys));
+        assert_eq!(together.group_state(8), SyncGroupState::Wait);
+        assert_eq!(together.group_state(9), SyncGroupState::Free);
+        let master = SyncMemberState {
             is_master: true,
             ..stand("b")
         };
-        together.hear(9, "b", Some(master));
-        assert_eq!(together.others(9), Others::Lead);
-        let bad = Stand {
+        together.record_state(9, "b", Some(master));
+        assert_eq!(together.group_state(9), SyncGroupState::Lead);
+        let bad = SyncMemberState {
             fault: Some("no cable".to_owned()),
             ..stand("a")
         };
-        together.hear(9, "a", Some(bad));
-        assert_eq!(together.others(9), Others::Wait);
+        together.record_state(9, "a", Some(bad));
+        assert_eq!(together.group_state(9), SyncGroupState::Wait);
         assert!(together.fault().is_some_and(|why| why.starts_with("a, ")));
-        together.hear(9, "stranger", None);
+        together.record_state(9, "stranger", None);
 
         // The whole group moves, one member at a time.
-        let moving = Stand {
+        let moving = SyncMemberState {
             is_moving: true,
             ..stand("a")
         };
-        together.hear(10, "a", Some(moving));
-        assert_eq!(together.others(10), Others::Lead);
-        assert_eq!(together.others(10 + MOVING_US), Others::Wait);
+        together.record_state(10, "a", Some(moving));
+        assert_eq!(together.group_state(10), SyncGroupState::Lead);
+        assert_eq!(
+            together.group_state(10 + MOVE_GRACE_US),
+            SyncGroupState::Wait
+        );
     }
 }

@@ -15,14 +15,14 @@ use tokio::io::unix::AsyncFd;
     deprecated,
     reason = "the argument owns its descriptor, and the alternative needs `unsafe`"
 )]
-pub(super) fn watched<T: AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
+pub(super) fn register_fd<T: AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
     AsyncFd::new(owner)
 }
 
 /// A `timerfd` timer.
-pub(super) struct Alarm(AsyncFd<OwnedFd>);
+pub(super) struct BootTimer(AsyncFd<OwnedFd>);
 
-impl Alarm {
+impl BootTimer {
     /// Creates the timer.
     ///
     /// # Errors
@@ -30,14 +30,14 @@ impl Alarm {
     pub(super) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
-        Ok(Self(watched(timer)?))
+        Ok(Self(register_fd(timer)?))
     }
 
     /// Waits until [`crate::clock::boot_us`] reaches `at_us`.
     ///
     /// # Errors
     /// Fails if the timer cannot be set.
-    pub(super) async fn until(&self, at_us: u64) -> io::Result<()> {
+    pub(super) async fn sleep_until(&self, at_us: u64) -> io::Result<()> {
         // A value of 0 disarms the timer.
         let at_us = at_us.max(1);
         let zero = Timespec {

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::packet::{Auth, Checksum, Datagram, Unreadable, Version};
+use super::packet::{Auth, Checksum, Datagram, MalformedAdvert, Version};
 
 /// Expected properties of adverts for this virtual router.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expected {
+pub struct ExpectedAdvert {
     /// VRRP version.
     pub version: Version,
     /// Virtual router ID.
@@ -32,7 +32,7 @@ pub struct Expected {
 
 /// An accepted advert.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Heard {
+pub struct AcceptedAdvert {
     /// Sender address.
     pub from: IpAddr,
     /// Sender's priority; 0 means that it is resigning.
@@ -46,19 +46,19 @@ pub struct Heard {
 /// A rejected advert for this virtual router.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("dropped an advert from {from}: {why}")]
-pub struct Dropped {
+pub struct RejectedAdvert {
     /// Sender address.
     pub from: IpAddr,
     /// Reason for the rejection.
-    pub why: Why,
+    pub why: RejectReason,
 }
 
 /// Reason for rejecting an advert.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the error messages document the variants")]
-pub enum Why {
+pub enum RejectReason {
     #[error(transparent)]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] MalformedAdvert),
     #[error("version is {0}, expected {1}; set version={0} here, or version {1} on the peer")]
     Version(u8, u8),
     #[error("TTL is {0}, expected {1} to {2}: the advert crossed a router")]
@@ -79,13 +79,13 @@ pub enum Why {
 
 /// Validation state kept between adverts.
 #[derive(Debug, Clone, Default)]
-pub struct Ear {
+pub struct AdvertValidator {
     master: Option<IpAddr>,
     /// Last AH sequence number of each sender.
     sequences: BTreeMap<IpAddr, u32>,
 }
 
-impl Ear {
+impl AdvertValidator {
     /// Resets the state when the master changes, since a restarted speaker restarts its sequence
     /// numbers.
     pub fn forget(&mut self) {
@@ -99,63 +99,73 @@ impl Ear {
     pub fn hear(
         &mut self,
         datagram: &Datagram<'_>,
-        expected: &Expected,
-    ) -> Result<Option<Heard>, Dropped> {
+        expected: &ExpectedAdvert,
+    ) -> Result<Option<AcceptedAdvert>, RejectedAdvert> {
         if datagram.vrid().is_some_and(|vrid| vrid != expected.vrid) {
             return Ok(None);
         }
         let from = datagram.from;
-        self.judge(datagram, expected)
+        self.validate(datagram, expected)
             .map(Some)
-            .map_err(|why| Dropped { from, why })
+            .map_err(|why| RejectedAdvert { from, why })
     }
 
-    fn judge(&mut self, datagram: &Datagram<'_>, expected: &Expected) -> Result<Heard, Why> {
+    fn validate(
+        &mut self,
+        datagram: &Datagram<'_>,
+        expected: &ExpectedAdvert,
+    ) -> Result<AcceptedAdvert, RejectReason> {
         let from = datagram.from;
         let (least, greatest) = expected.ttl;
         if !(least..=greatest).contains(&datagram.ttl) {
-            return Err(Why::Ttl(datagram.ttl, least, greatest));
+            return Err(RejectReason::Ttl(datagram.ttl, least, greatest));
         }
         if !expected.peers.is_empty() && !expected.peers.contains(&from) {
-            return Err(Why::Stranger);
+            return Err(RejectReason::Stranger);
         }
         let (advert, checksum) = datagram.advert()?;
         if advert.version != expected.version {
             let (theirs, ours) = (advert.version.number(), expected.version.number());
-            return Err(Why::Version(theirs, ours));
+            return Err(RejectReason::Version(theirs, ours));
         }
         let theirs = match (advert.auth, &datagram.seal) {
             (Auth::Ah, None) | (Auth::None | Auth::Pass(_), Some(_)) => {
-                return Err(Why::AuthType("an invalid combination", name(expected.auth)));
+                return Err(RejectReason::AuthType(
+                    "an invalid combination",
+                    auth_name(expected.auth),
+                ));
             }
             (auth, _) => auth,
         };
-        if name(theirs) != name(expected.auth) {
-            return Err(Why::AuthType(name(theirs), name(expected.auth)));
+        if auth_name(theirs) != auth_name(expected.auth) {
+            return Err(RejectReason::AuthType(
+                auth_name(theirs),
+                auth_name(expected.auth),
+            ));
         }
         if theirs != expected.auth {
-            return Err(Why::Password);
+            return Err(RejectReason::Password);
         }
         if let (Some(seal), Some(password)) = (&datagram.seal, &expected.ah_password) {
             if !seal.is_by(password) {
-                return Err(Why::Password);
+                return Err(RejectReason::Password);
             }
             if let Some(last) = self.sequences.get(&from)
                 && seal.sequence <= *last
             {
-                return Err(Why::Replayed(seal.sequence, *last));
+                return Err(RejectReason::Replayed(seal.sequence, *last));
             }
         }
         let is_trusted = expected.trusts_master && self.master == Some(from);
-        if !is_trusted && !same(&advert.addresses, &expected.addresses) {
-            return Err(Why::Addresses {
-                theirs: list(&advert.addresses),
-                ours: list(&expected.addresses),
+        if !is_trusted && !same_addresses(&advert.addresses, &expected.addresses) {
+            return Err(RejectReason::Addresses {
+                theirs: format_addresses(&advert.addresses),
+                ours: format_addresses(&expected.addresses),
             });
         }
         if advert.version == Version::V2 && advert.interval_ms != expected.interval_ms {
             let (theirs, ours) = (advert.interval_ms, expected.interval_ms);
-            return Err(Why::Interval(theirs / 1000, ours / 1000));
+            return Err(RejectReason::Interval(theirs / 1000, ours / 1000));
         }
         if advert.priority == 0 {
             self.forget();
@@ -165,7 +175,7 @@ impl Ear {
                 self.sequences.insert(from, seal.sequence);
             }
         }
-        Ok(Heard {
+        Ok(AcceptedAdvert {
             from,
             priority: advert.priority,
             interval_ms: advert.interval_ms,
@@ -174,7 +184,7 @@ impl Ear {
     }
 }
 
-fn name(auth: Auth) -> &'static str {
+fn auth_name(auth: Auth) -> &'static str {
     match auth {
         Auth::None => "none",
         Auth::Pass(_) => "pass",
@@ -182,12 +192,12 @@ fn name(auth: Auth) -> &'static str {
     }
 }
 
-fn same(theirs: &[IpAddr], ours: &[IpAddr]) -> bool {
+fn same_addresses(theirs: &[IpAddr], ours: &[IpAddr]) -> bool {
     let set = |ips: &[IpAddr]| ips.iter().copied().collect::<BTreeSet<_>>();
     theirs.len() == ours.len() && set(theirs) == set(ours)
 }
 
-fn list(ips: &[IpAddr]) -> String {
+fn format_addresses(ips: &[IpAddr]) -> String {
     if ips.is_empty() {
         return "none".to_owned();
     }
@@ -197,17 +207,29 @@ fn list(ips: &[IpAddr]) -> String {
         .join(", ")
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::AcceptedAdvert as Heard;
+#[doc(hidden)]
+pub use self::AdvertValidator as Ear;
+#[doc(hidden)]
+pub use self::ExpectedAdvert as Expected;
+#[doc(hidden)]
+pub use self::RejectReason as Why;
+#[doc(hidden)]
+pub use self::RejectedAdvert as Dropped;
+
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
 
-    use super::super::packet::{Advert, Envelope, GROUP_V4};
+    use super::super::packet::{Advert, GROUP_V4, Ipv4HeaderFields};
     use super::*;
 
     const FROM: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 7);
 
-    fn expected() -> Expected {
-        Expected {
+    fn expected() -> ExpectedAdvert {
+        ExpectedAdvert {
             version: Version::V2,
             vrid: 51,
             interval_ms: 1000,
@@ -237,9 +259,15 @@ mod tests {
     }
 
     /// Builds a packet from the advert and returns the validation result.
-    fn hear(ear: &mut Ear, advert: &Advert, expected: &Expected, ttl: u8, number: u32) -> String {
+    fn hear(
+        ear: &mut AdvertValidator,
+        advert: &Advert,
+        expected: &ExpectedAdvert,
+        ttl: u8,
+        number: u32,
+    ) -> String {
         let message = advert.message(FROM.into(), GROUP_V4.into(), Checksum::Pseudo);
-        let packet = Envelope {
+        let packet = Ipv4HeaderFields {
             from: FROM,
             to: GROUP_V4,
             ttl,
@@ -257,8 +285,8 @@ mod tests {
     #[test]
     fn rejections_explain_mismatch_and_fix() {
         let (right, ours) = (advert(), expected());
-        let say = |advert: &Advert, expected: &Expected, ttl| {
-            hear(&mut Ear::default(), advert, expected, ttl, 1)
+        let say = |advert: &Advert, expected: &ExpectedAdvert, ttl| {
+            hear(&mut AdvertValidator::default(), advert, expected, ttl, 1)
                 .replace("dropped an advert from 192.0.2.7: ", "")
         };
         assert_eq!(say(&right, &ours, 255), "heard 100");
@@ -292,7 +320,7 @@ mod tests {
             say(&right, &ours, 64),
             "TTL is 64, expected 255 to 255: the advert crossed a router"
         );
-        let strict = Expected {
+        let strict = ExpectedAdvert {
             peers: vec!["192.0.2.8".parse().unwrap()],
             ..ours.clone()
         };
@@ -304,8 +332,8 @@ mod tests {
 
     #[test]
     fn a_known_master_may_have_other_addresses() {
-        let mut ear = Ear::default();
-        let trusting = Expected {
+        let mut ear = AdvertValidator::default();
+        let trusting = ExpectedAdvert {
             trusts_master: true,
             ..expected()
         };
@@ -318,8 +346,8 @@ mod tests {
 
     #[test]
     fn replayed_ah_adverts_are_rejected() {
-        let mut ear = Ear::default();
-        let ours = Expected {
+        let mut ear = AdvertValidator::default();
+        let ours = ExpectedAdvert {
             auth: Auth::Ah,
             ah_password: Some("1234".to_owned()),
             ..expected()
@@ -329,7 +357,7 @@ mod tests {
         assert_eq!(hear(&mut ear, &signed, &ours, 255, 5), "heard 100");
         assert!(hear(&mut ear, &signed, &ours, 255, 5).contains("was replayed"));
         assert_eq!(hear(&mut ear, &signed, &ours, 255, 6), "heard 100");
-        let stranger = Expected {
+        let stranger = ExpectedAdvert {
             ah_password: Some("4321".to_owned()),
             ..ours.clone()
         };

@@ -7,17 +7,17 @@ use std::fs;
 use rtnetlink::packet_route::link::MacVlanMode;
 use rtnetlink::{Handle, LinkMacVlan};
 
-use crate::net::{Seen, SeenLink};
+use crate::net::{LinkInfo, NetworkSnapshot};
 
 /// Sysctls for two interfaces in one subnet. The kernel must not answer ARP for the other
 /// interface's addresses, nor send requests from a virtual address, which would teach clients the
 /// host's own MAC.
-const OF_BASE: [(&str, &str); 3] = [
+const PARENT_SYSCTLS: [(&str, &str); 3] = [
     ("ipv4/conf/{}/arp_ignore", "1"),
     ("ipv4/conf/{}/arp_filter", "1"),
     ("ipv4/conf/{}/arp_announce", "2"),
 ];
-const OF_OURS: [(&str, &str); 6] = [
+const VMAC_SYSCTLS: [(&str, &str); 6] = [
     ("ipv4/conf/{}/arp_ignore", "1"),
     ("ipv4/conf/{}/arp_filter", "0"),
     ("ipv4/conf/{}/rp_filter", "0"),
@@ -29,16 +29,16 @@ const OF_OURS: [(&str, &str); 6] = [
 
 /// Returns the candidate interface names: `vrrp.51` as in keepalived or, if another interface uses
 /// the same VRID, with the parent's index appended, as in `vrrp.51.3`.
-fn names(base: u32, vrid: u8, is_v4: bool) -> [String; 2] {
+fn candidate_names(base: u32, vrid: u8, is_v4: bool) -> [String; 2] {
     let kind = if is_v4 { "vrrp" } else { "vrrp6" };
     [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{base}")]
 }
 
 /// Finds the existing interface. It is identified by its parent, so it is found again after a
 /// restart.
-pub(super) fn find(seen: &Seen, base: u32, vrid: u8, is_v4: bool) -> Option<&SeenLink> {
-    let names = names(base, vrid, is_v4);
-    let mut there = names.iter().filter_map(|name| seen.find(name));
+pub(super) fn find(seen: &NetworkSnapshot, base: u32, vrid: u8, is_v4: bool) -> Option<&LinkInfo> {
+    let names = candidate_names(base, vrid, is_v4);
+    let mut there = names.iter().filter_map(|name| seen.find_link(name));
     there.find(|link| link.up && link.below == Some(base))
 }
 
@@ -46,17 +46,17 @@ pub(super) fn find(seen: &Seen, base: u32, vrid: u8, is_v4: bool) -> Option<&See
 ///
 /// # Errors
 /// Returns the kernel's error.
-pub(super) async fn make(
+pub(super) async fn create(
     handle: &Handle,
-    seen: &Seen,
-    base: &SeenLink,
+    seen: &NetworkSnapshot,
+    base: &LinkInfo,
     vrid: u8,
     is_v4: bool,
 ) -> Result<(), String> {
-    let mut names = names(base.index, vrid, is_v4).into_iter();
+    let mut names = candidate_names(base.index, vrid, is_v4).into_iter();
     // A name is taken if it exists on another parent interface.
     let is_taken = |name: &String| {
-        let there = seen.find(name);
+        let there = seen.find_link(name);
         there.is_some_and(|link| link.below != Some(base.index))
     };
     let name = names.find(|name| !is_taken(name)).ok_or_else(|| {
@@ -75,8 +75,8 @@ pub(super) async fn make(
     {
         return Err(failed(error));
     }
-    let of_base = OF_BASE.iter().map(|it| (it, &base.name));
-    for ((file, value), link) in of_base.chain(OF_OURS.iter().map(|it| (it, &name))) {
+    let of_base = PARENT_SYSCTLS.iter().map(|it| (it, &base.name));
+    for ((file, value), link) in of_base.chain(VMAC_SYSCTLS.iter().map(|it| (it, &name))) {
         let path = format!("/proc/sys/net/{}", file.replace("{}", link));
         // The IPv6 sysctl does not exist if IPv6 is disabled.
         if let Err(error) = fs::write(&path, value)

@@ -8,34 +8,34 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::workload::COUNT;
-use super::{Chaos, Failure, VIP};
+use super::workload::COUNTER_PROPERTY;
+use super::{ChaosTest, HarnessError, VIP};
 use crate::clock::{self, Mono};
 use crate::xml::{Limits, parse};
 
 /// Time limit for the cluster to settle.
-const SETTLED_MS: u64 = 120_000;
+const SETTLE_TIMEOUT_MS: u64 = 120_000;
 
 /// Shell test for whether the counter with PID file `$1` is running; sets `$pid`. It also compares
 /// the start time, because the file survives a power cut and the PID may have been reused.
-pub(super) const IT_COUNTS: &str = "read -r pid since < \"$1\" && read -r line < \"/proc/$pid/stat\" && set -- ${line##*) } && [ \"${20}\" = \"$since\" ]";
+pub(super) const COUNTER_RUNNING_TEST: &str = "read -r pid since < \"$1\" && read -r line < \"/proc/$pid/stat\" && set -- ${line##*) } && [ \"${20}\" = \"$since\" ]";
 
 /// State carried over from earlier audits.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct AuditState {
     /// Read offset in each daemon's log.
     logs: BTreeMap<String, usize>,
 }
 
 /// Resource usage of a daemon.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Sample {
+pub(super) struct UsageSample {
     rss_kib: u64,
     files: u64,
     threads: u64,
 }
 
-impl fmt::Display for Sample {
+impl fmt::Display for UsageSample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mib = self.rss_kib as f64 / 1024.0;
         write!(
@@ -46,9 +46,9 @@ impl fmt::Display for Sample {
     }
 }
 
-impl Sample {
+impl UsageSample {
     /// Parses a process's open file count followed by its `/proc/PID/status`.
-    pub(super) fn read(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let number = |name: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(name))?;
             line.split_whitespace().next()?.parse().ok()
@@ -61,27 +61,27 @@ impl Sample {
     }
 }
 
-impl Chaos<'_> {
+impl ChaosTest<'_> {
     /// Waits for the cluster to settle. Returns a safety violation, or the condition still unmet at
     /// the timeout.
-    pub(super) fn audit(&mut self, since: Mono) -> Result<Option<String>, Failure> {
-        if let Some(never) = self.never() {
+    pub(super) fn audit(&mut self, since: Mono) -> Result<Option<String>, HarnessError> {
+        if let Some(never) = self.check_safety() {
             return Ok(Some(never));
         }
-        let until = since.plus(SETTLED_MS);
+        let until = since.plus(SETTLE_TIMEOUT_MS);
         loop {
-            self.look_after(Mono::now())?;
-            let wrong = self.settled();
+            self.supervise_hosts(Mono::now())?;
+            let wrong = self.check_convergence();
             if wrong.is_none() || Mono::now() >= until || !self.report.violations.is_empty() {
-                self.measure();
-                return Ok(wrong.or_else(|| self.never()));
+                self.sample_usage();
+                return Ok(wrong.or_else(|| self.check_safety()));
             }
             thread::sleep(Duration::from_millis(250));
         }
     }
 
     /// Checks the safety invariants, which must hold under any fault.
-    fn never(&mut self) -> Option<String> {
+    fn check_safety(&mut self) -> Option<String> {
         let twice = self.lab.held_twice(VIP).into_iter();
         if let Some(twice) = twice.max_by_key(|twice| twice.for_us / 1000)
             && twice.for_us >= 1000
@@ -103,7 +103,7 @@ impl Chaos<'_> {
         for host in self.lab.names() {
             let log = std::fs::read_to_string(self.lab.log(&host, "daemon")).unwrap_or_default();
             let read = self.seen.logs.insert(host.clone(), log.len()).unwrap_or(0);
-            let bad = |line: &&str| BAD_NEWS.iter().any(|news| line.contains(news));
+            let bad = |line: &&str| BUG_LOG_PATTERNS.iter().any(|news| line.contains(news));
             if let Some(line) = log.get(read..).unwrap_or_default().lines().find(bad) {
                 return Some(format!("the daemon on {host} logged: {line}"));
             }
@@ -112,7 +112,7 @@ impl Chaos<'_> {
     }
 
     /// Returns the first unmet convergence condition.
-    fn settled(&self) -> Option<String> {
+    fn check_convergence(&self) -> Option<String> {
         let names = self.lab.names();
         for host in &names {
             let online = self.cluster.online(host);
@@ -127,16 +127,16 @@ impl Chaos<'_> {
         if leaders.len() != 1 || leaders.contains(&None) {
             return Some(format!("nodes do not agree on a coordinator: {leaders:?}"));
         }
-        if let Some(wrong) = self.not_placed(&names) {
+        if let Some(wrong) = self.check_placement(&names) {
             return Some(wrong);
         }
-        let wait = self.tool(&names[0], "crm_resource", &["--wait", "--timeout=20"]);
+        let wait = self.run_tool(&names[0], "crm_resource", &["--wait", "--timeout=20"]);
         if wait.is_none() {
             return Some("actions are still pending".to_owned());
         }
         let cibs: Vec<Option<String>> = names
             .iter()
-            .map(|host| self.tool(host, "cibadmin", &["--query", "--local"]))
+            .map(|host| self.run_tool(host, "cibadmin", &["--query", "--local"]))
             .collect();
         if cibs.windows(2).any(|pair| pair[0] != pair[1]) {
             let differ = names.iter().zip(&cibs).filter(|(_, cib)| **cib != cibs[0]);
@@ -148,20 +148,20 @@ impl Chaos<'_> {
             ));
         }
         let cib = cibs.into_iter().next().flatten()?;
-        self.counted(&cib)
+        self.check_write_count(&cib)
     }
 
     /// Checks the actual resource placement (from kernels, processes and files) and compares it
     /// with the status.
-    fn not_placed(&self, names: &[String]) -> Option<String> {
+    fn check_placement(&self, names: &[String]) -> Option<String> {
         let holds = |host: &&String| {
             let held = self.lab.held(host, VIP);
             held.last().is_some_and(|held| held.until_us.is_none())
         };
         let counts = |host: &&String| {
-            let file = self.counter(host);
+            let file = self.counter_pid_file(host);
             self.cluster
-                .run(host, &["sh", "-c", IT_COUNTS, "sh", &file])
+                .run(host, &["sh", "-c", COUNTER_RUNNING_TEST, "sh", &file])
                 .is_ok_and(|o| o.code == 0)
         };
         let holders: Vec<&String> = names.iter().filter(holds).collect();
@@ -171,7 +171,7 @@ impl Chaos<'_> {
                 "{VIP} is on {holders:?} and the counter runs on {counters:?}"
             ));
         }
-        let text = self.tool(&names[0], "crm_mon", &["-1", "--output-as=xml"])?;
+        let text = self.run_tool(&names[0], "crm_mon", &["-1", "--output-as=xml"])?;
         let Ok(status) = parse(&text, &Limits::default()) else {
             return Some("crm_mon output is not valid XML".to_owned());
         };
@@ -204,7 +204,7 @@ impl Chaos<'_> {
     }
 
     /// Returns the path of the counter agent's PID file.
-    pub(super) fn counter(&self, host: &str) -> String {
+    pub(super) fn counter_pid_file(&self, host: &str) -> String {
         let file = self
             .lab
             .disk(host)
@@ -213,12 +213,12 @@ impl Chaos<'_> {
     }
 
     /// Checks that no acknowledged write was lost or applied twice.
-    fn counted(&self, cib: &str) -> Option<String> {
-        let (acknowledged, in_doubt) = self.client.counts();
+    fn check_write_count(&self, cib: &str) -> Option<String> {
+        let (acknowledged, in_doubt) = self.client.write_counts();
         let root = parse(cib, &Limits::default()).ok()?;
         let pair = root
             .descendants()
-            .find(|e| e.is("nvpair") && e.get("name") == Some(COUNT));
+            .find(|e| e.is("nvpair") && e.get("name") == Some(COUNTER_PROPERTY));
         let value: u64 = pair.and_then(|e| e.get("value")?.parse().ok()).unwrap_or(0);
         let sound = (acknowledged..=acknowledged + in_doubt).contains(&value);
         (!sound).then(|| {
@@ -230,7 +230,7 @@ impl Chaos<'_> {
     }
 
     /// Runs a tool and returns its output, or `None` if it failed.
-    fn tool(&self, host: &str, name: &str, words: &[&str]) -> Option<String> {
+    fn run_tool(&self, host: &str, name: &str, words: &[&str]) -> Option<String> {
         let program = self.lab.disk(host).join("tools").join(name);
         let program = program.to_string_lossy();
         let argv: Vec<&str> = std::iter::once(&*program)
@@ -241,7 +241,7 @@ impl Chaos<'_> {
     }
 
     /// Samples the resource usage of the daemons.
-    fn measure(&mut self) {
+    fn sample_usage(&mut self) {
         for host in self.lab.names() {
             let Some(sample) = self.sample(&host) else {
                 continue;
@@ -251,7 +251,7 @@ impl Chaos<'_> {
         }
     }
 
-    fn sample(&self, host: &str) -> Option<Sample> {
+    fn sample(&self, host: &str) -> Option<UsageSample> {
         let pid = self.lab.pid(&self.cluster.daemon(host)?)?;
         let script = "ls /proc/$1/fd | wc -l; cat /proc/$1/status";
         let pid = pid.to_string();
@@ -260,12 +260,12 @@ impl Chaos<'_> {
             .run(host, &["sh", "-c", script, "sh", &pid])
             .ok()?
             .out;
-        Sample::read(&out)
+        UsageSample::parse(&out)
     }
 }
 
 /// Log fragments that indicate a bug.
-const BAD_NEWS: [&str; 4] = [
+const BUG_LOG_PATTERNS: [&str; 4] = [
     "panicked at",
     "is active on 2 nodes",
     "state machine differs",

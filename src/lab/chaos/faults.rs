@@ -6,11 +6,11 @@ use clap::ValueEnum;
 use nix::mount::{MsFlags, mount};
 use rustix::process::Signal;
 
-use super::super::disk_freezer::Stutter;
-use super::super::impairment::Rough;
+use super::super::disk_freezer::StallTiming;
+use super::super::impairment::Impairment;
 use super::super::lab::CLIENT;
-use super::audit::IT_COUNTS;
-use super::{Chaos, Failure};
+use super::audit::COUNTER_RUNNING_TEST;
+use super::{ChaosTest, HarnessError};
 use crate::clock::Mono;
 
 /// A fault of a host or of its daemon, network link or disk.
@@ -57,7 +57,7 @@ pub(super) enum Fault {
 }
 
 /// Formats all faults with their descriptions.
-pub(super) fn list() -> String {
+pub(super) fn format_fault_list() -> String {
     let one = |fault: &Fault| {
         let value = fault.to_possible_value()?;
         let help = value.get_help().map(ToString::to_string);
@@ -77,7 +77,7 @@ impl Fault {
     }
 
     /// Returns the default faults for real machines: those that need no manual recovery.
-    pub(super) fn harmless() -> Vec<Self> {
+    pub(super) fn self_recovering() -> Vec<Self> {
         vec![
             Self::KillDaemon,
             Self::Pause,
@@ -88,7 +88,7 @@ impl Fault {
     }
 
     /// Whether this fault can be injected on real machines.
-    pub(super) fn is_for_machines(self) -> bool {
+    pub(super) fn supports_real_machines(self) -> bool {
         !matches!(self, Self::Blackout | Self::ReadOnly | Self::Clock) && !self.needs_file_system()
     }
 
@@ -105,12 +105,12 @@ impl Fault {
     }
 
     /// Whether this fault makes disk writes fail, in which case the daemon may exit.
-    pub(super) fn spoils_disk(self) -> bool {
+    pub(super) fn fails_disk_writes(self) -> bool {
         matches!(self, Self::DiskFull | Self::ReadOnly | Self::DiskError)
     }
 
     /// Returns the programs that this fault requires on a real machine.
-    pub(super) fn programs(self) -> &'static [&'static str] {
+    pub(super) fn required_programs(self) -> &'static [&'static str] {
         match self {
             Self::Cut | Self::Deaf => &["nft", "setsid"],
             Self::Loss | Self::Delay | Self::Duplicate | Self::Slow => &["tc", "ip", "setsid"],
@@ -121,20 +121,20 @@ impl Fault {
     }
 
     /// Returns the network impairment for this fault, if any. `part` is the severity, out of 100.
-    pub(super) fn rough(self, part: u64) -> Option<Rough> {
+    pub(super) fn impairment(self, part: u64) -> Option<Impairment> {
         Some(match self {
-            Self::Loss => Rough::Lost {
+            Self::Loss => Impairment::Lost {
                 percent: 1 + part * 3 / 10,
             },
-            Self::Delay => Rough::Late {
+            Self::Delay => Impairment::Late {
                 ms: 5 + part,
                 spread_ms: part / 2,
                 ahead_percent: 25,
             },
-            Self::Duplicate => Rough::Twice {
+            Self::Duplicate => Impairment::Twice {
                 percent: 1 + part / 2,
             },
-            Self::Slow => Rough::Narrow {
+            Self::Slow => Impairment::Narrow {
                 kbit: 100 + 20 * part,
             },
             _ => return None,
@@ -151,22 +151,22 @@ impl Fault {
     }
 }
 
-impl Chaos<'_> {
+impl ChaosTest<'_> {
     /// Injects a random fault on a random host.
-    pub(super) fn break_something(&mut self, now: Mono) -> Result<(), Failure> {
-        let fault = self.draw();
+    pub(super) fn inject_random_fault(&mut self, now: Mono) -> Result<(), HarnessError> {
+        let fault = self.pick_fault();
         let names = self.lab.names();
-        let host = names[self.below(names.len() as u64) as usize].clone();
-        let long_ms = 200 + self.below(7_800);
-        let part = self.below(100);
+        let host = names[self.random_below(names.len() as u64) as usize].clone();
+        let long_ms = 200 + self.random_below(7_800);
+        let part = self.random_below(100);
         let busy = |(_, _, at): &(Mono, Fault, String)| *at == host;
         let stopped = self.lab.disk_is_stopped(&host);
-        if !self.is_well(&host) || stopped || self.lasting.iter().any(busy) {
+        if !self.is_healthy(&host) || stopped || self.lasting.iter().any(busy) {
             return Ok(());
         }
-        let rough = fault.rough(part);
+        let rough = fault.impairment(part);
         let words = rough.map(|rough| rough.to_string()).unwrap_or_default();
-        self.say(&match fault {
+        self.print_progress(&match fault {
             Fault::Blackout => "blackout".to_owned(),
             Fault::PowerOff | Fault::KillDaemon | Fault::FailResource => {
                 format!("{}: {host}", fault.name())
@@ -191,25 +191,25 @@ impl Chaos<'_> {
                 let _ = self.lab.deafen(&host, true);
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
-                let seed = self.below(u64::MAX);
+                let seed = self.random_below(u64::MAX);
                 // The host may be losing power, and with it its link, at this moment.
                 if let Some(rough) = rough
                     && let Err(e) = self.lab.roughen(&host, rough, seed)
                 {
-                    self.say(&e.to_string())?;
+                    self.print_progress(&e.to_string())?;
                 }
             }
-            Fault::DiskFull => self.fill(&host)?,
+            Fault::DiskFull => self.fill_disk(&host)?,
             Fault::ReadOnly => {
                 self.on_purpose.insert(host.clone());
                 self.signal(&host, Signal::KILL)?;
-                self.seal(&host, true)?;
+                self.set_disk_read_only(&host, true)?;
             }
-            Fault::DiskStall => self.stop_disks(std::slice::from_ref(&host), long_ms, 0)?,
-            Fault::StorageStall => self.stop_disks(&names, long_ms, 0)?,
+            Fault::DiskStall => self.stall_disks(std::slice::from_ref(&host), long_ms, 0)?,
+            Fault::StorageStall => self.stall_disks(&names, long_ms, 0)?,
             Fault::DiskSlow => {
                 let stop_ms = 10 + part * 2;
-                self.stop_disks(std::slice::from_ref(&host), stop_ms, long_ms)?;
+                self.stall_disks(std::slice::from_ref(&host), stop_ms, long_ms)?;
             }
             Fault::DiskBusy => {
                 let writer = self.lab.keep_disk_busy(&host)?;
@@ -221,8 +221,8 @@ impl Chaos<'_> {
                 std::fs::write(self.cluster.clock(&host), ahead_s.to_string())?;
             }
             Fault::FailResource => {
-                let script = format!("{IT_COUNTS} && kill -KILL \"$pid\"");
-                let file = self.counter(&host);
+                let script = format!("{COUNTER_RUNNING_TEST} && kill -KILL \"$pid\"");
+                let file = self.counter_pid_file(&host);
                 // Has no effect on a host where the counter is not running.
                 let _ = self.cluster.run(&host, &["sh", "-c", &script, "sh", &file]);
             }
@@ -236,10 +236,10 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    fn draw(&mut self) -> Fault {
+    fn pick_fault(&mut self) -> Fault {
         let all = self.possible.clone();
         let total: u64 = all.iter().map(|fault| fault.weight()).sum();
-        let mut at = self.below(total);
+        let mut at = self.random_below(total);
         for fault in &all {
             if at < fault.weight() {
                 return *fault;
@@ -251,7 +251,7 @@ impl Chaos<'_> {
 
     /// Determines which of the requested faults this machine supports, by trying them on the
     /// client's link.
-    pub(super) fn try_out(&mut self) -> Result<(), Failure> {
+    pub(super) fn detect_supported_faults(&mut self) -> Result<(), HarnessError> {
         let lab = self.lab;
         let disks = self.args.disks.is_some();
         let all = Fault::value_variants().iter().copied();
@@ -262,7 +262,7 @@ impl Chaos<'_> {
         let works = |fault: &Fault| match fault {
             it if it.needs_file_system() => lab.file_systems().is_ok(),
             Fault::Deaf => lab.deafen(CLIENT, true) && lab.deafen(CLIENT, false),
-            _ => match fault.rough(1) {
+            _ => match fault.impairment(1) {
                 Some(rough) => lab.roughen(CLIENT, rough, 1).is_ok(),
                 None => true,
             },
@@ -272,7 +272,7 @@ impl Chaos<'_> {
         let left_out = asked.iter().filter(|fault| !self.possible.contains(fault));
         let left_out: Vec<String> = left_out.map(|fault| fault.name()).collect();
         if !left_out.is_empty() {
-            self.say(&format!(
+            self.print_progress(&format!(
                 "SKIPPED, not supported on this machine (requires iproute2 and /dev/net/tun; disk \
                  faults require --disks DIR, root and e2fsprogs): {}",
                 left_out.join(", ")
@@ -289,9 +289,9 @@ impl Chaos<'_> {
 
     /// Heals a lasting fault. A host that lost power in the meantime has a new link and no
     /// processes.
-    pub(super) fn heal(&mut self, fault: Fault, host: &str) -> Result<(), Failure> {
+    pub(super) fn heal(&mut self, fault: Fault, host: &str) -> Result<(), HarnessError> {
         match fault {
-            Fault::DiskFull => self.free(host),
+            Fault::DiskFull => self.free_disk(host),
             Fault::DiskStall | Fault::DiskSlow => self.lab.disk_goes_on(host),
             Fault::StorageStall => {
                 for host in self.lab.names() {
@@ -300,7 +300,7 @@ impl Chaos<'_> {
             }
             // The disk is mounted writable again at the next boot.
             Fault::ReadOnly if !self.lab.is_on(host) && self.args.disks.is_some() => {}
-            Fault::ReadOnly => self.seal(host, false)?,
+            Fault::ReadOnly => self.set_disk_read_only(host, false)?,
             Fault::Clock => std::fs::remove_file(self.cluster.clock(host))?,
             _ => {}
         }
@@ -321,7 +321,7 @@ impl Chaos<'_> {
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 if let Err(e) = self.lab.smooth(host) {
-                    self.say(&e.to_string())?;
+                    self.print_progress(&e.to_string())?;
                 }
             }
             _ => {}
@@ -331,7 +331,7 @@ impl Chaos<'_> {
 
     /// Remounts a host's disk read-only or read-write. The remount fails while an exiting process
     /// still has a file open.
-    fn seal(&self, host: &str, sealed: bool) -> Result<(), Failure> {
+    fn set_disk_read_only(&self, host: &str, sealed: bool) -> Result<(), HarnessError> {
         let disk = self.lab.disk(host);
         let only = if sealed {
             MsFlags::MS_RDONLY
@@ -342,18 +342,18 @@ impl Chaos<'_> {
             let none: Option<&str> = None;
             match mount(none, &disk, none, MsFlags::MS_REMOUNT | only, none) {
                 Err(nix::Error::EBUSY) => std::thread::sleep(std::time::Duration::from_millis(10)),
-                done => return done.map_err(Failure::Disk),
+                done => return done.map_err(HarnessError::Disk),
             }
         }
-        Ok(self.say(&format!(
+        Ok(self.print_progress(&format!(
             "{host}: cannot remount the disk: files are still open"
         ))?)
     }
 
     /// Stalls disks once, or repeatedly for `for_ms`. A host that has just lost power has no disk
     /// to stall.
-    fn stop_disks(&self, hosts: &[String], stop_ms: u64, for_ms: u64) -> Result<(), Failure> {
-        let how = Stutter {
+    fn stall_disks(&self, hosts: &[String], stop_ms: u64, for_ms: u64) -> Result<(), HarnessError> {
+        let how = StallTiming {
             stop_ms,
             go_ms: 20,
             for_ms: for_ms.max(stop_ms),
@@ -361,19 +361,19 @@ impl Chaos<'_> {
         let on = hosts.iter().filter(|host| self.lab.is_on(host));
         let on: Vec<String> = on.cloned().collect();
         match self.lab.stop_disks(&on, how) {
-            Err(e) => Ok(self.say(&e.to_string())?),
+            Err(e) => Ok(self.print_progress(&e.to_string())?),
             Ok(()) => Ok(()),
         }
     }
 
     /// Removes the filler file. A disk that was filled while its host was on is freed once the host
     /// is on again.
-    pub(super) fn free(&self, host: &str) {
-        let _ = std::fs::remove_file(self.lab.disk(host).join(FILLER));
+    pub(super) fn free_disk(&self, host: &str) {
+        let _ = std::fs::remove_file(self.lab.disk(host).join(FILLER_FILE));
     }
 
-    fn fill(&self, host: &str) -> io::Result<()> {
-        let mut file = std::fs::File::create(self.lab.disk(host).join(FILLER))?;
+    fn fill_disk(&self, host: &str) -> io::Result<()> {
+        let mut file = std::fs::File::create(self.lab.disk(host).join(FILLER_FILE))?;
         let block = vec![0; 64 << 10];
         // Stop at ENOSPC, or after more data than the disk can hold, which means it was unmounted
         // when its host lost power.
@@ -383,4 +383,4 @@ impl Chaos<'_> {
     }
 }
 
-const FILLER: &str = "filler";
+const FILLER_FILE: &str = "filler";

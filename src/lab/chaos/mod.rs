@@ -32,18 +32,18 @@ use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 use serde::Serialize;
 
-use self::audit::{Sample, Seen};
+use self::audit::{AuditState, UsageSample};
 use self::faults::Fault;
-use self::workload::Client;
+use self::workload::WorkloadClient;
 use super::cluster::{Cluster, Prober};
-use super::error::Failure;
-use super::lab::{Job, Lab, Plan};
-use super::namespaces::{Side, enclose};
+use super::error::HarnessError;
+use super::lab::{Job, Lab, LabConfig};
+use super::namespaces::{NamespaceSide, enclose};
 use crate::clock::Mono;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// Size of each host's disk, small enough to fill.
-const DISK: &str = "size=192m";
+const DISK_SIZE: &str = "size=192m";
 /// Polling interval of the main loop.
 const TICK: Duration = Duration::from_millis(25);
 
@@ -136,18 +136,18 @@ struct Report {
     /// The longest time from the end of a round's faults to a settled cluster.
     slowest_settling_ms: u64,
     /// Each daemon's resource usage after the first and after the last round.
-    sizes: BTreeMap<String, (Sample, Sample)>,
+    sizes: BTreeMap<String, (UsageSample, UsageSample)>,
     violations: Vec<String>,
 }
 
 impl Report {
     /// Whether to run another round: no violation so far, and the round limit is not reached.
-    fn goes_on(&self, rounds: Option<u32>) -> bool {
+    fn should_continue(&self, rounds: Option<u32>) -> bool {
         self.violations.is_empty() && rounds.is_none_or(|rounds| self.rounds < rounds)
     }
 
     /// Prints the report. Returns `true` if there were no violations.
-    fn tell(&self, json: bool) -> Result<bool, Failure> {
+    fn print(&self, json: bool) -> Result<bool, HarnessError> {
         if json {
             writeln!(io::stdout(), "{}", serde_json::to_string_pretty(self)?)?;
             return Ok(self.violations.is_empty());
@@ -189,14 +189,14 @@ pub(super) fn main(words: &[&str]) -> u8 {
         }
     };
     if args.list {
-        drop(io::stdout().write_all(faults::list().as_bytes()));
+        drop(io::stdout().write_all(faults::format_fault_list().as_bytes()));
         return 0;
     }
     let done = match args.on.is_empty().then(enclose) {
-        None => machines::chaos(&args).map_err(|e| e.to_string()),
+        None => machines::run_chaos(&args).map_err(|e| e.to_string()),
         Some(entered) => match entered {
-            Ok(Side::Outside(code)) => return code,
-            Ok(Side::Inside) => chaos(&args).map_err(|e| e.to_string()),
+            Ok(NamespaceSide::Outside(code)) => return code,
+            Ok(NamespaceSide::Inside) => run_chaos(&args).map_err(|e| e.to_string()),
             Err(e) => Err(e.to_string()),
         },
     };
@@ -210,7 +210,7 @@ pub(super) fn main(words: &[&str]) -> u8 {
     }
 }
 
-fn chaos(args: &Args) -> Result<bool, Failure> {
+fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
     for number in (1..=args.hosts).filter(|_| args.disks.is_none()) {
         let disk = format!("/run/systole-lab/host{number}/disk");
         std::fs::create_dir_all(&disk)?;
@@ -220,11 +220,11 @@ fn chaos(args: &Args) -> Result<bool, Failure> {
             disk.as_str(),
             Some("tmpfs"),
             flags,
-            Some(DISK),
+            Some(DISK_SIZE),
         )
-        .map_err(Failure::Disk)?;
+        .map_err(HarnessError::Disk)?;
     }
-    let lab = Lab::build(Plan {
+    let lab = Lab::build(LabConfig {
         hosts: args.hosts,
         program: std::env::current_exe()?,
         fence_delay: Duration::from_millis(5),
@@ -243,9 +243,9 @@ fn chaos(args: &Args) -> Result<bool, Failure> {
     }
     let prober = Prober::start(&lab, VIP)?;
     prober.await_answer(30_000)?;
-    let client = Client::new(&cluster, args.seed);
-    client.begin()?;
-    let mut chaos = Chaos {
+    let client = WorkloadClient::new(&cluster, args.seed);
+    client.reset_counter()?;
+    let mut chaos = ChaosTest {
         args,
         lab: &lab,
         cluster: &cluster,
@@ -259,7 +259,7 @@ fn chaos(args: &Args) -> Result<bool, Failure> {
         possible: Vec::new(),
         lasting: Vec::new(),
         writers: BTreeMap::new(),
-        seen: Seen::default(),
+        seen: AuditState::default(),
         report: Report {
             seed: args.seed,
             hosts: args.hosts,
@@ -267,14 +267,14 @@ fn chaos(args: &Args) -> Result<bool, Failure> {
             ..Report::default()
         },
     };
-    chaos.say(&format!("{} hosts, seed {}.", args.hosts, args.seed))?;
-    chaos.try_out()?;
+    chaos.print_progress(&format!("{} hosts, seed {}.", args.hosts, args.seed))?;
+    chaos.detect_supported_faults()?;
     chaos.run()?;
-    chaos.tell()
+    chaos.print_report()
 }
 
 /// Prints a timestamped progress line.
-fn say(json: bool, begun: Mono, text: &str) -> io::Result<()> {
+fn print_progress_line(json: bool, begun: Mono, text: &str) -> io::Result<()> {
     let at_s = Mono::now().since(begun) as f64 / 1000.0;
     let line = format!("{at_s:9.3}  {text}");
     if json {
@@ -284,11 +284,11 @@ fn say(json: bool, begun: Mono, text: &str) -> io::Result<()> {
     }
 }
 
-struct Chaos<'a> {
+struct ChaosTest<'a> {
     args: &'a Args,
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
-    client: &'a Client<'a>,
+    client: &'a WorkloadClient<'a>,
     dice: StdRng,
     begun: Mono,
     /// Powered-off hosts, with the time each was first seen off.
@@ -305,53 +305,53 @@ struct Chaos<'a> {
     lasting: Vec<(Mono, Fault, String)>,
     /// Background writers on the hosts' disks.
     writers: BTreeMap<String, Job>,
-    seen: Seen,
+    seen: AuditState,
     report: Report,
 }
 
-impl Chaos<'_> {
-    fn say(&self, text: &str) -> io::Result<()> {
-        say(self.args.json, self.begun, text)
+impl ChaosTest<'_> {
+    fn print_progress(&self, text: &str) -> io::Result<()> {
+        print_progress_line(self.args.json, self.begun, text)
     }
 
-    fn violated(&mut self, what: String) -> io::Result<()> {
-        self.say(&format!("VIOLATION: {what}"))?;
+    fn record_violation(&mut self, what: String) -> io::Result<()> {
+        self.print_progress(&format!("VIOLATION: {what}"))?;
         self.report.violations.push(what);
         Ok(())
     }
 
-    fn below(&mut self, n: u64) -> u64 {
+    fn random_below(&mut self, n: u64) -> u64 {
         self.dice.random_range(0..n)
     }
 
-    fn run(&mut self) -> Result<(), Failure> {
+    fn run(&mut self) -> Result<(), HarnessError> {
         let end = self.begun.plus(self.args.minutes * 60_000);
-        while Mono::now() < end && self.report.goes_on(self.args.rounds) {
-            self.round()?;
+        while Mono::now() < end && self.report.should_continue(self.args.rounds) {
+            self.run_round()?;
         }
         self.report.seconds = Mono::now().since(self.begun) / 1000;
         Ok(())
     }
 
-    fn round(&mut self) -> Result<(), Failure> {
+    fn run_round(&mut self) -> Result<(), HarnessError> {
         let until = Mono::now().plus(self.args.round * 1000);
         let stop = AtomicBool::new(false);
         let client = self.client;
         thread::scope(|scope| {
-            let writer = scope.spawn(|| client.work(&stop));
-            let mut next = Mono::now().plus(500 + self.below(2_000));
+            let writer = scope.spawn(|| client.run(&stop));
+            let mut next = Mono::now().plus(500 + self.random_below(2_000));
             let broken = loop {
                 let now = Mono::now();
                 if now >= until {
                     break Ok(());
                 }
                 if now >= next {
-                    if let Err(e) = self.break_something(now) {
+                    if let Err(e) = self.inject_random_fault(now) {
                         break Err(e);
                     }
-                    next = now.plus(200 + self.below(5_000));
+                    next = now.plus(200 + self.random_below(5_000));
                 }
-                if let Err(e) = self.look_after(now) {
+                if let Err(e) = self.supervise_hosts(now) {
                     break Err(e);
                 }
                 thread::sleep(TICK);
@@ -368,26 +368,26 @@ impl Chaos<'_> {
     }
 
     /// Heals all faults, waits for the cluster to recover fully, and audits it.
-    fn settle(&mut self) -> Result<(), Failure> {
+    fn settle(&mut self) -> Result<(), HarnessError> {
         let since = Mono::now();
         for (_, fault, host) in std::mem::take(&mut self.lasting) {
             self.heal(fault, &host)?;
         }
-        while self.lab.names().iter().any(|host| !self.is_well(host)) {
-            self.look_after(Mono::now())?;
+        while self.lab.names().iter().any(|host| !self.is_healthy(host)) {
+            self.supervise_hosts(Mono::now())?;
             thread::sleep(TICK);
         }
-        self.client.take_back()?;
+        self.client.revert_operator_commands()?;
         let wrong = self.audit(since);
         let took_ms = Mono::now().since(since);
         self.report.slowest_settling_ms = self.report.slowest_settling_ms.max(took_ms);
         let number = self.report.rounds + 1;
         match wrong? {
             Some(wrong) => {
-                self.violated(format!("round {number}: {wrong}"))?;
-                self.tell_logs()?;
+                self.record_violation(format!("round {number}: {wrong}"))?;
+                self.dump_logs()?;
             }
-            None => self.say(&format!(
+            None => self.print_progress(&format!(
                 "round {number}: settled and audited in {took_ms} ms"
             ))?,
         }
@@ -395,16 +395,16 @@ impl Chaos<'_> {
     }
 
     /// Whether the host is powered on and its daemon is running.
-    fn is_well(&self, host: &str) -> bool {
+    fn is_healthy(&self, host: &str) -> bool {
         let daemon = self.cluster.daemon(host);
         self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.runs(&daemon))
     }
 
     /// Heals due faults and acts as administrator and systemd: powers hosts on and restarts
     /// daemons.
-    fn look_after(&mut self, now: Mono) -> Result<(), Failure> {
+    fn supervise_hosts(&mut self, now: Mono) -> Result<(), HarnessError> {
         for host in self.lab.names() {
-            if self.disk_takes_nothing(&host) {
+            if self.has_disk_fault(&host) {
                 self.disk_spoilt_at.insert(host, now);
             }
         }
@@ -421,17 +421,17 @@ impl Chaos<'_> {
                 let since = *self.off_since.entry(host.clone()).or_insert(now);
                 if now.since(since) >= 1_500 {
                     self.off_since.remove(&host);
-                    self.say(&format!("powering on {host}"))?;
+                    self.print_progress(&format!("powering on {host}"))?;
                     self.lab.boot(&host)?;
-                    if !self.disk_takes_nothing(&host) {
-                        self.free(&host);
+                    if !self.has_disk_fault(&host) {
+                        self.free_disk(&host);
                     }
                     self.start(&host)?;
                 }
-            } else if !self.is_well(&host) {
+            } else if !self.is_healthy(&host) {
                 let wanted = self.on_purpose.contains(&host);
                 if !self.gone_since.contains_key(&host) && !wanted {
-                    self.explain_death(now, &host)?;
+                    self.classify_daemon_exit(now, &host)?;
                 }
                 let since = *self.gone_since.entry(host.clone()).or_insert(now);
                 // Same restart delay as in our systemd unit.
@@ -444,24 +444,24 @@ impl Chaos<'_> {
     }
 
     /// Classifies a daemon exit that the test did not cause.
-    fn explain_death(&mut self, now: Mono, host: &str) -> io::Result<()> {
-        let log = self.end_of_log(host, 12);
+    fn classify_daemon_exit(&mut self, now: Mono, host: &str) -> io::Result<()> {
+        let log = self.log_tail(host, 12);
         if log.contains("resources in time: killed it") {
             // The daemon was paused or starved, so the guard acted as designed.
             self.report.guard_acted += 1;
-            return self.say(&format!("{host}: the guard killed the daemon"));
+            return self.print_progress(&format!("{host}: the guard killed the daemon"));
         }
         // The daemon takes a moment to exit, so the disk may be healed before the exit is seen.
         let spoilt = self.disk_spoilt_at.get(host);
         if spoilt.is_some_and(|at| now.since(*at) < 2_000) {
-            return self.say(&format!(
+            return self.print_progress(&format!(
                 "{host}: the daemon exited because disk writes failed"
             ));
         }
-        self.violated(format!("the daemon on {host} exited unexpectedly:\n{log}"))
+        self.record_violation(format!("the daemon on {host} exited unexpectedly:\n{log}"))
     }
 
-    fn start(&mut self, host: &str) -> Result<(), Failure> {
+    fn start(&mut self, host: &str) -> Result<(), HarnessError> {
         self.gone_since.remove(host);
         self.on_purpose.remove(host);
         match self.cluster.start_daemon(host) {
@@ -471,12 +471,12 @@ impl Chaos<'_> {
         }
     }
 
-    fn disk_takes_nothing(&self, host: &str) -> bool {
+    fn has_disk_fault(&self, host: &str) -> bool {
         let mut lasting = self.lasting.iter();
-        lasting.any(|(_, fault, at)| fault.spoils_disk() && at == host)
+        lasting.any(|(_, fault, at)| fault.fails_disk_writes() && at == host)
     }
 
-    fn end_of_log(&self, host: &str, lines: usize) -> String {
+    fn log_tail(&self, host: &str, lines: usize) -> String {
         let log = std::fs::read_to_string(self.lab.log(host, "daemon")).unwrap_or_default();
         let all: Vec<&str> = log.lines().collect();
         all[all.len().saturating_sub(lines)..].join("\n")
@@ -484,11 +484,11 @@ impl Chaos<'_> {
 
     /// Prints the tail of each host's log and saves the full logs, because the cause may be much
     /// earlier.
-    fn tell_logs(&self) -> io::Result<()> {
+    fn dump_logs(&self) -> io::Result<()> {
         let kept = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
         std::fs::create_dir_all(&kept)?;
         for host in self.lab.names() {
-            let end = self.end_of_log(&host, 40);
+            let end = self.log_tail(&host, 40);
             writeln!(io::stderr(), "--- end of the log of {host}:\n{end}")?;
             let whole = kept.join(format!("{host}.log"));
             std::fs::copy(self.lab.log(&host, "daemon"), whole)?;
@@ -496,16 +496,16 @@ impl Chaos<'_> {
         writeln!(io::stderr(), "--- full logs are in {}", kept.display())
     }
 
-    fn tell(mut self) -> Result<bool, Failure> {
+    fn print_report(mut self) -> Result<bool, HarnessError> {
         let cut = |(_, text): &(u64, String)| text.ends_with("has no power");
         self.report.fenced = self.lab.switch_log().iter().filter(|one| cut(one)).count();
-        let (acknowledged, doubtful) = self.client.counts();
+        let (acknowledged, doubtful) = self.client.write_counts();
         self.report.writes_acknowledged = acknowledged;
         self.report.writes_in_doubt = doubtful;
-        self.report.tell(self.args.json)
+        self.report.print(self.args.json)
     }
 
-    fn signal(&self, host: &str, signal: Signal) -> Result<(), Failure> {
+    fn signal(&self, host: &str, signal: Signal) -> Result<(), HarnessError> {
         match self.cluster.signal_daemon(host, signal) {
             Err(_) if !self.lab.is_on(host) => Ok(()),
             done => Ok(done?),

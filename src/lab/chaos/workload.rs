@@ -12,17 +12,17 @@ use rand::{RngExt, SeedableRng};
 use super::super::cluster::{Cluster, ClusterError};
 
 /// Name of the cluster property that holds the counter.
-pub(super) const COUNT: &str = "chaos-count";
+pub(super) const COUNTER_PROPERTY: &str = "chaos-count";
 
 /// Workload generator that acts as both client and operator.
-pub(super) struct Client<'a> {
+pub(super) struct WorkloadClient<'a> {
     cluster: &'a Cluster<'a>,
     dice: Mutex<StdRng>,
     acknowledged: AtomicU64,
     in_doubt: AtomicU64,
 }
 
-impl<'a> Client<'a> {
+impl<'a> WorkloadClient<'a> {
     pub(super) fn new(cluster: &'a Cluster<'a>, seed: u64) -> Self {
         Self {
             cluster,
@@ -33,15 +33,15 @@ impl<'a> Client<'a> {
     }
 
     /// Initializes the counter to zero.
-    pub(super) fn begin(&self) -> Result<(), ClusterError> {
-        let zero = format!("{COUNT}=0");
+    pub(super) fn reset_counter(&self) -> Result<(), ClusterError> {
+        let zero = format!("{COUNTER_PROPERTY}=0");
         self.cluster
             .anywhere(&["configure", "property", &zero])
             .map(drop)
     }
 
     /// Returns the number of acknowledged writes and of writes with an unknown outcome.
-    pub(super) fn counts(&self) -> (u64, u64) {
+    pub(super) fn write_counts(&self) -> (u64, u64) {
         (
             self.acknowledged.load(Ordering::Relaxed),
             self.in_doubt.load(Ordering::Relaxed),
@@ -49,7 +49,7 @@ impl<'a> Client<'a> {
     }
 
     /// Sends requests through random powered-on hosts until `stop` is set.
-    pub(super) fn work(&self, stop: &AtomicBool) {
+    pub(super) fn run(&self, stop: &AtomicBool) {
         while !stop.load(Ordering::Relaxed) {
             let (host, what, target) = {
                 let mut dice = self.dice.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,27 +60,27 @@ impl<'a> Client<'a> {
             };
             if self.cluster.lab.is_on(&host) {
                 match what {
-                    0 => self.operate(&host, &["node", "standby", &target]),
-                    1 => self.operate(&host, &["node", "online", &target]),
-                    2 => self.operate(&host, &["resource", "move", "service", &target]),
-                    3 => self.operate(&host, &["resource", "clear", "service"]),
-                    _ => self.count(&host),
+                    0 => self.run_crm(&host, &["node", "standby", &target]),
+                    1 => self.run_crm(&host, &["node", "online", &target]),
+                    2 => self.run_crm(&host, &["resource", "move", "service", &target]),
+                    3 => self.run_crm(&host, &["resource", "clear", "service"]),
+                    _ => self.increment_counter(&host),
                 }
             }
             thread::sleep(Duration::from_millis(150));
         }
     }
 
-    fn operate(&self, host: &str, words: &[&str]) {
+    fn run_crm(&self, host: &str, words: &[&str]) {
         // Failures are expected while faults are injected.
         let _ = self.cluster.crm(host, words);
     }
 
-    fn count(&self, host: &str) {
+    fn increment_counter(&self, host: &str) {
         let program = self.cluster.lab.disk(host).join("tools/cibadmin");
         let program = program.to_string_lossy();
         let one = format!(
-            r#"<cluster_property_set id="cib-bootstrap-options"><nvpair id="cib-bootstrap-options-{COUNT}" name="{COUNT}" value="value++"/></cluster_property_set>"#
+            r#"<cluster_property_set id="cib-bootstrap-options"><nvpair id="cib-bootstrap-options-{COUNTER_PROPERTY}" name="{COUNTER_PROPERTY}" value="value++"/></cluster_property_set>"#
         );
         let argv = [
             &*program,
@@ -105,7 +105,7 @@ impl<'a> Client<'a> {
     }
 
     /// Reverts the operator's standby and move commands.
-    pub(super) fn take_back(&self) -> Result<(), ClusterError> {
+    pub(super) fn revert_operator_commands(&self) -> Result<(), ClusterError> {
         for host in self.cluster.lab.names() {
             self.cluster.anywhere(&["node", "online", &host])?;
         }

@@ -9,10 +9,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::super::cluster::{Cluster, ClusterError, Prober};
-use super::super::disk_freezer::Stutter;
-use super::super::error::Failure;
+use super::super::disk_freezer::StallTiming;
+use super::super::error::HarnessError;
 use super::super::lab::Lab;
-use super::super::suspicions::{LEASE_LOST, Logs};
+use super::super::suspicions::{LEASE_LOST, LogTailer};
 use super::{Harm, Round};
 use crate::clock::{self, Mono};
 
@@ -22,17 +22,17 @@ const TICK: Duration = Duration::from_millis(50);
 /// after their disks resume.
 const STEADY_MS: u64 = 3_000;
 /// Timeout for the takeover.
-const PATIENCE_MS: u64 = 30_000;
+const TAKEOVER_TIMEOUT_MS: u64 = 30_000;
 /// Time limit for the cluster to settle.
-const SETTLED_MS: u64 = 60_000;
+const SETTLE_TIMEOUT_MS: u64 = 60_000;
 
 /// The cluster under test and the observations so far.
-pub(super) struct Watch<'a> {
+pub(super) struct OutageTest<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
     /// Whether background writers load the disks.
     busy: bool,
-    logs: Logs<'a>,
+    logs: LogTailer<'a>,
     /// Powered-off hosts and hosts without a daemon, with the time each was first seen so.
     off_since: BTreeMap<String, Mono>,
     gone_since: BTreeMap<String, Mono>,
@@ -41,44 +41,48 @@ pub(super) struct Watch<'a> {
 }
 
 /// An address with its own prober.
-struct Watched<'a> {
+struct ProbedAddress<'a> {
     id: String,
     ip: Ipv4Addr,
     host: String,
     prober: Prober<'a>,
 }
 
-impl<'a> Watch<'a> {
-    pub(super) fn new(lab: &'a Lab, cluster: &'a Cluster<'a>, busy: bool) -> Result<Self, Failure> {
+impl<'a> OutageTest<'a> {
+    pub(super) fn new(
+        lab: &'a Lab,
+        cluster: &'a Cluster<'a>,
+        busy: bool,
+    ) -> Result<Self, HarnessError> {
         let watch = Self {
             lab,
             cluster,
             busy,
-            logs: Logs::new(lab),
+            logs: LogTailer::new(lab),
             off_since: BTreeMap::new(),
             gone_since: BTreeMap::new(),
             harm: Vec::new(),
         };
         for host in lab.names() {
-            watch.occupy(&host)?;
+            watch.start_disk_load(&host)?;
         }
         Ok(watch)
     }
 
-    fn occupy(&self, host: &str) -> Result<(), Failure> {
+    fn start_disk_load(&self, host: &str) -> Result<(), HarnessError> {
         if self.busy {
             self.lab.keep_disk_busy(host)?;
         }
         Ok(())
     }
 
-    pub(super) fn round(
+    pub(super) fn run_round(
         &mut self,
         number: u32,
         leader: bool,
         stall_ms: u64,
-    ) -> Result<Round, Failure> {
-        let leads = self.leader()?;
+    ) -> Result<Round, HarnessError> {
+        let leads = self.await_leader()?;
         let follow: Vec<String> = self
             .lab
             .names()
@@ -97,19 +101,19 @@ impl<'a> Watch<'a> {
             .filter(|h| *h != lost)
             .collect();
         let other = &others[number as usize / 2 % others.len()];
-        let ours = self.bring("lost", number, 101, &lost)?;
-        let theirs = self.bring("other", number, 102, other)?;
-        let stay = [ours.there(), theirs.there()];
+        let ours = self.create_address("lost", number, 101, &lost)?;
+        let theirs = self.create_address("other", number, 102, other)?;
+        let stay = [ours.constraint_id(), theirs.constraint_id()];
         let words = ["-w", "configure", "delete", &stay[0], &stay[1]];
         self.cluster.anywhere(&words)?;
         // Random delay, so that the fault is not in phase with any timer.
         thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
-        let load = load();
-        self.logs.news();
+        let load = load_average();
+        self.logs.new_suspicions();
         self.harm.clear();
 
         if stall_ms > 0 {
-            self.lab.stop_disks(&others, Stutter::once(stall_ms))?;
+            self.lab.stop_disks(&others, StallTiming::once(stall_ms))?;
         }
         let fault_us = clock::boot_us();
         self.lab.crash(&lost)?;
@@ -120,14 +124,14 @@ impl<'a> Watch<'a> {
             .silence(fault_us - 100_000, clock::boot_us());
         self.lab.boot(&lost)?;
         self.cluster.start_daemon(&lost)?;
-        self.occupy(&lost)?;
+        self.start_disk_load(&lost)?;
         self.settle()?;
 
         let silence = theirs
             .prober
             .record()
             .silence(fault_us - 100_000, clock::boot_us());
-        self.judge(&others, &ours, &theirs, fault_us);
+        self.record_harm(&others, &ours, &theirs, fault_us);
         let gone = [ours.id.clone(), theirs.id.clone()];
         ours.prober.stop()?;
         theirs.prober.stop()?;
@@ -146,7 +150,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Waits until all hosts agree on the leader, and returns it.
-    fn leader(&self) -> Result<String, ClusterError> {
+    fn await_leader(&self) -> Result<String, ClusterError> {
         let names = self.lab.names();
         let said = || {
             names
@@ -156,35 +160,35 @@ impl<'a> Watch<'a> {
         };
         let agreed = || said().len() == 1 && said().iter().all(Option::is_some);
         self.cluster
-            .wait("agreement on a leader", SETTLED_MS, agreed)?;
+            .wait("agreement on a leader", SETTLE_TIMEOUT_MS, agreed)?;
         Ok(said().into_iter().flatten().next().unwrap_or_default())
     }
 
     /// Creates an address resource on a host and waits until it replies.
-    fn bring(
+    fn create_address(
         &self,
         what: &str,
         number: u32,
         first: u8,
         host: &str,
-    ) -> Result<Watched<'a>, Failure> {
+    ) -> Result<ProbedAddress<'a>, HarnessError> {
         let id = format!("{what}-{number}");
         let last = first + 2 * u8::try_from(number % 60).unwrap_or_default();
         let ip = Ipv4Addr::new(10, 77, 0, last);
-        let watched = Watched {
+        let watched = ProbedAddress {
             prober: Prober::start(self.lab, ip)?,
             host: host.to_owned(),
             ip,
             id,
         };
-        let (id, there) = (&watched.id, watched.there());
+        let (id, there) = (&watched.id, watched.constraint_id());
         self.cluster.load(&format!(
             "primitive {id} ocf:systole:IPaddr2 params ip={ip} cidr_netmask=24 \
              op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor interval=10s timeout=20s\n\
              location {there} {id} inf: {host}\n"
         ))?;
         self.cluster
-            .wait(&format!("{ip} on {host}"), SETTLED_MS, || {
+            .wait(&format!("{ip} on {host}"), SETTLE_TIMEOUT_MS, || {
                 watched.prober.active().as_deref() == Some(host)
             })?;
         Ok(watched)
@@ -193,17 +197,17 @@ impl<'a> Watch<'a> {
     /// Waits for the takeover. Returns whether another host replied steadily.
     fn await_takeover(
         &mut self,
-        ours: &Watched<'_>,
+        ours: &ProbedAddress<'_>,
         fault_us: u64,
         stall_ms: u64,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, HarnessError> {
         let begun = Mono::now();
         let (least, most) = (
             begun.plus(stall_ms + STEADY_MS),
-            begun.plus(stall_ms + PATIENCE_MS),
+            begun.plus(stall_ms + TAKEOVER_TIMEOUT_MS),
         );
         loop {
-            self.look_after(Some(&ours.host))?;
+            self.supervise_hosts(Some(&ours.host))?;
             let (now, now_us) = (Mono::now(), clock::boot_us());
             let record = ours.prober.record();
             let first = record.taken_over(fault_us, &ours.host);
@@ -220,19 +224,19 @@ impl<'a> Watch<'a> {
     }
 
     /// Waits until every host sees all hosts online. On timeout, power-cycles all hosts once.
-    fn settle(&mut self) -> Result<(), Failure> {
-        if self.is_settled(SETTLED_MS)? {
+    fn settle(&mut self) -> Result<(), HarnessError> {
+        if self.is_settled(SETTLE_TIMEOUT_MS)? {
             return Ok(());
         }
         let seen = self.lab.names().into_iter();
         let seen = seen.map(|host| format!("{host} sees {}", self.cluster.online(&host).join(" ")));
         self.harm
             .push(Harm::Unsettled(seen.collect::<Vec<_>>().join("; ")));
-        self.tell_logs()?;
+        self.save_logs()?;
         for host in self.lab.names() {
             self.lab.crash(&host)?;
         }
-        if self.is_settled(SETTLED_MS)? {
+        if self.is_settled(SETTLE_TIMEOUT_MS)? {
             return Ok(());
         }
         Err(
@@ -241,11 +245,11 @@ impl<'a> Watch<'a> {
         )
     }
 
-    fn is_settled(&mut self, limit_ms: u64) -> Result<bool, Failure> {
+    fn is_settled(&mut self, limit_ms: u64) -> Result<bool, HarnessError> {
         let until = Mono::now().plus(limit_ms);
         let names = self.lab.names();
         while Mono::now() < until {
-            self.look_after(None)?;
+            self.supervise_hosts(None)?;
             if names
                 .iter()
                 .all(|host| self.cluster.online(host).len() == names.len())
@@ -258,7 +262,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Boots powered-off hosts and restarts exited daemons, as a service manager would.
-    fn look_after(&mut self, lost: Option<&str>) -> Result<(), Failure> {
+    fn supervise_hosts(&mut self, lost: Option<&str>) -> Result<(), HarnessError> {
         let now = Mono::now();
         for host in self.lab.names() {
             if lost == Some(host.as_str()) {
@@ -272,7 +276,7 @@ impl<'a> Watch<'a> {
                     self.off_since.remove(&host);
                     self.lab.boot(&host)?;
                     self.cluster.start_daemon(&host)?;
-                    self.occupy(&host)?;
+                    self.start_disk_load(&host)?;
                 }
             } else if !self.cluster.daemon(&host).is_some_and(runs) {
                 let known = self.gone_since.contains_key(&host);
@@ -290,14 +294,14 @@ impl<'a> Watch<'a> {
     }
 
     /// Records any harm to healthy hosts since the fault.
-    fn judge(
+    fn record_harm(
         &mut self,
         others: &[String],
-        ours: &Watched<'_>,
-        theirs: &Watched<'_>,
+        ours: &ProbedAddress<'_>,
+        theirs: &ProbedAddress<'_>,
         fault_us: u64,
     ) {
-        let news = self.logs.news().into_iter();
+        let news = self.logs.new_suspicions().into_iter();
         let without: BTreeSet<String> = news
             .filter(|(host, what)| others.contains(host) && what.starts_with(LEASE_LOST))
             .map(|(host, _)| host)
@@ -331,7 +335,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Saves the full log of each host.
-    pub(super) fn tell_logs(&self) -> io::Result<()> {
+    pub(super) fn save_logs(&self) -> io::Result<()> {
         let kept = std::env::temp_dir().join("systole-outages");
         fs::create_dir_all(&kept)?;
         for host in self.lab.names() {
@@ -344,14 +348,14 @@ impl<'a> Watch<'a> {
     }
 }
 
-impl Watched<'_> {
+impl ProbedAddress<'_> {
     /// Returns the ID of the location constraint that placed the address on its host.
-    fn there(&self) -> String {
+    fn constraint_id(&self) -> String {
         format!("{}-there", self.id)
     }
 }
 
-fn load() -> f64 {
+fn load_average() -> f64 {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let first = text.split(' ').next().and_then(|word| word.parse().ok());
     first.unwrap_or_default()

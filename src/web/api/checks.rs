@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::problem::Problem;
-use super::request::{Answer, Ask};
-use super::status::{Move, whole};
+use super::request::{ApiRequest, ApiResponse};
+use super::status::{Move, full_status};
 use systole_admin::access::Access as _;
 use systole_admin::analysis::doctor::Finding;
 use systole_admin::reports::doctor::run_checks;
@@ -44,8 +44,8 @@ pub(super) struct Moves {
     moves: Vec<Move>,
 }
 
-pub(super) fn drills(ask: &mut Ask) -> Result<Answer, Problem> {
-    let sent: Loss = ask.sent()?;
+pub(super) fn run_drill(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let sent: Loss = ask.json_body()?;
     let scenario = match (sent.node, sent.site) {
         (Some(node), _) => Scenario::Node(node),
         (None, Some(name)) => Scenario::Site {
@@ -57,15 +57,15 @@ pub(super) fn drills(ask: &mut Ask) -> Result<Answer, Problem> {
     let cib = ask.seen.deciding()?;
     let verdicts = simulate(&mut ask.seen, &cib, &scenario)?;
     let drills = verdicts.iter().map(DrillReport::from).collect();
-    Answer::of(Drills { drills })
+    ApiResponse::json(Drills { drills })
 }
 
-pub(super) fn findings(ask: &mut Ask) -> Result<Answer, Problem> {
+pub(super) fn list_findings(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let findings = run_checks(&mut ask.seen)?;
-    Answer::of(Findings { findings })
+    ApiResponse::json(Findings { findings })
 }
 
-pub(super) fn moves(ask: &mut Ask) -> Result<Answer, Problem> {
-    let moves = whole(ask)?.moves;
-    Answer::of(Moves { moves })
+pub(super) fn list_moves(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let moves = full_status(ask)?.moves;
+    ApiResponse::json(Moves { moves })
 }

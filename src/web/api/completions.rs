@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::problem::Problem;
-use super::request::{Answer, Ask};
+use super::request::{ApiRequest, ApiResponse};
 use systole_admin::access::Access as _;
 use systole_admin::completion::{Candidate, Offer, in_text};
 
@@ -28,16 +28,16 @@ pub(super) struct Completions {
     words: Vec<Candidate>,
 }
 
-pub(super) fn offer(ask: &mut Ask) -> Result<Answer, Problem> {
-    let Edited { text, at } = ask.sent()?;
-    let at = at.map_or(text.len(), |at| bytes(&text, at));
+pub(super) fn list_completions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let Edited { text, at } = ask.json_body()?;
+    let at = at.map_or(text.len(), |at| utf16_to_byte_offset(&text, at));
     let Offer { from, words } = in_text(&ask.seen.cib()?, &text, at);
     let from = text[..from].encode_utf16().count();
-    Answer::of(Completions { from, words })
+    ApiResponse::json(Completions { from, words })
 }
 
 /// Converts a UTF-16 offset to a byte offset, clamped to the end of the text.
-fn bytes(text: &str, at: usize) -> usize {
+fn utf16_to_byte_offset(text: &str, at: usize) -> usize {
     let mut units = 0;
     let mut letters = text.char_indices();
     let found = letters.find(|(_, letter)| {
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn offsets_are_utf16_code_units() {
         let text = "a😀ü b";
-        let found: Vec<usize> = (0..=8).map(|at| bytes(text, at)).collect();
+        let found: Vec<usize> = (0..=8).map(|at| utf16_to_byte_offset(text, at)).collect();
         // An offset inside a character rounds up to its end.
         assert_eq!(found, [0, 1, 5, 5, 7, 8, 9, 9, 9]);
     }

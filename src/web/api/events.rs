@@ -22,19 +22,21 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval, interval};
 
-use super::status_cache::{Board, State, difference, everything, fenced};
-use crate::change_feed::Happened;
+use super::status_cache::{
+    CachedStatus, StatusCache, diff_states, full_state, new_fencing_records,
+};
+use crate::change_feed::FeedEntry;
 use crate::rpc::Caller;
-use crate::subscribers::Pages;
+use crate::subscribers::SubscriberHub;
 use systole_admin::show::json_fields::moment;
 
 /// Heartbeat interval. An open page marks itself stale after a few seconds without events.
-pub(super) const BEAT: Duration = Duration::from_secs(1);
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum duration of a stream, after which the client must authenticate again.
-const LASTS: Duration = Duration::from_secs(300);
+const MAX_STREAM_DURATION: Duration = Duration::from_secs(300);
 
 /// Why the stream woke up.
-enum Woken {
+enum WakeReason {
     /// The state changed.
     News,
     /// A heartbeat is due.
@@ -44,9 +46,9 @@ enum Woken {
 }
 
 /// One subscriber of the event stream.
-pub(super) struct Listener {
-    board: Arc<Board>,
-    pages: Arc<Pages>,
+pub(super) struct EventSubscriber {
+    board: Arc<StatusCache>,
+    pages: Arc<SubscriberHub>,
     news: watch::Receiver<u64>,
     farewell: watch::Receiver<Option<String>>,
     beat: Interval,
@@ -56,7 +58,7 @@ pub(super) struct Listener {
     /// Whether the client gave an index and wants all events since then.
     resumes: bool,
     /// The last state sent to the client.
-    known: Option<Arc<State>>,
+    known: Option<Arc<CachedStatus>>,
     /// Whether the client was told that the daemon is unavailable.
     silent: bool,
     /// The transitions last reported to the client.
@@ -66,10 +68,10 @@ pub(super) struct Listener {
     until: Instant,
 }
 
-impl Listener {
+impl EventSubscriber {
     /// Creates a subscriber that resumes after `heard`, or starts from now.
     pub(super) fn new(
-        (board, pages): (Arc<Board>, Arc<Pages>),
+        (board, pages): (Arc<StatusCache>, Arc<SubscriberHub>),
         mut news: watch::Receiver<u64>,
         caller: Caller,
         heard: Option<u64>,
@@ -77,16 +79,16 @@ impl Listener {
         // Send the current state immediately.
         news.mark_changed();
         Self {
-            heard: heard.unwrap_or_else(|| pages.until()),
+            heard: heard.unwrap_or_else(|| pages.latest_index()),
             resumes: heard.is_some(),
-            farewell: pages.farewell(),
-            beat: interval(BEAT),
+            farewell: pages.shutdown_receiver(),
+            beat: interval(HEARTBEAT_INTERVAL),
             known: None,
             silent: false,
             transitions: BTreeSet::new(),
             waiting: VecDeque::new(),
             ends: false,
-            until: Instant::now() + LASTS,
+            until: Instant::now() + MAX_STREAM_DURATION,
             board,
             pages,
             news,
@@ -111,17 +113,17 @@ impl Listener {
             if self.ends {
                 return None;
             }
-            match self.woken().await? {
-                Woken::News => self.look().await,
-                Woken::Beat if Instant::now() >= self.until => {
+            match self.wait_for_wakeup().await? {
+                WakeReason::News => self.queue_new_events().await,
+                WakeReason::Beat if Instant::now() >= self.until => {
                     // Without this, browsers wait 3 to 5 s to reconnect, and their pages are marked
                     // stale.
-                    let last = self.beaten().retry(BEAT);
+                    let last = self.heartbeat_event().retry(HEARTBEAT_INTERVAL);
                     self.waiting.push_back(last);
                     self.ends = true;
                 }
-                Woken::Beat => return Some(self.beaten()),
-                Woken::End(word) => {
+                WakeReason::Beat => return Some(self.heartbeat_event()),
+                WakeReason::End(word) => {
                     self.waiting
                         .push_back(Event::default().event("bye").data(word));
                     self.ends = true;
@@ -130,19 +132,19 @@ impl Listener {
         }
     }
 
-    async fn woken(&mut self) -> Option<Woken> {
+    async fn wait_for_wakeup(&mut self) -> Option<WakeReason> {
         tokio::select! {
             biased;
             word = self.farewell.wait_for(Option::is_some) => {
-                Some(Woken::End(word.ok()?.clone()?))
+                Some(WakeReason::End(word.ok()?.clone()?))
             }
-            changed = self.news.changed() => changed.ok().map(|()| Woken::News),
-            _ = self.beat.tick() => Some(Woken::Beat),
+            changed = self.news.changed() => changed.ok().map(|()| WakeReason::News),
+            _ = self.beat.tick() => Some(WakeReason::Beat),
         }
     }
 
     /// Returns the heartbeat event, with this node's local state, which is not in the log.
-    fn beaten(&self) -> Event {
+    fn heartbeat_event(&self) -> Event {
         let mut told = Map::new();
         if let Some(state) = self.known.as_ref().filter(|_| !self.silent) {
             let view = state.whole.get("view");
@@ -150,50 +152,50 @@ impl Listener {
                 "node".into(),
                 view.map_or(Value::Null, |it| it["node"].clone()),
             );
-            for (name, value) in self.pages.own() {
+            for (name, value) in self.pages.local_state() {
                 told.insert(name, value);
             }
         }
-        event("node", &told.into())
+        sse_event("node", &told.into())
     }
 
     /// Queues the events since the last check.
-    async fn look(&mut self) {
+    async fn queue_new_events(&mut self) {
         let number = *self.news.borrow_and_update();
-        let state = match self.board.after(number).await {
+        let state = match self.board.state_after(number).await {
             Ok(state) => state,
             Err(why) => {
                 // Report this only once. When the daemon returns, the full state is sent again.
                 if !std::mem::replace(&mut self.silent, true) {
                     let silent = json!({ "silent": why });
-                    self.waiting.push_back(event("status", &silent));
+                    self.waiting.push_back(sse_event("status", &silent));
                 }
                 return;
             }
         };
-        if !state.is_for(&self.caller) {
+        if !state.is_readable_by(&self.caller) {
             self.ends = true;
             return;
         }
-        let happened = self.pages.after(self.heard.min(state.index));
+        let happened = self.pages.changes_after(self.heard.min(state.index));
         let missed = happened.is_none() && (self.resumes || self.known.is_some());
         let before = self.known.replace(Arc::clone(&state));
         for one in happened.into_iter().flatten() {
             if one.index > self.heard && one.index <= state.index {
-                self.tell(&one, &state);
+                self.queue_change_events(&one, &state);
             }
         }
         let silent = std::mem::take(&mut self.silent);
         let told = match &before {
             Some(before) if !missed && !silent => {
-                for record in fenced(&before.whole, &state.whole) {
-                    self.waiting.push_back(event("fencing", record));
+                for record in new_fencing_records(&before.whole, &state.whole) {
+                    self.waiting.push_back(sse_event("fencing", record));
                 }
                 if before.whole.get("trial") != state.whole.get("trial") {
                     let trial = json!({ "trial": state.whole.get("trial") });
-                    self.waiting.push_back(event("trial", &trial));
+                    self.waiting.push_back(sse_event("trial", &trial));
                 }
-                let told = difference(&before.whole, &state.whole);
+                let told = diff_states(&before.whole, &state.whole);
                 // A batch always ends with a status event.
                 told.or_else(|| {
                     let more = state.whole.get_key_value("more").into_iter();
@@ -202,21 +204,21 @@ impl Listener {
                 })
             }
             _ if missed || silent => Some(state.whole.clone()),
-            _ => Some(everything(&state.whole)),
+            _ => Some(full_state(&state.whole)),
         };
         self.heard = state.index;
         if let Some(told) = told {
             let name = if missed || silent { "reset" } else { "status" };
-            let last = event(name, &told.into()).id(state.index.to_string());
+            let last = sse_event(name, &told.into()).id(state.index.to_string());
             self.waiting.push_back(last);
         } else {
             // Forecasts and other clusters appear in the web UI but not in the status.
-            self.waiting.push_back(event("page", &json!({})));
+            self.waiting.push_back(sse_event("page", &json!({})));
         }
     }
 
     /// Queues the events for one CIB change.
-    fn tell(&mut self, one: &Happened, state: &State) {
+    fn queue_change_events(&mut self, one: &FeedEntry, state: &CachedStatus) {
         if one.configuration {
             let mut change = json!({
                 "index": one.index,
@@ -227,12 +229,12 @@ impl Listener {
             for (name, value) in made.into_iter().flatten() {
                 change[name] = value.clone();
             }
-            self.waiting.push_back(event("change", &change));
+            self.waiting.push_back(sse_event("change", &change));
         }
         if !one.transitions.is_empty() {
             for number in one.transitions.difference(&self.transitions) {
                 let begun = json!({ "index": one.index, "transition": number });
-                self.waiting.push_back(event("transition", &begun));
+                self.waiting.push_back(sse_event("transition", &begun));
             }
             self.transitions.clone_from(&one.transitions);
         }
@@ -245,11 +247,11 @@ impl Listener {
                 "failed": done.failed,
                 "took_ms": done.took_ms,
             });
-            self.waiting.push_back(event("operation", &operation));
+            self.waiting.push_back(sse_event("operation", &operation));
         }
     }
 }
 
-fn event(name: &str, data: &Value) -> Event {
+fn sse_event(name: &str, data: &Value) -> Event {
     Event::default().event(name).data(data.to_string())
 }

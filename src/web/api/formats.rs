@@ -4,7 +4,7 @@
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::rpc::TrialNote;
+use crate::rpc::UnconfirmedChangeInfo;
 
 /// Converts each report in a list to its API type.
 pub(super) fn convert_all<A, B: From<A>>(reports: Vec<A>) -> Vec<B> {
@@ -18,7 +18,7 @@ pub(super) struct Time(String);
 
 impl Time {
     /// Converts from Unix time in milliseconds.
-    pub(super) fn of_ms(ms: i64) -> Self {
+    pub(super) fn from_unix_ms(ms: i64) -> Self {
         Self(
             jiff::Timestamp::from_millisecond(ms)
                 .unwrap_or_default()
@@ -28,14 +28,14 @@ impl Time {
 
     /// Converts from Unix time in seconds.
     pub(super) fn from_seconds(seconds: i64) -> Self {
-        Self::of_ms(seconds.saturating_mul(1000))
+        Self::from_unix_ms(seconds.saturating_mul(1000))
     }
 
     /// Parses a client's timestamp into Unix time in seconds.
     ///
     /// # Errors
     /// Shows the expected format.
-    pub(super) fn seconds(text: &str) -> Result<i64, String> {
+    pub(super) fn parse_unix_seconds(text: &str) -> Result<i64, String> {
         let read: Result<jiff::Timestamp, _> = text.parse();
         let wrong =
             |_| format!("{text:?} is not a valid time: use the format 2026-12-24T12:29:03Z");
@@ -51,18 +51,20 @@ pub(super) struct More(Value);
 
 impl From<Value> for More {
     fn from(mut value: Value) -> Self {
-        each(&mut value["peers"], |peer| word(peer, "state"));
-        each(&mut value["fencing"]["history"], |record| {
-            word(record, "state");
-            word(record, "action");
-            time(record, "completed_ms", "completed");
+        for_each_object(&mut value["peers"], |peer| {
+            normalize_enum_field(peer, "state")
+        });
+        for_each_object(&mut value["fencing"]["history"], |record| {
+            normalize_enum_field(record, "state");
+            normalize_enum_field(record, "action");
+            convert_time_field(record, "completed_ms", "completed");
             record.remove("completed_at");
         });
         Self(value)
     }
 }
 
-fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
+fn for_each_object(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
     for one in list.as_array_mut().into_iter().flatten() {
         if let Value::Object(one) = one {
             work(one);
@@ -72,7 +74,7 @@ fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
 
 /// Normalizes an enum field: `"Done"` becomes `"done"`, and `{"Alive": {"incarnation": 7}}` becomes
 /// `"alive"` with its details as sibling fields.
-fn word(object: &mut Map<String, Value>, name: &str) {
+fn normalize_enum_field(object: &mut Map<String, Value>, name: &str) {
     // `crm` has the plain word in an extra field, because it must keep the legacy form.
     object.remove(&format!("{name}_word"));
     let word = match object.remove(name) {
@@ -95,9 +97,9 @@ fn word(object: &mut Map<String, Value>, name: &str) {
     object.insert(name.to_owned(), word.to_lowercase().into());
 }
 
-fn time(object: &mut Map<String, Value>, from: &str, to: &str) {
+fn convert_time_field(object: &mut Map<String, Value>, from: &str, to: &str) {
     if let Some(ms) = object.remove(from) {
-        let at = ms.as_i64().map(|ms| Time::of_ms(ms).0);
+        let at = ms.as_i64().map(|ms| Time::from_unix_ms(ms).0);
         object.insert(to.to_owned(), at.into());
     }
 }
@@ -114,8 +116,8 @@ pub(super) struct Trial {
     comment: String,
 }
 
-impl From<TrialNote> for Trial {
-    fn from(trial: TrialNote) -> Self {
+impl From<UnconfirmedChangeInfo> for Trial {
+    fn from(trial: UnconfirmedChangeInfo) -> Self {
         Self {
             number: trial.number,
             since: Time::from_seconds(trial.since_s),
@@ -135,7 +137,7 @@ mod tests {
     #[test]
     fn normalizes_times_and_states() {
         assert_eq!(Time::from_seconds(0).0, "1970-01-01T00:00:00Z");
-        assert_eq!(Time::seconds("1970-01-01T00:01:00Z"), Ok(60));
+        assert_eq!(Time::parse_unix_seconds("1970-01-01T00:01:00Z"), Ok(60));
 
         let more = json!({
             "pid": 7,

@@ -5,24 +5,24 @@ use serde::Serialize;
 
 use super::formats::{Time, convert_all};
 use super::problem::Problem;
-use super::request::{Answer, Ask};
+use super::request::{ApiRequest, ApiResponse};
 use crate::rpc::AdminRequest;
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::{configuration, entries, entry};
+use systole_admin::ops::config_history::{configuration_after, fetch_entries, fetch_entry};
 use systole_admin::ops::transition_archive;
 use systole_admin::reports::changes::ChangeReport;
 use systole_admin::reports::events::{self, EventReport};
 use systole_admin::reports::explain::explain_transition;
 use systole_admin::reports::transitions::{self, TransitionReport};
-use systole_admin::scheduler_inputs::{Name, Saved};
+use systole_admin::scheduler_inputs::{InputName, SavedInput};
 use systole_admin::show::changes::lines_changed;
 use systole_admin::show::json_fields::TimeFormat;
-use systole_cluster::raft::{How, Touched};
+use systole_cluster::raft::{AffectedObject, ObjectChangeKind};
 
 /// Default number of entries returned.
-const LAST: u64 = 100;
+const DEFAULT_ENTRIES: u64 = 100;
 /// Maximum number of entries returned; the cluster retains no more.
-const MOST: u64 = 500;
+const MAX_ENTRIES: u64 = 500;
 
 /// An event in the cluster's history.
 #[derive(Debug, Serialize)]
@@ -142,11 +142,11 @@ impl From<ChangeReport> for Changed {
 struct Concerned {
     id: String,
     #[cfg_attr(test, schema(value_type = String))]
-    how: How,
+    how: ObjectChangeKind,
 }
 
-impl From<Touched> for Concerned {
-    fn from(object: Touched) -> Self {
+impl From<AffectedObject> for Concerned {
+    fn from(object: AffectedObject) -> Self {
         Self {
             id: object.id,
             how: object.how,
@@ -171,78 +171,87 @@ pub(super) struct Difference {
     diff: String,
 }
 
-fn last(ask: &Ask) -> Result<usize, Problem> {
-    let last = ask.number("last")?.unwrap_or(LAST).min(MOST);
+fn entry_limit(ask: &ApiRequest) -> Result<usize, Problem> {
+    let last = ask
+        .numeric_param("last")?
+        .unwrap_or(DEFAULT_ENTRIES)
+        .min(MAX_ENTRIES);
     Ok(usize::try_from(last).unwrap_or(usize::MAX))
 }
 
-pub(super) fn happened(ask: &mut Ask) -> Result<Answer, Problem> {
+pub(super) fn list_history(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let usage = |detail: String| Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, "");
-    let since_s = ask.given("since").map(Time::seconds).transpose();
-    let (since_s, last) = (since_s.map_err(usage)?, last(ask)?);
-    let about = ask.given("about").unwrap_or_default().split(',');
+    let since_s = ask
+        .optional_param("since")
+        .map(Time::parse_unix_seconds)
+        .transpose();
+    let (since_s, last) = (since_s.map_err(usage)?, entry_limit(ask)?);
+    let about = ask.optional_param("about").unwrap_or_default().split(',');
     let about: Vec<String> = about
         .filter(|it| !it.is_empty())
         .map(str::to_owned)
         .collect();
     let found = events::list(&mut ask.seen, &ask.data, &about, since_s, last)?;
     let events = convert_all(found);
-    Answer::of(History { events })
+    ApiResponse::json(History { events })
 }
 
-pub(super) fn transitions(ask: &mut Ask) -> Result<Answer, Problem> {
-    let last = last(ask)?;
+pub(super) fn list_transitions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let last = entry_limit(ask)?;
     let (found, missing) = transitions::list(&mut ask.seen, &ask.data, last)?;
     let missing = missing.into_iter().map(|it| Missing {
         node: it.node,
         why: it.why,
     });
-    Answer::of(Transitions {
+    ApiResponse::json(Transitions {
         transitions: convert_all(found),
         missing: missing.collect(),
     })
 }
 
-pub(super) fn one(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (kept, node) = (kept(ask)?, ask.word("node"));
-    Answer::of(Transition::from(TransitionReport::from_node(node, &kept)))
+pub(super) fn get_transition(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (kept, node) = (fetch_scheduler_input(ask)?, ask.path_param("node"));
+    ApiResponse::json(Transition::from(TransitionReport::from_node(node, &kept)))
 }
 
 /// Fetches the requested scheduler input from the node that stores it.
-fn kept(ask: &mut Ask) -> Result<Saved, Problem> {
-    let (node, number) = (ask.word("node").to_owned(), ask.word("number"));
-    let name = Name::parse(number).ok_or_else(|| {
+fn fetch_scheduler_input(ask: &mut ApiRequest) -> Result<SavedInput, Problem> {
+    let (node, number) = (ask.path_param("node").to_owned(), ask.path_param("number"));
+    let name = InputName::parse(number).ok_or_else(|| {
         Failure::usage(format!("{number:?} is not a transition"))
             .cure("use its number, or its `input` as listed by GET /api/v1/transitions")
     })?;
     Ok(transition_archive::fetch(&mut ask.seen, &node, name)?)
 }
 
-pub(super) fn transition(ask: &mut Ask) -> Result<Answer, Problem> {
-    Answer::of(explain_transition(kept(ask)?, TimeFormat::Rfc3339))
-}
-
-pub(super) fn graph(ask: &mut Ask) -> Result<Answer, Problem> {
-    Ok(Answer::Text(
-        "image/svg+xml",
-        transitions::render_svg(&kept(ask)?),
+pub(super) fn transition(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    ApiResponse::json(explain_transition(
+        fetch_scheduler_input(ask)?,
+        TimeFormat::Rfc3339,
     ))
 }
 
-pub(super) fn changes(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (last, before) = (last(ask)?, ask.number("before")?);
+pub(super) fn get_graph(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    Ok(ApiResponse::Text(
+        "image/svg+xml",
+        transitions::render_svg(&fetch_scheduler_input(ask)?),
+    ))
+}
+
+pub(super) fn list_changes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (last, before) = (entry_limit(ask)?, ask.numeric_param("before")?);
     let wanted = if before.is_some() { usize::MAX } else { last };
-    let mut found = entries(&mut ask.seen, AdminRequest::Log { last: wanted })?;
+    let mut found = fetch_entries(&mut ask.seen, AdminRequest::Log { last: wanted })?;
     found.retain(|one| before.is_none_or(|before| one.number < before));
     let newest = found.len().saturating_sub(last);
     let reports = found[newest..].iter().map(ChangeReport::from);
     let changes = reports.map(Changed::from).collect();
-    Answer::of(Changes { changes })
+    ApiResponse::json(Changes { changes })
 }
 
 /// Returns one change (`7`), or the diff between two (`5..7`).
-pub(super) fn change(ask: &mut Ask) -> Result<Answer, Problem> {
-    let word = ask.word("number").to_owned();
+pub(super) fn get_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let word = ask.path_param("number").to_owned();
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| {
             Failure::usage(format!("{text:?} is not a change number"))
@@ -250,12 +259,12 @@ pub(super) fn change(ask: &mut Ask) -> Result<Answer, Problem> {
         })
     };
     let Some((from, to)) = word.split_once("..") else {
-        let found = entry(&mut ask.seen, number(&word)?)?;
-        return Answer::of(Changed::from(ChangeReport::from(&found)));
+        let found = fetch_entry(&mut ask.seen, number(&word)?)?;
+        return ApiResponse::json(Changed::from(ChangeReport::from(&found)));
     };
     let (from, to) = (number(from)?, number(to)?);
-    let old = configuration(&entry(&mut ask.seen, from)?)?;
-    let new = configuration(&entry(&mut ask.seen, to)?)?;
+    let old = configuration_after(&fetch_entry(&mut ask.seen, from)?)?;
+    let new = configuration_after(&fetch_entry(&mut ask.seen, to)?)?;
     let diff = lines_changed(&old, &new);
-    Answer::of(Difference { from, to, diff })
+    ApiResponse::json(Difference { from, to, diff })
 }

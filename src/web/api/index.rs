@@ -8,7 +8,7 @@ use super::routes::{Method, ROUTES, Route};
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
 
 /// Returns an example curl command for a route.
-fn curl(route: &Route) -> String {
+fn curl_example(route: &Route) -> String {
     let names = [
         ("{name}", "NODE"),
         ("{node}", "NODE"),
@@ -30,7 +30,7 @@ fn curl(route: &Route) -> String {
 }
 
 /// Renders the index as a plain HTML page.
-pub(super) fn page() -> String {
+pub(super) fn render_index() -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -46,7 +46,7 @@ pub(super) fn page() -> String {
                 @for route in ROUTES {
                     h2 { (route.method.as_str()) " " (route.path) }
                     p { (route.what) ". Equivalent command: " code { (route.like) } }
-                    pre { (curl(route)) }
+                    pre { (curl_example(route)) }
                     @if !route.gives.is_empty() { p { "Returns " code { (route.gives) } "." } }
                 }
             }

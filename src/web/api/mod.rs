@@ -37,37 +37,37 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post};
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
-use super::auth::Visit;
+use super::auth::WebRequest;
 use super::metrics::Metrics;
-use super::subscribers::Pages;
+use super::subscribers::SubscriberHub;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 use crate::xml::Limits;
-use events::Listener;
+use events::EventSubscriber;
 use problem::Problem;
-use request::{Answer, Ask, Looking};
-use routes::{Method, ROUTES, Route, Work};
-use status_cache::Board;
-use systole_admin::change::version_of;
+use request::{ApiRequest, ApiResponse, SnapshotAccess};
+use routes::{Method, ROUTES, RequestClass, Route};
+use status_cache::StatusCache;
+use systole_admin::change::config_version;
 use systole_admin::failure::Failure;
 
 /// Request timeout. A change that takes longer continues in the background.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Maximum size of a request body, except for a configuration.
-const SENT_BYTES: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 /// Stack size of request threads, since configuration parsing is recursive. Only touched pages use
 /// memory.
 const STACK_BYTES: usize = 16 << 20;
 /// Concurrency limits per kind of request. A forecast may use all processors.
-const LOOKS: usize = 4;
-const FORECASTS: usize = 1;
-const CHANGES: usize = 8;
+const MAX_CONCURRENT_READS: usize = 4;
+const MAX_CONCURRENT_FORECASTS: usize = 1;
+const MAX_CONCURRENT_CHANGES: usize = 8;
 
 /// State shared by all handlers.
-struct Site {
+struct ApiState {
     metrics: Arc<Mutex<Metrics>>,
-    pages: Arc<Pages>,
-    board: Arc<Board>,
+    pages: Arc<SubscriberHub>,
+    board: Arc<StatusCache>,
     paths: Paths,
     looks: Arc<Semaphore>,
     forecasts: Arc<Semaphore>,
@@ -75,24 +75,28 @@ struct Site {
 }
 
 /// Builds the router for all API endpoints.
-pub(super) fn routes(metrics: &Arc<Mutex<Metrics>>, pages: &Arc<Pages>, paths: &Paths) -> Router {
-    let site = Arc::new(Site {
+pub(super) fn routes(
+    metrics: &Arc<Mutex<Metrics>>,
+    pages: &Arc<SubscriberHub>,
+    paths: &Paths,
+) -> Router {
+    let site = Arc::new(ApiState {
         metrics: Arc::clone(metrics),
         pages: Arc::clone(pages),
-        board: Arc::new(Board::new(
+        board: Arc::new(StatusCache::new(
             Arc::clone(metrics),
             Arc::clone(pages),
             paths.socket.clone(),
         )),
         paths: paths.clone(),
-        looks: Arc::new(Semaphore::new(LOOKS)),
-        forecasts: Arc::new(Semaphore::new(FORECASTS)),
-        changes: Arc::new(Semaphore::new(CHANGES)),
+        looks: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
+        forecasts: Arc::new(Semaphore::new(MAX_CONCURRENT_FORECASTS)),
+        changes: Arc::new(Semaphore::new(MAX_CONCURRENT_CHANGES)),
     });
-    let mut all: BTreeMap<&str, MethodRouter<Arc<Site>>> = BTreeMap::new();
+    let mut all: BTreeMap<&str, MethodRouter<Arc<ApiState>>> = BTreeMap::new();
     for route in ROUTES {
         let handler = move |state, visit, words, query, request| {
-            answer(route, state, visit, words, query, request)
+            handle_route(route, state, visit, words, query, request)
         };
         let known = all.remove(route.path).unwrap_or_default();
         let known = known.merge(match route.method {
@@ -103,13 +107,15 @@ pub(super) fn routes(metrics: &Arc<Mutex<Metrics>>, pages: &Arc<Pages>, paths: &
         all.insert(route.path, known);
     }
     let mut router = Router::new()
-        .route("/api/v1/", get(async || Html(index::page())))
+        .route("/api/v1/", get(async || Html(index::render_index())))
         .route("/api/v1/openapi.json", get(openapi))
         .route("/api/v1/health", get(health))
-        .route("/api/v1/events", get(listen))
+        .route("/api/v1/events", get(serve_events))
         .route(
             "/api/v1/{*nothing}",
-            get(nothing).post(nothing).delete(nothing),
+            get(unknown_endpoint)
+                .post(unknown_endpoint)
+                .delete(unknown_endpoint),
         );
     for (path, methods) in all {
         router = router.route(&format!("/api/v1{path}"), methods);
@@ -122,19 +128,19 @@ async fn openapi() -> Response {
     (kind, index::OPENAPI).into_response()
 }
 
-async fn nothing() -> Problem {
+async fn unknown_endpoint() -> Problem {
     let detail = "no such endpoint";
     let cure = "GET /api/v1/ lists all endpoints";
     Problem::new(StatusCode::NOT_FOUND, "no-such", detail, cure)
 }
 
 /// Health check for load balancers: no body and no authentication.
-async fn health(State(site): State<Arc<Site>>) -> StatusCode {
-    let seen = site.metrics.lock().await.seen().await;
+async fn health(State(site): State<Arc<ApiState>>) -> StatusCode {
+    let seen = site.metrics.lock().await.snapshot().await;
     status::health(seen.is_ok_and(|seen| seen.status.quorate))
 }
 
-fn refused((status, text): (StatusCode, String)) -> Problem {
+fn rejection_problem((status, text): (StatusCode, String)) -> Problem {
     let (first, rest) = text.split_once('\n').unwrap_or((&text, ""));
     let word = match status {
         StatusCode::UNAUTHORIZED => "no-proof",
@@ -144,57 +150,61 @@ fn refused((status, text): (StatusCode, String)) -> Problem {
     Problem::new(status, word, first, rest)
 }
 
-fn no_daemon(why: &str) -> Problem {
+fn daemon_unavailable(why: &str) -> Problem {
     let cure = "run systemctl start systole, or send the request to another cluster node";
     Failure::new(CrmExit::DISCONNECTED, why).cure(cure).into()
 }
 
-fn busy(detail: &str) -> Problem {
+fn busy_problem(detail: &str) -> Problem {
     let cure = "retry in a moment, or use crm in a shell";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail, cure)
 }
 
 /// Serves the event stream to callers who may see the changes.
-async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap) -> Response {
-    if let Err(refusal) = visit.is_local() {
-        return refused(refusal).into_response();
+async fn serve_events(
+    State(site): State<Arc<ApiState>>,
+    visit: WebRequest,
+    headers: HeaderMap,
+) -> Response {
+    if let Err(refusal) = visit.require_local() {
+        return rejection_problem(refusal).into_response();
     }
     // Without the daemon, permissions cannot be checked, so reject the request.
-    let seen = match site.metrics.lock().await.seen().await {
+    let seen = match site.metrics.lock().await.snapshot().await {
         Ok(seen) => seen,
-        Err(why) => return no_daemon(&why).into_response(),
+        Err(why) => return daemon_unavailable(&why).into_response(),
     };
-    let known = tokio::task::spawn_blocking(move || visit.viewer(&seen));
+    let known = tokio::task::spawn_blocking(move || visit.authenticate_partial_reader(&seen));
     let visitor = match known.await.unwrap_or_else(|e| Err(e.to_string())) {
         Ok(visitor) => visitor,
-        Err(why) => return refused((StatusCode::FORBIDDEN, why)).into_response(),
+        Err(why) => return rejection_problem((StatusCode::FORBIDDEN, why)).into_response(),
     };
     // The names of changed objects would reveal objects that this caller may not see.
     if visitor.part.is_some() {
-        return hints(&site.pages);
+        return serve_notifications(&site.pages);
     }
-    let Some(news) = site.pages.listen() else {
-        return busy("too many event streams are open on this node").into_response();
+    let Some(news) = site.pages.subscribe() else {
+        return busy_problem("too many event streams are open on this node").into_response();
     };
     let heard = headers.get("last-event-id");
     let heard = heard.and_then(|id| id.to_str().ok()?.parse().ok());
     let told = (Arc::clone(&site.board), Arc::clone(&site.pages));
-    Listener::new(told, news, visitor.caller, heard).stream()
+    EventSubscriber::new(told, news, visitor.caller, heard).stream()
 }
 
 /// Serves content-free change notifications to an authenticated caller.
-pub(super) fn hints(pages: &Arc<Pages>) -> Response {
-    match pages.listen() {
+pub(super) fn serve_notifications(pages: &Arc<SubscriberHub>) -> Response {
+    match pages.subscribe() {
         Some(news) => notifications::stream(Arc::clone(pages), news),
-        None => busy("too many event streams are open on this node").into_response(),
+        None => busy_problem("too many event streams are open on this node").into_response(),
     }
 }
 
 /// Handles a route from the route table, or returns a problem.
-async fn answer(
+async fn handle_route(
     route: &'static Route,
-    State(site): State<Arc<Site>>,
-    visit: Visit,
+    State(site): State<Arc<ApiState>>,
+    visit: WebRequest,
     Path(words): Path<BTreeMap<String, String>>,
     RawQuery(query): RawQuery,
     request: Request,
@@ -203,37 +213,37 @@ async fn answer(
         .iter()
         .find_map(|name| words.get(*name))
         .cloned();
-    match answered(route, &site, visit, words, query, request).await {
+    match try_handle_route(route, &site, visit, words, query, request).await {
         Ok(response) => response,
-        Err(problem) => problem.about(object).into_response(),
+        Err(problem) => problem.with_object(object).into_response(),
     }
 }
 
-async fn answered(
+async fn try_handle_route(
     route: &'static Route,
-    site: &Arc<Site>,
-    visit: Visit,
+    site: &Arc<ApiState>,
+    visit: WebRequest,
     mut words: BTreeMap<String, String>,
     query: Option<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    visit.is_local().map_err(refused)?;
+    visit.require_local().map_err(rejection_problem)?;
     if route.method != Method::Get {
-        visit.is_meant().map_err(refused)?;
+        visit.check_csrf().map_err(rejection_problem)?;
     }
     let expected = request.headers().get(header::IF_MATCH).cloned();
-    let body = received(route, request.into_body()).await?;
-    for (name, value) in asked(query.as_deref().unwrap_or_default()) {
+    let body = read_body(route, request.into_body()).await?;
+    for (name, value) in parse_query(query.as_deref().unwrap_or_default()) {
         words.entry(name).or_insert(value);
     }
-    let seen = site.metrics.lock().await.seen().await;
-    let seen = seen.map_err(|why| no_daemon(&why))?;
+    let seen = site.metrics.lock().await.snapshot().await;
+    let seen = seen.map_err(|why| daemon_unavailable(&why))?;
     let (paths, call) = (site.paths.clone(), route.call);
     let work = move || {
-        let visitor = visit.visitor(&seen);
-        let visitor = visitor.map_err(|why| refused((StatusCode::FORBIDDEN, why)))?;
-        let mut ask = Ask {
-            seen: Looking::new(seen, visitor.access(&paths.socket)),
+        let visitor = visit.authenticate_full_reader(&seen);
+        let visitor = visitor.map_err(|why| rejection_problem((StatusCode::FORBIDDEN, why)))?;
+        let mut ask = ApiRequest {
+            seen: SnapshotAccess::new(seen, visitor.access(&paths.socket)),
             words,
             body,
             data: paths.data,
@@ -241,8 +251,8 @@ async fn answered(
         let (view, version) = (ask.seen.view(), format!("\"{}\"", ask.seen.version()));
         // The snapshot was taken before this request got its slot, so read the version again.
         let now = match &expected {
-            Some(_) if route.work == Work::Changes => {
-                format!("\"{}\"", version_of(&ask.cluster().cib()?))
+            Some(_) if route.work == RequestClass::Changes => {
+                format!("\"{}\"", config_version(&ask.cluster().cib()?))
             }
             _ => version.clone(),
         };
@@ -252,21 +262,21 @@ async fn answered(
             let status = StatusCode::PRECONDITION_FAILED;
             return Err(Problem::new(status, "old-version", &detail, cure));
         }
-        let mut response = told(call(&mut ask)?, &view, &version);
-        if route.work == Work::Changes {
+        let mut response = build_response(call(&mut ask)?, &view, &version);
+        if route.work == RequestClass::Changes {
             // The change has made this version obsolete.
             response.headers_mut().remove(header::ETAG);
         }
         Ok(response)
     };
-    done(route, site, work).await
+    run_on_thread(route, site, work).await
 }
 
 /// Reads the request body, enforcing the size and time limits.
-async fn received(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
+async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     let most = match route.takes {
         "Wanted" | "Edited" => Limits::CIB.bytes,
-        _ => SENT_BYTES,
+        _ => MAX_BODY_BYTES,
     };
     let body = tokio::time::timeout(PATIENCE, to_bytes(body, most)).await;
     let body = body.map_err(|_| {
@@ -291,20 +301,21 @@ async fn received(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
 }
 
 /// Runs a handler on its own thread, so that waiting for a restart does not block other requests.
-async fn done(
+async fn run_on_thread(
     route: &'static Route,
-    site: &Site,
+    site: &ApiState,
     work: impl FnOnce() -> Result<Response, Problem> + Send + 'static,
 ) -> Result<Response, Problem> {
     let places = match route.work {
-        Work::Looks => &site.looks,
-        Work::Foresees => &site.forecasts,
-        Work::Changes => &site.changes,
+        RequestClass::Looks => &site.looks,
+        RequestClass::Foresees => &site.forecasts,
+        RequestClass::Changes => &site.changes,
     };
-    let late = || busy("the request did not complete within 30 s");
+    let late = || busy_problem("the request did not complete within 30 s");
     let end = tokio::time::Instant::now() + PATIENCE;
     let place = tokio::time::timeout_at(end, Arc::clone(places).acquire_owned()).await;
-    let place = place.map_err(|_| busy("request not executed: too many requests in progress"))?;
+    let place =
+        place.map_err(|_| busy_problem("request not executed: too many requests in progress"))?;
     let all = async {
         let (done, waits) = oneshot::channel();
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
@@ -313,12 +324,12 @@ async fn done(
             let _ = done.send(work());
             drop(place);
         });
-        began.map_err(|e| busy(&e.to_string()))?;
+        began.map_err(|e| busy_problem(&e.to_string()))?;
         waits.await.map_err(|_| late())?
     };
     match tokio::time::timeout_at(end, all).await {
         Ok(answer) => answer,
-        Err(_) if route.work == Work::Changes => {
+        Err(_) if route.work == RequestClass::Changes => {
             let said = r#"{"under_way": true, "notes": ["still in progress after 30 s: see GET /api/v1/status"]}"#;
             let kind = [(header::CONTENT_TYPE, "application/json")];
             Ok((StatusCode::ACCEPTED, kind, said).into_response())
@@ -328,16 +339,16 @@ async fn done(
 }
 
 /// Builds the HTTP response, adding the `view` metadata.
-fn told(answer: Answer, view: &request::View, version: &str) -> Response {
+fn build_response(answer: ApiResponse, view: &request::View, version: &str) -> Response {
     let (kind, text) = match answer {
-        Answer::Json(mut value) => {
+        ApiResponse::Json(mut value) => {
             if let Some(object) = value.as_object_mut() {
                 let view = serde_json::to_value(view).unwrap_or_default();
                 object.insert("view".to_owned(), view);
             }
             ("application/json", value.to_string())
         }
-        Answer::Text(kind, text) => (kind, text),
+        ApiResponse::Text(kind, text) => (kind, text),
     };
     let mut response = text.into_response();
     let headers = response.headers_mut();
@@ -352,16 +363,16 @@ fn told(answer: Answer, view: &request::View, version: &str) -> Response {
 }
 
 /// Parses a query string.
-fn asked(query: &str) -> impl Iterator<Item = (String, String)> + '_ {
+fn parse_query(query: &str) -> impl Iterator<Item = (String, String)> + '_ {
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     pairs.map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decoded(name), decoded(value))
+        (url_decode(name), url_decode(value))
     })
 }
 
 /// Decodes a URL component: `%2F` becomes `/`, and `+` a space.
-fn decoded(text: &str) -> String {
+fn url_decode(text: &str) -> String {
     let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
     while let Some(byte) = bytes.get(at) {
         let hex = text.get(at + 1..at + 3).filter(|_| *byte == b'%');

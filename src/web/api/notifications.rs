@@ -11,14 +11,14 @@ use futures_util::stream::unfold;
 use tokio::sync::watch;
 use tokio::time::interval;
 
-use super::events::BEAT;
-use crate::subscribers::Pages;
+use super::events::HEARTBEAT_INTERVAL;
+use crate::subscribers::SubscriberHub;
 
 /// Streams notifications until the process exits. A new client receives one immediately.
-pub(super) fn stream(pages: Arc<Pages>, mut news: watch::Receiver<u64>) -> Response {
+pub(super) fn stream(pages: Arc<SubscriberHub>, mut news: watch::Receiver<u64>) -> Response {
     news.mark_changed();
-    let farewell = pages.farewell();
-    let listener = (pages, news, farewell, interval(BEAT), false);
+    let farewell = pages.shutdown_receiver();
+    let listener = (pages, news, farewell, interval(HEARTBEAT_INTERVAL), false);
     let events = unfold(listener, |mut listener| async move {
         let (pages, news, farewell, beat, ends) = &mut listener;
         if *ends {
@@ -33,7 +33,7 @@ pub(super) fn stream(pages: Arc<Pages>, mut news: watch::Receiver<u64>) -> Respo
             changed = news.changed() => {
                 changed.ok()?;
                 news.borrow_and_update();
-                Event::default().event("status").id(pages.until().to_string()).data("{}")
+                Event::default().event("status").id(pages.latest_index().to_string()).data("{}")
             }
             _ = beat.tick() => Event::default().event("node").data("{}"),
         };

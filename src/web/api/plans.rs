@@ -9,16 +9,16 @@ use serde_json::{Map, Value};
 
 use super::formats::Trial;
 use super::problem::Problem;
-use super::request::{Answer, Ask, read};
-use super::status::whole;
+use super::request::{ApiRequest, ApiResponse, deserialize_body};
+use super::status::full_status;
 use systole_admin::access::Access;
 use systole_admin::change::{
-    Change, Committed, How, Interrupted, Language, Lasting, Mark, NodeDeed, Plan, RscDeed, Terms,
-    commit, end_trial, plan,
+    ChangeRequest, CommitOptions, CommitOutcome, InputFormat, Interrupted, LoadMode, Mark,
+    MoveLifetime, NodeOperation, Plan, ResourceOperation, commit, plan, resolve_unconfirmed_change,
 };
 use systole_admin::duration::parse_seconds;
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::entry;
+use systole_admin::ops::config_history::fetch_entry;
 
 /// The desired configuration.
 #[derive(Debug, Deserialize)]
@@ -70,7 +70,7 @@ pub(super) struct Under {
 }
 
 /// Field names of the commit options.
-const TERMS: [&str; 4] = ["dry_run", "shown", "comment", "confirm_within_s"];
+const COMMIT_OPTION_FIELDS: [&str; 4] = ["dry_run", "shown", "comment", "confirm_within_s"];
 
 /// Parameters of an action on a resource or a node.
 #[derive(Debug, Default, Deserialize)]
@@ -120,7 +120,7 @@ impl From<Plan> for Planned {
         let away = |it: &Interrupted| it.expected_ms;
         let all: Option<Vec<u64>> = plan.interrupted.iter().map(away).collect();
         Self {
-            nothing: plan.is_nothing(),
+            nothing: plan.is_noop(),
             away_ms: all.map(|all| all.into_iter().max().unwrap_or(0)),
             plan,
         }
@@ -158,16 +158,16 @@ pub(super) struct Word {
 }
 
 impl Wanted {
-    fn change(&self) -> Change {
-        Change::Text {
+    fn change(&self) -> ChangeRequest {
+        ChangeRequest::Text {
             text: self.text.clone(),
             language: self.language.map(|language| match language {
-                Written::Crm => Language::Crm,
-                Written::Xml => Language::Xml,
+                Written::Crm => InputFormat::Crm,
+                Written::Xml => InputFormat::Xml,
             }),
             how: match self.how {
-                Becomes::Replace => How::Replace,
-                Becomes::Update => How::Update,
+                Becomes::Replace => LoadMode::Replace,
+                Becomes::Update => LoadMode::Update,
             },
         }
     }
@@ -175,82 +175,91 @@ impl Wanted {
 
 /// Splits the request body into the change and its commit options. Unknown fields are rejected,
 /// since they may have been meant to restrict the change.
-fn sent<T: DeserializeOwned>(ask: &Ask) -> Result<(T, Under), Problem> {
-    let mut wanted: Map<String, Value> = ask.sent()?;
-    let terms = TERMS.iter().filter_map(|name| wanted.remove_entry(*name));
+fn parse_change_body<T: DeserializeOwned>(ask: &ApiRequest) -> Result<(T, Under), Problem> {
+    let mut wanted: Map<String, Value> = ask.json_body()?;
+    let terms = COMMIT_OPTION_FIELDS
+        .iter()
+        .filter_map(|name| wanted.remove_entry(*name));
     let terms = Value::Object(terms.collect());
-    let (wanted, terms) = (read(Value::Object(wanted))?, read(terms)?);
+    let (wanted, terms) = (
+        deserialize_body(Value::Object(wanted))?,
+        deserialize_body(terms)?,
+    );
     Ok((wanted, terms))
 }
 
 /// Computes the plan for a change. Plans are CPU-bound, so only one is computed at a time.
-fn planned(access: &mut dyn Access, change: &Change) -> Result<Answer, Problem> {
+fn compute_plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<ApiResponse, Problem> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    Answer::of(Planned::from(plan(access, change)?))
+    ApiResponse::json(Planned::from(plan(access, change)?))
 }
 
 /// Commits the change, or returns its plan for a dry run.
-fn done(ask: &mut Ask, change: &Change, terms: Under) -> Result<Answer, Problem> {
+fn commit_or_plan(
+    ask: &mut ApiRequest,
+    change: &ChangeRequest,
+    terms: Under,
+) -> Result<ApiResponse, Problem> {
     if terms.dry_run {
-        return planned(&mut ask.seen, change);
+        return compute_plan(&mut ask.seen, change);
     }
-    let terms = Terms {
+    let terms = CommitOptions {
         shown: terms.shown,
         comment: terms.comment,
         confirm_within_s: terms.confirm_within_s.filter(|seconds| *seconds > 0),
     };
-    let Committed { changed, notes } = commit(ask.cluster(), change, &terms)?;
-    Answer::of(Done {
-        command: change.line(),
+    let CommitOutcome { changed, notes } = commit(ask.cluster(), change, &terms)?;
+    ApiResponse::json(Done {
+        command: change.command_line(),
         changed,
         notes,
     })
 }
 
-pub(super) fn foresee(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (wanted, _): (Wanted, _) = sent(ask)?;
+pub(super) fn preview_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (wanted, _): (Wanted, _) = parse_change_body(ask)?;
     // A preview changes nothing, so it works without quorum.
-    planned(&mut ask.seen, &wanted.change())
+    compute_plan(&mut ask.seen, &wanted.change())
 }
 
-pub(super) fn make(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (wanted, terms): (Wanted, _) = sent(ask)?;
-    done(ask, &wanted.change(), terms)
+pub(super) fn submit_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (wanted, terms): (Wanted, _) = parse_change_body(ask)?;
+    commit_or_plan(ask, &wanted.change(), terms)
 }
 
-pub(super) fn roll_back(ask: &mut Ask) -> Result<Answer, Problem> {
-    let word = ask.word("number").to_owned();
+pub(super) fn roll_back(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let word = ask.path_param("number").to_owned();
     let number = word.parse().map_err(|_| {
         Failure::usage(format!("{word:?} is not a change number"))
             .cure("GET /api/v1/changes lists them")
     })?;
-    let mut terms: Under = ask.sent()?;
+    let mut terms: Under = ask.json_body()?;
     let usual = || format!("rolled back to change {number}");
     terms.comment.get_or_insert_with(usual);
     // Report a nonexistent change before any other error.
-    entry(&mut ask.seen, number)?;
-    done(ask, &Change::Rollback { number }, terms)
+    fetch_entry(&mut ask.seen, number)?;
+    commit_or_plan(ask, &ChangeRequest::Rollback { number }, terms)
 }
 
-pub(super) fn trial(ask: &mut Ask) -> Result<Answer, Problem> {
-    let trial = whole(ask)?.trial;
-    Answer::of(OnTrial { trial })
+pub(super) fn get_unconfirmed_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let trial = full_status(ask)?.trial;
+    ApiResponse::json(OnTrial { trial })
 }
 
-pub(super) fn confirm(ask: &mut Ask) -> Result<Answer, Problem> {
+pub(super) fn confirm(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     end(ask, true)
 }
 
-pub(super) fn revert(ask: &mut Ask) -> Result<Answer, Problem> {
+pub(super) fn revert(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     end(ask, false)
 }
 
-fn end(ask: &mut Ask, keep: bool) -> Result<Answer, Problem> {
-    let word: Word = ask.sent()?;
-    end_trial(ask.cluster(), keep, &word.comment)?;
+fn end(ask: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Problem> {
+    let word: Word = ask.json_body()?;
+    resolve_unconfirmed_change(ask.cluster(), keep, &word.comment)?;
     let command = if keep { "confirm" } else { "revert" };
-    Answer::of(Done {
+    ApiResponse::json(Done {
         command: format!("crm configure {command}"),
         changed: true,
         notes: Vec::new(),
@@ -259,7 +268,7 @@ fn end(ask: &mut Ask, keep: bool) -> Result<Answer, Problem> {
 
 impl Deed {
     /// Rejects parameters of other actions, since they may have been meant to restrict this one.
-    fn fits(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
+    fn check_parameters(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
         let for_one_node = matches!(action, "cleanup" | "refresh");
         let for_maintenance = of_resource && action == "maintenance";
         let wrong = [
@@ -276,85 +285,85 @@ impl Deed {
     }
 }
 
-pub(super) fn resource(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (sent, terms): (Deed, _) = sent(ask)?;
-    sent.fits(ask.word("action"), true)?;
-    let (id, node) = (ask.word("id").to_owned(), sent.node);
-    let deed = match ask.word("action") {
-        "start" => RscDeed::Start,
-        "stop" => RscDeed::Stop,
-        "restart" => RscDeed::Restart,
-        "promote" => RscDeed::Promote,
-        "demote" => RscDeed::Demote,
-        "cleanup" => RscDeed::Cleanup { node },
-        "refresh" => RscDeed::Refresh { node },
-        "manage" => RscDeed::Manage,
-        "unmanage" => RscDeed::Unmanage,
-        "maintenance" => RscDeed::Maintenance {
+pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (sent, terms): (Deed, _) = parse_change_body(ask)?;
+    sent.check_parameters(ask.path_param("action"), true)?;
+    let (id, node) = (ask.path_param("id").to_owned(), sent.node);
+    let deed = match ask.path_param("action") {
+        "start" => ResourceOperation::Start,
+        "stop" => ResourceOperation::Stop,
+        "restart" => ResourceOperation::Restart,
+        "promote" => ResourceOperation::Promote,
+        "demote" => ResourceOperation::Demote,
+        "cleanup" => ResourceOperation::Cleanup { node },
+        "refresh" => ResourceOperation::Refresh { node },
+        "manage" => ResourceOperation::Manage,
+        "unmanage" => ResourceOperation::Unmanage,
+        "maintenance" => ResourceOperation::Maintenance {
             on: sent.on.unwrap_or(true),
         },
         other => {
-            return Err(unknown(
+            return Err(unknown_action(
                 other,
                 "start, stop, restart, promote, demote, cleanup, refresh, manage, unmanage, maintenance",
             ));
         }
     };
-    done(ask, &Change::Resource { id, deed }, terms)
+    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
 }
 
-pub(super) fn node(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (sent, terms): (Deed, _) = sent(ask)?;
-    sent.fits(ask.word("action"), false)?;
-    let name = ask.word("name").to_owned();
-    let deed = match ask.word("action") {
-        "standby" => NodeDeed::Standby {
+pub(super) fn node_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (sent, terms): (Deed, _) = parse_change_body(ask)?;
+    sent.check_parameters(ask.path_param("action"), false)?;
+    let name = ask.path_param("name").to_owned();
+    let deed = match ask.path_param("action") {
+        "standby" => NodeOperation::Standby {
             until_reboot: sent.until_reboot,
         },
-        "online" => NodeDeed::Online,
-        "maintenance" => NodeDeed::Maintenance,
-        "ready" => NodeDeed::Ready,
-        "fence" => NodeDeed::Fence,
-        "confirm" => NodeDeed::Confirm,
+        "online" => NodeOperation::Online,
+        "maintenance" => NodeOperation::Maintenance,
+        "ready" => NodeOperation::Ready,
+        "fence" => NodeOperation::Fence,
+        "confirm" => NodeOperation::Confirm,
         other => {
             let known = "standby, online, maintenance, ready, fence, confirm";
-            return Err(unknown(other, known));
+            return Err(unknown_action(other, known));
         }
     };
-    done(ask, &Change::Node { name, deed }, terms)
+    commit_or_plan(ask, &ChangeRequest::Node { name, deed }, terms)
 }
 
-fn unknown(word: &str, known: &str) -> Problem {
+fn unknown_action(word: &str, known: &str) -> Problem {
     let text = format!("unknown action {word:?}");
     let failure = Failure::new(crate::terms::CrmExit::NO_SUCH, text);
     failure.cure(format!("valid actions: {known}")).into()
 }
 
-pub(super) fn place(ask: &mut Ask) -> Result<Answer, Problem> {
-    let (sent, terms): (Place, _) = sent(ask)?;
+pub(super) fn create_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (sent, terms): (Place, _) = parse_change_body(ask)?;
     let (id, node) = (sent.resource, sent.node);
     let lasting = match sent.r#for.as_deref() {
-        None => Lasting::Usual,
-        Some("forever") => Lasting::Forever,
-        Some(time) => Lasting::Seconds(parse_seconds(time).map_err(Failure::usage)?),
+        None => MoveLifetime::Usual,
+        Some("forever") => MoveLifetime::Forever,
+        Some(time) => MoveLifetime::Seconds(parse_seconds(time).map_err(Failure::usage)?),
     };
     let deed = match sent.ban {
-        true => RscDeed::Ban { node, lasting },
-        false => RscDeed::Move { node, lasting },
+        true => ResourceOperation::Ban { node, lasting },
+        false => ResourceOperation::Move { node, lasting },
     };
-    done(ask, &Change::Resource { id, deed }, terms)
+    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
 }
 
 /// Clears a move or ban constraint, and any equivalent ones for the same resource and node.
-pub(super) fn clear(ask: &mut Ask) -> Result<Answer, Problem> {
-    let terms: Under = ask.sent()?;
-    let wanted = ask.word("id").to_owned();
-    let mut moves = whole(ask)?.moves.into_iter();
+pub(super) fn clear_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let terms: Under = ask.json_body()?;
+    let wanted = ask.path_param("id").to_owned();
+    let mut moves = full_status(ask)?.moves.into_iter();
     let found = moves.find(|it| it.id == wanted).ok_or_else(|| {
         let text = format!("no move or ban has the id {wanted:?}");
         Failure::new(crate::terms::CrmExit::NO_SUCH, text).cure("GET /api/v1/moves lists them")
     })?;
-    let deed = RscDeed::Clear { node: found.node };
+    let deed = ResourceOperation::Clear { node: found.node };
     let id = found.resource;
-    done(ask, &Change::Resource { id, deed }, terms)
+    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
 }

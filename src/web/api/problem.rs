@@ -5,11 +5,11 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
 use crate::terms::CrmExit;
-use systole_admin::change::{Plan, Refusal};
+use systole_admin::change::{CommitRejection, Plan};
 use systole_admin::failure::Failure;
 
 /// Value of the `Retry-After` header, in seconds.
-const AGAIN_S: u16 = 2;
+const RETRY_AFTER_S: u16 = 2;
 
 /// A rejected or failed request.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Problem {
     }
 
     /// Adds the object named in the URL.
-    pub(super) fn about(mut self, object: Option<String>) -> Self {
+    pub(super) fn with_object(mut self, object: Option<String>) -> Self {
         self.0.object = object;
         self
     }
@@ -89,7 +89,7 @@ fn lines(text: &str) -> Vec<String> {
 }
 
 /// Maps a `crm` exit status to an HTTP status, problem type and title.
-fn kind(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
+fn classify_exit(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
     match exit {
         CrmExit::USAGE => (StatusCode::BAD_REQUEST, "usage", "Invalid request"),
         CrmExit::DATA | CrmExit::CONFIG => (
@@ -134,7 +134,7 @@ fn kind(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        let (status, word, title) = kind(failure.exit);
+        let (status, word, title) = classify_exit(failure.exit);
         let place = failure.source.as_ref().map(|(text, span)| {
             let before = text.get(..span.start).unwrap_or(text);
             let line = before.rsplit('\n').next().unwrap_or_default();
@@ -155,11 +155,11 @@ impl From<Failure> for Problem {
     }
 }
 
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
+impl From<CommitRejection> for Problem {
+    fn from(refusal: CommitRejection) -> Self {
         match refusal {
-            Refusal::Failed(failure) => failure.into(),
-            Refusal::Otherwise(plan) => {
+            CommitRejection::Failed(failure) => failure.into(),
+            CommitRejection::Otherwise(plan) => {
                 let mut problem = Self::new(
                     StatusCode::CONFLICT,
                     "another-plan",
@@ -185,7 +185,7 @@ impl IntoResponse for Problem {
         headers.insert(header::CONTENT_TYPE, kind);
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         if status == StatusCode::SERVICE_UNAVAILABLE {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from(AGAIN_S));
+            headers.insert(header::RETRY_AFTER, HeaderValue::from(RETRY_AFTER_S));
         }
         response
     }

@@ -13,17 +13,17 @@ use super::formats::Time;
 use super::problem::Problem;
 use crate::cib::{Cib, Command};
 use crate::clock;
-use crate::daemon::Seen;
-use crate::rpc::{AdminAnswer, AdminRequest, ClusterStatus};
+use crate::daemon::DaemonSnapshot;
+use crate::rpc::{AdminRequest, AdminResponse, ClusterStatus};
 use crate::xml::Element;
 use systole_admin::access::Access;
-use systole_admin::change::version_of;
+use systole_admin::change::config_version;
 use systole_admin::failure::Failure;
 
 /// An API request with its context.
-pub(super) struct Ask {
+pub(super) struct ApiRequest {
     /// Read-only snapshot of the cluster, available even without quorum.
-    pub(super) seen: Looking,
+    pub(super) seen: SnapshotAccess,
     /// Path and query parameters.
     pub(super) words: BTreeMap<String, String>,
     /// The request body.
@@ -32,19 +32,19 @@ pub(super) struct Ask {
     pub(super) data: PathBuf,
 }
 
-impl Ask {
+impl ApiRequest {
     /// Returns a path parameter, as declared in the route table.
-    pub(super) fn word(&self, name: &str) -> &str {
+    pub(super) fn path_param(&self, name: &str) -> &str {
         self.words.get(name).map(String::as_str).unwrap_or_default()
     }
 
     /// Returns a path or query parameter, if present.
-    pub(super) fn given(&self, name: &str) -> Option<&str> {
+    pub(super) fn optional_param(&self, name: &str) -> Option<&str> {
         self.words.get(name).map(String::as_str)
     }
 
     /// Parses an optional numeric parameter.
-    pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Problem> {
+    pub(super) fn numeric_param(&self, name: &str) -> Result<Option<u64>, Problem> {
         let read = |text: &str| {
             text.parse().map_err(|_| {
                 let detail = format!("{name}={text:?} is not a number");
@@ -56,16 +56,16 @@ impl Ask {
                 )
             })
         };
-        self.given(name).map(read).transpose()
+        self.optional_param(name).map(read).transpose()
     }
 
     /// Parses the JSON body. An empty body is treated as `{}`.
-    pub(super) fn sent<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+    pub(super) fn json_body<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         let body = match self.body.as_slice() {
             [] => b"{}",
             body => body,
         };
-        serde_json::from_slice(body).map_err(unreadable)
+        serde_json::from_slice(body).map_err(invalid_body)
     }
 
     /// Returns live access to the cluster, with the caller's permissions.
@@ -76,15 +76,15 @@ impl Ask {
 
 /// Cluster access that serves the CIB and status from this request's snapshot, and forwards
 /// everything else to the daemon.
-pub(super) struct Looking {
+pub(super) struct SnapshotAccess {
     cib: Cib,
     status: ClusterStatus,
     behind: Box<dyn Access>,
 }
 
-impl Looking {
+impl SnapshotAccess {
     /// Combines this process's snapshot with the caller's connection to the daemon.
-    pub(super) fn new(seen: Seen, behind: Box<dyn Access>) -> Self {
+    pub(super) fn new(seen: DaemonSnapshot, behind: Box<dyn Access>) -> Self {
         Self {
             cib: seen.cib,
             status: seen.status,
@@ -100,17 +100,17 @@ impl Looking {
             node: me.map(|it| it.name.to_string()).unwrap_or_default(),
             quorate: status.quorate,
             index: status.index,
-            at: Time::of_ms(clock::wall_ms()),
+            at: Time::from_unix_ms(clock::wall_ms()),
         }
     }
 
     /// Returns the configuration version of the snapshot.
     pub(super) fn version(&self) -> String {
-        version_of(&self.cib)
+        config_version(&self.cib)
     }
 }
 
-impl Access for Looking {
+impl Access for SnapshotAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.cib.clone())
     }
@@ -119,9 +119,9 @@ impl Access for Looking {
         self.behind.write(command)
     }
 
-    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {
         match request {
-            AdminRequest::Status => Ok(AdminAnswer::Status(Box::new(self.status.clone()))),
+            AdminRequest::Status => Ok(AdminResponse::Status(Box::new(self.status.clone()))),
             request => self.behind.ask(request),
         }
     }
@@ -146,11 +146,11 @@ pub(super) struct View {
 }
 
 /// Deserializes part of the request body.
-pub(super) fn read<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
-    serde_json::from_value(value).map_err(unreadable)
+pub(super) fn deserialize_body<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
+    serde_json::from_value(value).map_err(invalid_body)
 }
 
-fn unreadable(e: serde_json::Error) -> Problem {
+fn invalid_body(e: serde_json::Error) -> Problem {
     let detail = format!("failed to parse the JSON request body: {e}");
     let cure = "GET /api/v1/ shows an example of each request";
     Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, cure)
@@ -158,22 +158,24 @@ fn unreadable(e: serde_json::Error) -> Problem {
 
 /// A response body.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum ApiResponse {
     /// A JSON object; `view` is added to it.
     Json(Value),
     /// Text with the given content type.
     Text(&'static str, String),
 }
 
-impl Answer {
+impl ApiResponse {
     /// Serializes a JSON response.
-    pub(super) fn of(answer: impl Serialize) -> Result<Self, Problem> {
-        serde_json::to_value(answer).map(Self::Json).map_err(unfit)
+    pub(super) fn json(answer: impl Serialize) -> Result<Self, Problem> {
+        serde_json::to_value(answer)
+            .map(Self::Json)
+            .map_err(schema_mismatch)
     }
 }
 
 /// Reports a response that cannot be serialized, which is a bug.
-fn unfit(e: serde_json::Error) -> Problem {
+fn schema_mismatch(e: serde_json::Error) -> Problem {
     tracing::error!("failed to convert an API response: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;
     let cure = "use crm with --json instead, and please report this bug";

@@ -2,7 +2,7 @@
 //! generated.
 
 use super::problem::Problem;
-use super::request::{Answer, Ask};
+use super::request::{ApiRequest, ApiResponse};
 use super::{checks, completions, configuration, history, plans, status};
 
 /// An HTTP method.
@@ -25,7 +25,7 @@ impl Method {
 
 /// The cost class of a request, and whether it modifies the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Work {
+pub(super) enum RequestClass {
     /// Reads existing state.
     Looks,
     /// Runs the policy engine on a copy of the CIB.
@@ -48,14 +48,14 @@ pub(super) struct Route {
     /// Schema names of the request and the response.
     pub(super) takes: &'static str,
     pub(super) gives: &'static str,
-    pub(super) work: Work,
-    pub(super) call: fn(&mut Ask) -> Result<Answer, Problem>,
+    pub(super) work: RequestClass,
+    pub(super) call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
 }
 
 const fn get(
     path: &'static str,
     gives: &'static str,
-    call: fn(&mut Ask) -> Result<Answer, Problem>,
+    call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
     like: &'static str,
     what: &'static str,
 ) -> Route {
@@ -67,7 +67,7 @@ const fn get(
         example: "",
         takes: "",
         gives,
-        work: Work::Looks,
+        work: RequestClass::Looks,
         call,
     }
 }
@@ -75,7 +75,7 @@ const fn get(
 const fn post(
     path: &'static str,
     (takes, gives): (&'static str, &'static str),
-    call: fn(&mut Ask) -> Result<Answer, Problem>,
+    call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
     like: &'static str,
     (what, example): (&'static str, &'static str),
 ) -> Route {
@@ -87,14 +87,14 @@ const fn post(
         example,
         takes,
         gives,
-        work: Work::Changes,
+        work: RequestClass::Changes,
         call,
     }
 }
 
-const fn foresees(route: Route) -> Route {
+const fn mark_as_forecast(route: Route) -> Route {
     Route {
-        work: Work::Foresees,
+        work: RequestClass::Foresees,
         ..route
     }
 }
@@ -129,7 +129,7 @@ pub(super) const ROUTES: &[Route] = &[
         "crm node show NODE",
         "One node",
     ),
-    foresees(get(
+    mark_as_forecast(get(
         "/nodes/{name}/explain",
         "",
         status::explain_node,
@@ -150,59 +150,59 @@ pub(super) const ROUTES: &[Route] = &[
         "crm resource status RESOURCE",
         "One resource",
     ),
-    foresees(get(
+    mark_as_forecast(get(
         "/resources/{id}/explain",
         "Explanations",
         status::explain_resource,
         "crm explain RESOURCE --json",
         "Explain a resource's placement; with ?node=NODE, why it does or does not run there",
     )),
-    foresees(get(
+    mark_as_forecast(get(
         "/history",
         "History",
-        history::happened,
+        history::list_history,
         "crm history log --json",
         "Event history; ?about=NAME,NAME&since=TIME&last=N",
     )),
-    foresees(get(
+    mark_as_forecast(get(
         "/transitions",
         "Transitions",
-        history::transitions,
+        history::list_transitions,
         "crm history --json",
         "Transitions, and the nodes that did not report theirs; ?last=N",
     )),
-    foresees(get(
+    mark_as_forecast(get(
         "/transitions/{node}/{number}",
         "Transition",
-        history::one,
+        history::get_transition,
         "crm history --json",
         "One transition; NUMBER is the number of its scheduler input",
     )),
-    foresees(get(
+    mark_as_forecast(get(
         "/transitions/{node}/{number}/explain",
         "",
         history::transition,
         "crm explain --transition NODE:N --json",
         "Explain each action of a transition",
     )),
-    foresees(get(
+    mark_as_forecast(get(
         "/transitions/{node}/{number}/graph.svg",
         "image/svg+xml",
-        history::graph,
+        history::get_graph,
         "crm history graph NODE:N",
         "A transition graph as SVG",
     )),
     get(
         "/changes",
         "Changes",
-        history::changes,
+        history::list_changes,
         "crm cib log --json",
         "Configuration changes; ?last=N&before=NUMBER",
     ),
     get(
         "/changes/{number}",
         "Changed",
-        history::change,
+        history::get_change,
         "crm cib show N --json",
         "One change; 5..7 returns the diff between two",
     ),
@@ -214,11 +214,11 @@ pub(super) const ROUTES: &[Route] = &[
         "The configuration; ?as=xml",
     ),
     Route {
-        work: Work::Looks,
+        work: RequestClass::Looks,
         ..post(
             "/completions",
             ("Edited", "Completions"),
-            completions::offer,
+            completions::list_completions,
             "crm configure, then Tab",
             (
                 "Completions at a position in a configuration text",
@@ -226,10 +226,10 @@ pub(super) const ROUTES: &[Route] = &[
             ),
         )
     },
-    foresees(post(
+    mark_as_forecast(post(
         "/plans",
         ("Wanted", "Planned"),
-        plans::foresee,
+        plans::preview_change,
         "crm apply -f FILE --dry-run --json",
         (
             "Preview the effects of a configuration",
@@ -239,7 +239,7 @@ pub(super) const ROUTES: &[Route] = &[
     post(
         "/commits",
         ("Wanted", "Done"),
-        plans::make,
+        plans::submit_change,
         "crm apply -f FILE",
         (
             "Commit a configuration",
@@ -249,7 +249,7 @@ pub(super) const ROUTES: &[Route] = &[
     get(
         "/trial",
         "OnTrial",
-        plans::trial,
+        plans::get_unconfirmed_change,
         "crm status",
         "The change awaiting confirmation",
     ),
@@ -280,14 +280,14 @@ pub(super) const ROUTES: &[Route] = &[
     get(
         "/moves",
         "Moves",
-        checks::moves,
+        checks::list_moves,
         "crm status",
         "Active moves and bans",
     ),
     post(
         "/moves",
         ("Place", "Done"),
-        plans::place,
+        plans::create_move,
         "crm resource move RESOURCE NODE for 30m",
         (
             "Move a resource to a node, or ban it from the node with \"ban\": true",
@@ -299,7 +299,7 @@ pub(super) const ROUTES: &[Route] = &[
         ..post(
             "/moves/{id}",
             ("Under", "Done"),
-            plans::clear,
+            plans::clear_move,
             "crm resource clear RESOURCE",
             ("Clear a move or ban", "{}"),
         )
@@ -307,7 +307,7 @@ pub(super) const ROUTES: &[Route] = &[
     post(
         "/resources/{id}/{action}",
         ("Deed", "Done"),
-        plans::resource,
+        plans::resource_action,
         "crm resource ACTION RESOURCE",
         (
             "start, stop, restart, promote, demote, cleanup, refresh, manage, unmanage, maintenance",
@@ -317,24 +317,24 @@ pub(super) const ROUTES: &[Route] = &[
     post(
         "/nodes/{name}/{action}",
         ("Deed", "Done"),
-        plans::node,
+        plans::node_action,
         "crm node ACTION NODE",
         (
             "standby, online, maintenance, ready, fence, confirm (that it is off)",
             r#"{"dry_run": true}"#,
         ),
     ),
-    foresees(post(
+    mark_as_forecast(post(
         "/drills",
         ("Loss", "Drills"),
-        checks::drills,
+        checks::run_drill,
         "crm drill --all-single-failures --json",
         ("Simulate the loss of nodes", r#"{"node": "NODE"}"#),
     )),
     get(
         "/doctor",
         "Findings",
-        checks::findings,
+        checks::list_findings,
         "crm doctor --json",
         "Check the cluster for latent problems",
     ),

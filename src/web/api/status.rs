@@ -9,12 +9,12 @@ use serde::Serialize;
 use super::formats::{More, Time, Trial, convert_all};
 use super::load_balancer::{Speaker, VirtualServer};
 use super::problem::Problem;
-use super::request::{Answer, Ask, Looking};
-use crate::rpc::{CertificateNote, ClusterStatus, PathState, PathStatus};
+use super::request::{ApiRequest, ApiResponse, SnapshotAccess};
+use crate::rpc::{CertificateSummary, ClusterStatus, PathState, PathStatus};
 use systole_admin::access::Access as _;
 use systole_admin::analysis::explain::types::ResourceExplanation;
 use systole_admin::ops::cluster::cluster_status;
-use systole_admin::ops::{node::no_node, resource::no_resource};
+use systole_admin::ops::{node::unknown_node_error, resource::unknown_resource_error};
 use systole_admin::reports::explain;
 use systole_admin::reports::status::{
     self, ClusterProblem, FailedOperation, LossProof, MoveConstraint, NodeProtection, NodeStatus,
@@ -353,8 +353,8 @@ struct Certificate {
     outdated: bool,
 }
 
-impl From<CertificateNote> for Certificate {
-    fn from(certificate: CertificateNote) -> Self {
+impl From<CertificateSummary> for Certificate {
+    fn from(certificate: CertificateSummary) -> Self {
         Self {
             node: certificate.node.0.into(),
             generation: certificate.generation,
@@ -387,55 +387,55 @@ pub(super) struct Explanations {
     explanations: Vec<ResourceExplanation>,
 }
 
-pub(super) fn whole(ask: &mut Ask) -> Result<Status, Problem> {
-    of(&mut ask.seen)
+pub(super) fn full_status(ask: &mut ApiRequest) -> Result<Status, Problem> {
+    snapshot_status(&mut ask.seen)
 }
 
 /// Returns the status of this snapshot.
-pub(super) fn of(seen: &mut Looking) -> Result<Status, Problem> {
+pub(super) fn snapshot_status(seen: &mut SnapshotAccess) -> Result<Status, Problem> {
     Ok(status::build(seen)?.into())
 }
 
-pub(super) fn get(ask: &mut Ask) -> Result<Answer, Problem> {
-    Answer::of(whole(ask)?)
+pub(super) fn get(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    ApiResponse::json(full_status(ask)?)
 }
 
-pub(super) fn cluster(ask: &mut Ask) -> Result<Answer, Problem> {
-    Answer::of(Cluster::from(cluster_status(&mut ask.seen)?))
+pub(super) fn cluster(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    ApiResponse::json(Cluster::from(cluster_status(&mut ask.seen)?))
 }
 
-pub(super) fn nodes(ask: &mut Ask) -> Result<Answer, Problem> {
-    let nodes = whole(ask)?.nodes;
-    Answer::of(Nodes { nodes })
+pub(super) fn nodes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let nodes = full_status(ask)?.nodes;
+    ApiResponse::json(Nodes { nodes })
 }
 
-pub(super) fn node(ask: &mut Ask) -> Result<Answer, Problem> {
-    let name = ask.word("name").to_owned();
-    let mut nodes = whole(ask)?.nodes.into_iter();
+pub(super) fn node(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let name = ask.path_param("name").to_owned();
+    let mut nodes = full_status(ask)?.nodes.into_iter();
     let found = nodes.find(|node| node.name.eq_ignore_ascii_case(&name) || node.id == name);
     let cib = ask.seen.cib()?;
-    Answer::of(found.ok_or_else(|| no_node(cib.root(), &name))?)
+    ApiResponse::json(found.ok_or_else(|| unknown_node_error(cib.root(), &name))?)
 }
 
-pub(super) fn explain_node(ask: &mut Ask) -> Result<Answer, Problem> {
-    let name = ask.word("name").to_owned();
-    Answer::of(explain::explain_node(&mut ask.seen, &name)?)
+pub(super) fn explain_node(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let name = ask.path_param("name").to_owned();
+    ApiResponse::json(explain::explain_node(&mut ask.seen, &name)?)
 }
 
-pub(super) fn resources(ask: &mut Ask) -> Result<Answer, Problem> {
-    let resources = whole(ask)?.resources;
-    Answer::of(Resources { resources })
+pub(super) fn resources(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let resources = full_status(ask)?.resources;
+    ApiResponse::json(Resources { resources })
 }
 
-pub(super) fn resource(ask: &mut Ask) -> Result<Answer, Problem> {
-    let id = ask.word("id").to_owned();
-    let found = named(whole(ask)?.resources, &id);
+pub(super) fn resource(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let id = ask.path_param("id").to_owned();
+    let found = find_resource(full_status(ask)?.resources, &id);
     let cib = ask.seen.cib()?;
-    Answer::of(found.ok_or_else(|| no_resource(cib.root(), &id))?)
+    ApiResponse::json(found.ok_or_else(|| unknown_resource_error(cib.root(), &id))?)
 }
 
 /// Finds a resource by id. The id of a cloned resource returns the clone with all its instances.
-fn named(all: Vec<Resource>, id: &str) -> Option<Resource> {
+fn find_resource(all: Vec<Resource>, id: &str) -> Option<Resource> {
     let instance = format!("{id}:");
     let is_meant = |one: &Resource| match &one.is {
         _ if one.id == id => true,
@@ -447,18 +447,18 @@ fn named(all: Vec<Resource>, id: &str) -> Option<Resource> {
             return Some(one);
         }
         match one.is {
-            Is::Whole { members } => named(members, id),
+            Is::Whole { members } => find_resource(members, id),
             Is::Part { .. } => None,
         }
     })
 }
 
-pub(super) fn explain_resource(ask: &mut Ask) -> Result<Answer, Problem> {
-    let id = ask.word("id").to_owned();
-    let only = ask.given("node").map(str::to_owned);
+pub(super) fn explain_resource(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let id = ask.path_param("id").to_owned();
+    let only = ask.optional_param("node").map(str::to_owned);
     let explanations =
         explain::explain_resource(&mut ask.seen, &id, only.as_deref(), TimeFormat::Rfc3339)?;
-    Answer::of(Explanations { explanations })
+    ApiResponse::json(Explanations { explanations })
 }
 
 /// Health status for load balancers: a node without quorum should receive no requests.

@@ -10,24 +10,24 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
 use super::formats::Time;
-use super::request::Looking;
+use super::request::SnapshotAccess;
 use super::status;
 use crate::cib::Cib;
 use crate::metrics::Metrics;
 use crate::rpc::{AdminRequest, Caller, authorise};
-use crate::subscribers::Pages;
+use crate::subscribers::SubscriberHub;
 use systole_admin::access;
-use systole_admin::ops::config_history::entries;
+use systole_admin::ops::config_history::fetch_entries;
 use systole_cluster::raft::HistoryEntry;
 
 /// Debounce delay, since changes come in bursts.
-const GATHERS: Duration = Duration::from_millis(30);
+const DEBOUNCE_DELAY: Duration = Duration::from_millis(30);
 /// Number of recent configuration changes whose author is available.
-const CHANGES: usize = 20;
+const RECENT_CHANGES: usize = 20;
 /// Fields that are lists of objects with an `id`.
-const LISTS: [&str; 2] = ["nodes", "resources"];
+const LIST_FIELDS: [&str; 2] = ["nodes", "resources"];
 /// Volatile fields, which differ on every read and do not count as a change.
-const RESTLESS: [&str; 8] = [
+const VOLATILE_FIELDS: [&str; 8] = [
     "time",
     "view",
     "more",
@@ -39,7 +39,7 @@ const RESTLESS: [&str; 8] = [
 ];
 
 /// A snapshot of the full status.
-pub(super) struct State {
+pub(super) struct CachedStatus {
     /// The log index up to which all changes are included.
     pub(super) index: u64,
     /// The status as returned by `GET /status`.
@@ -51,26 +51,30 @@ pub(super) struct State {
     cib: Cib,
 }
 
-impl State {
+impl CachedStatus {
     /// Returns whether the caller may still read this state; a subscriber's permissions can be
     /// revoked.
-    pub(super) fn is_for(&self, caller: &Caller) -> bool {
+    pub(super) fn is_readable_by(&self, caller: &Caller) -> bool {
         let everything = AdminRequest::Log { last: 0 };
         authorise(caller, &self.admin_group, &everything, &self.cib).is_ok()
     }
 }
 
 /// Cache of the latest status.
-pub(super) struct Board {
+pub(super) struct StatusCache {
     metrics: Arc<Mutex<Metrics>>,
-    pages: Arc<Pages>,
+    pages: Arc<SubscriberHub>,
     socket: PathBuf,
-    newest: Mutex<Option<Arc<State>>>,
+    newest: Mutex<Option<Arc<CachedStatus>>>,
 }
 
-impl Board {
+impl StatusCache {
     /// Creates an empty cache.
-    pub(super) fn new(metrics: Arc<Mutex<Metrics>>, pages: Arc<Pages>, socket: PathBuf) -> Self {
+    pub(super) fn new(
+        metrics: Arc<Mutex<Metrics>>,
+        pages: Arc<SubscriberHub>,
+        socket: PathBuf,
+    ) -> Self {
         Self {
             metrics,
             pages,
@@ -83,37 +87,42 @@ impl Board {
     ///
     /// # Errors
     /// Why the daemon did not provide the status.
-    pub(super) async fn after(&self, number: u64) -> Result<Arc<State>, String> {
+    pub(super) async fn state_after(&self, number: u64) -> Result<Arc<CachedStatus>, String> {
         let mut newest = self.newest.lock().await;
         if let Some(known) = newest.as_ref().filter(|it| it.number >= number) {
             return Ok(Arc::clone(known));
         }
-        tokio::time::sleep(GATHERS).await;
+        tokio::time::sleep(DEBOUNCE_DELAY).await;
         // A change between here and the daemon's response is included in the state, and is reported
         // again later.
-        let (number, index) = (self.pages.number(), self.pages.until());
-        let seen = self.metrics.lock().await.seen().await?;
+        let (number, index) = (self.pages.notification_count(), self.pages.latest_index());
+        let seen = self.metrics.lock().await.snapshot().await?;
         let (socket, group, cib) = (
             self.socket.clone(),
             seen.measured.admin_group.clone(),
             seen.cib.clone(),
         );
         let told = tokio::task::spawn_blocking(move || {
-            let mut looking = Looking::new(seen, access::at(socket));
-            let status = status::of(&mut looking).ok()?;
+            let mut looking = SnapshotAccess::new(seen, access::connect_to_socket(socket));
+            let status = status::snapshot_status(&mut looking).ok()?;
             let Ok(Value::Object(mut whole)) = serde_json::to_value(status) else {
                 return None;
             };
             let view = serde_json::to_value(looking.view()).unwrap_or_default();
             whole.insert("view".to_owned(), view);
-            let changes = entries(&mut looking, AdminRequest::Log { last: CHANGES });
+            let changes = fetch_entries(
+                &mut looking,
+                AdminRequest::Log {
+                    last: RECENT_CHANGES,
+                },
+            );
             let changes = changes.unwrap_or_default().into_iter();
-            let changes = changes.map(|entry| (entry.index, change(&entry)));
+            let changes = changes.map(|entry| (entry.index, change_summary(&entry)));
             Some((whole, changes.collect()))
         });
         let told = told.await.map_err(|e| e.to_string())?;
         let (whole, changes) = told.ok_or("failed to compute the status")?;
-        let state = Arc::new(State {
+        let state = Arc::new(CachedStatus {
             index,
             whole,
             changes,
@@ -127,7 +136,7 @@ impl Board {
 }
 
 /// Returns a change's author and comment. Its content is available from `GET /changes/NUMBER`.
-fn change(entry: &HistoryEntry) -> Value {
+fn change_summary(entry: &HistoryEntry) -> Value {
     json!({
         "number": entry.number,
         "time": Time::from_seconds(entry.time_s),
@@ -140,12 +149,12 @@ fn change(entry: &HistoryEntry) -> Value {
 
 /// Returns the full state, for a subscriber whose previous state is unknown. Any object whose id is
 /// not listed has been removed.
-pub(super) fn everything(state: &Map<String, Value>) -> Map<String, Value> {
+pub(super) fn full_state(state: &Map<String, Value>) -> Map<String, Value> {
     let ids = |name: &str| -> Value {
         let all = state.get(name).and_then(Value::as_array).into_iter();
         all.flatten().map(|one| one["id"].clone()).collect()
     };
-    let order = LISTS.map(|name| (name.to_owned(), ids(name)));
+    let order = LIST_FIELDS.map(|name| (name.to_owned(), ids(name)));
     let mut told = state.clone();
     told.insert("order".to_owned(), Value::Object(Map::from_iter(order)));
     told
@@ -154,12 +163,14 @@ pub(super) fn everything(state: &Map<String, Value>) -> Map<String, Value> {
 /// Returns the diff from `old` to `new`: the changed fields and, for object lists, the changed
 /// objects, plus all ids if any were added or removed. Returns `None` if only volatile fields
 /// differ.
-pub(super) fn difference(
+pub(super) fn diff_states(
     old: &Map<String, Value>,
     new: &Map<String, Value>,
 ) -> Option<Map<String, Value>> {
-    let differs = |name: &str| new.get(name).map(calm) != old.get(name).map(calm);
-    let news = |name: &&String| !RESTLESS.contains(&name.as_str()) && differs(name);
+    let differs = |name: &str| {
+        new.get(name).map(strip_volatile_fields) != old.get(name).map(strip_volatile_fields)
+    };
+    let news = |name: &&String| !VOLATILE_FIELDS.contains(&name.as_str()) && differs(name);
     new.keys().find(news)?;
     let mut told = Map::new();
     let mut order = Map::new();
@@ -167,7 +178,7 @@ pub(super) fn difference(
         .iter()
         .filter(|(name, value)| old.get(*name) != Some(value))
     {
-        let lists = LISTS.contains(&name.as_str()).then(|| {
+        let lists = LIST_FIELDS.contains(&name.as_str()).then(|| {
             let before = old.get(name).and_then(Value::as_array);
             (before.map_or(&[][..], Vec::as_slice), value.as_array())
         });
@@ -189,14 +200,14 @@ pub(super) fn difference(
 }
 
 /// Returns the value without its volatile fields.
-fn calm(value: &Value) -> Value {
+fn strip_volatile_fields(value: &Value) -> Value {
     match value {
-        Value::Array(all) => all.iter().map(calm).collect(),
+        Value::Array(all) => all.iter().map(strip_volatile_fields).collect(),
         Value::Object(object) => {
             let lasting = object
                 .iter()
-                .filter(|(name, _)| !RESTLESS.contains(&name.as_str()));
-            let lasting = lasting.map(|(name, value)| (name.clone(), calm(value)));
+                .filter(|(name, _)| !VOLATILE_FIELDS.contains(&name.as_str()));
+            let lasting = lasting.map(|(name, value)| (name.clone(), strip_volatile_fields(value)));
             Value::Object(lasting.collect())
         }
         value => value.clone(),
@@ -204,7 +215,7 @@ fn calm(value: &Value) -> Value {
 }
 
 /// Returns the fencing records that are new or changed since `old`.
-pub(super) fn fenced<'n>(
+pub(super) fn new_fencing_records<'n>(
     old: &Map<String, Value>,
     new: &'n Map<String, Value>,
 ) -> impl Iterator<Item = &'n Value> {
@@ -227,7 +238,7 @@ mod tests {
     fn fold(status: &mut Map<String, Value>, mut event: Map<String, Value>) {
         let order = event.remove("order").unwrap_or_default();
         for (name, value) in event {
-            if !LISTS.contains(&name.as_str()) {
+            if !LIST_FIELDS.contains(&name.as_str()) {
                 status.insert(name, value);
                 continue;
             }
@@ -268,15 +279,15 @@ mod tests {
             "paths".into(),
             json!([{"node": 2, "state": "up", "for_ms": 9}]),
         );
-        assert_eq!(difference(&old, &new), None, "time passes");
+        assert_eq!(diff_states(&old, &new), None, "time passes");
         new.insert(
             "resources".into(),
             json!([{"id": "b", "on": 2}, {"id": "c", "on": 1}]),
         );
-        let told = difference(&old, &new).expect("something is");
+        let told = diff_states(&old, &new).expect("something is");
         assert!(!told.contains_key("nodes") && !told.contains_key("quorate"));
         assert_eq!(told["order"], json!({"resources": ["b", "c"]}));
-        for told in [told, everything(&new)] {
+        for told in [told, full_state(&new)] {
             let mut folded = old.clone();
             fold(&mut folded, told);
             assert_eq!(folded, new);

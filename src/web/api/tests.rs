@@ -5,7 +5,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use super::problem::Told;
 use super::request::View;
-use super::routes::{Method, ROUTES, Route, Work};
+use super::routes::{Method, ROUTES, RequestClass, Route};
 use super::{checks, completions, history, index, plans, status};
 use systole_admin::change::Plan;
 
@@ -153,14 +153,14 @@ fn every_schema_reference_resolves() {
 #[test]
 fn only_non_get_routes_take_a_body_or_modify_the_cluster() {
     for route in ROUTES {
-        let changes = route.work == Work::Changes;
+        let changes = route.work == RequestClass::Changes;
         assert!(!changes || route.method != Method::Get, "{}", route.path);
         let sends = !route.takes.is_empty();
         assert_eq!(sends, route.method != Method::Get, "{}", route.path);
         let example: Result<Value, _> = serde_json::from_str(route.example);
         assert_eq!(example.is_ok(), sends, "{}", route.path);
     }
-    let page = index::page();
+    let page = index::render_index();
     assert!(
         page.contains("curl -d &#39;{") || page.contains("curl -d '{"),
         "{page}"
@@ -169,7 +169,7 @@ fn only_non_get_routes_take_a_body_or_modify_the_cluster() {
 
 #[test]
 fn parses_query_strings() {
-    let read: Vec<_> = super::asked("about=a%2Fb,c+d&x&last=%zz").collect();
+    let read: Vec<_> = super::parse_query("about=a%2Fb,c+d&x&last=%zz").collect();
     let text = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     let expected = [("about", "a/b,c d"), ("x", ""), ("last", "%zz")];
     assert_eq!(read, expected.map(text));

@@ -15,29 +15,29 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::Told;
-use crate::rpc::{ClusterAt, WEB_PORT};
+use super::ClusterSummary;
+use crate::rpc::{LinkedCluster, WEB_PORT};
 
 /// Timeout for one address, after which the next is tried.
-const PATIENCE: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum response size; a response is only a few sentences.
-const BYTES: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// System CA bundles on Debian and Red Hat, for servers that use an organization's own certificate.
-const TRUSTED: [&str; 2] = [
+const SYSTEM_CA_BUNDLES: [&str; 2] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
 ];
 /// Prefix of every token.
-const TOKEN: &str = "systole-web";
+const TOKEN_PREFIX: &str = "systole-web";
 
 /// Returns the web UI URL for an address from the settings.
-pub(super) fn url(address: &str) -> String {
-    let (host, port) = parts(address);
+pub(super) fn web_ui_url(address: &str) -> String {
+    let (host, port) = split_host_port(address);
     format!("https://{host}:{port}")
 }
 
 /// Splits an address into host (with any brackets) and port.
-fn parts(address: &str) -> (&str, u16) {
+fn split_host_port(address: &str) -> (&str, u16) {
     let address = address.strip_prefix("https://").unwrap_or(address);
     let address = address.trim_end_matches('/');
     let colon = address
@@ -55,24 +55,30 @@ fn parts(address: &str) -> (&str, u16) {
 ///
 /// # Errors
 /// Why no address responded.
-pub(super) async fn ask(at: &ClusterAt) -> Result<(String, Told), String> {
+pub(super) async fn fetch_summary(at: &LinkedCluster) -> Result<(String, ClusterSummary), String> {
     let file = at.token_file.display();
     let text = tokio::fs::read_to_string(&at.token_file).await;
     let text = text.map_err(|e| format!("failed to read the token from {file}: {e}"))?;
-    let token = text.lines().find(|line| line.starts_with(TOKEN));
+    let token = text.lines().find(|line| line.starts_with(TOKEN_PREFIX));
     let token = token.ok_or_else(|| {
         format!(
             "{file} contains no token: create one with `systole token --web --name NAME --scope \
              read`"
         )
     })?;
-    let trusts = Arc::new(trusts(&text)?);
+    let trusts = Arc::new(build_tls_config(&text)?);
     let (mut cut_off, mut why) = (None, "no address is configured for this cluster".to_owned());
     for address in &at.addresses {
-        let told = timeout(PATIENCE, one(address, token.trim(), &trusts)).await;
-        match told.unwrap_or_else(|_| Err(format!("no answer within {} s", PATIENCE.as_secs()))) {
-            Ok(told) if told.quorate => return Ok((url(address), told)),
-            Ok(told) => cut_off = Some((url(address), told)),
+        let told = timeout(
+            REQUEST_TIMEOUT,
+            fetch_from_address(address, token.trim(), &trusts),
+        )
+        .await;
+        match told
+            .unwrap_or_else(|_| Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())))
+        {
+            Ok(told) if told.quorate => return Ok((web_ui_url(address), told)),
+            Ok(told) => cut_off = Some((web_ui_url(address), told)),
             Err(e) => why = format!("{address}: {e}"),
         }
     }
@@ -81,14 +87,14 @@ pub(super) async fn ask(at: &ClusterAt) -> Result<(String, Told), String> {
 
 /// Builds a TLS configuration that trusts the CAs in the token file, or the system CAs if it has
 /// none.
-fn trusts(text: &str) -> Result<ClientConfig, String> {
+fn build_tls_config(text: &str) -> Result<ClientConfig, String> {
     let read = |text: &str| -> Vec<CertificateDer<'static>> {
         let all = CertificateDer::pem_slice_iter(text.as_bytes());
         all.filter_map(Result::ok).collect()
     };
     let mut known = read(text);
     if known.is_empty() {
-        let mut all = TRUSTED
+        let mut all = SYSTEM_CA_BUNDLES
             .iter()
             .filter_map(|file| std::fs::read_to_string(file).ok());
         known = all.next().as_deref().map(read).unwrap_or_default();
@@ -102,8 +108,12 @@ fn trusts(text: &str) -> Result<ClientConfig, String> {
     Ok(config.with_root_certificates(roots).with_no_client_auth())
 }
 
-async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<Told, String> {
-    let (host, port) = parts(address);
+async fn fetch_from_address(
+    address: &str,
+    token: &str,
+    trusts: &Arc<ClientConfig>,
+) -> Result<ClusterSummary, String> {
+    let (host, port) = split_host_port(address);
     let name = host.trim_matches(['[', ']']);
     let stream = TcpStream::connect((name, port)).await;
     let stream = stream.map_err(|e| e.to_string())?;
@@ -130,9 +140,9 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
         let answer = sender.send_request(question).await;
         let answer = answer.map_err(|e| e.to_string())?;
         let status = answer.status();
-        let body = to_bytes(Body::new(answer.into_body()), BYTES).await;
+        let body = to_bytes(Body::new(answer.into_body()), MAX_RESPONSE_BYTES).await;
         let body = body.map_err(|e| format!("failed to read the response: {e}"))?;
-        read(status, &String::from_utf8_lossy(&body))
+        parse_summary(status, &String::from_utf8_lossy(&body))
     };
     tokio::pin!(talk, connection);
     tokio::select! {
@@ -142,7 +152,7 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
     }
 }
 
-fn read(status: StatusCode, body: &str) -> Result<Told, String> {
+fn parse_summary(status: StatusCode, body: &str) -> Result<ClusterSummary, String> {
     match status {
         StatusCode::OK => {
             serde_json::from_str(body).map_err(|e| format!("failed to parse the response: {e}"))
@@ -182,14 +192,14 @@ mod tests {
             ("[fd00::1]:1", "https://[fd00::1]:1"),
             ("192.0.2.1:443", "https://192.0.2.1:443"),
         ] {
-            assert_eq!(url(written), url_of, "{written}");
+            assert_eq!(web_ui_url(written), url_of, "{written}");
         }
     }
 
     #[test]
     fn error_includes_the_remote_message() {
         let told = r#"{"cluster":"bank","state":"ok","quorate":true,"answer":{"en":"All 2 services run."}}"#;
-        let told = read(StatusCode::OK, told).expect("it is whole");
+        let told = parse_summary(StatusCode::OK, told).expect("it is whole");
         assert_eq!(told.answer["en"], "All 2 services run.");
         for (status, body, why) in [
             (
@@ -202,7 +212,7 @@ mod tests {
             (200, r#"{"clus"#, "failed to parse"),
         ] {
             let status = StatusCode::from_u16(status).expect("a status");
-            let told = read(status, body).expect_err(body);
+            let told = parse_summary(status, body).expect_err(body);
             assert!(told.contains(why), "{body}: {told}");
         }
     }

@@ -17,17 +17,17 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::subscribers::Pages;
+use super::subscribers::SubscriberHub;
 use crate::clock::wall_s;
-use crate::rpc::{ClusterAt, WebSettings};
+use crate::rpc::{LinkedCluster, WebSettings};
 
 /// Polling interval for each cluster.
 // A revoked token must stay within the remote rate limit for failed authentication: one in 6 s.
-const ROUND: Duration = Duration::from_secs(7);
+const POLL_INTERVAL: Duration = Duration::from_secs(7);
 
 /// A cluster's summary of its own status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Told {
+pub(super) struct ClusterSummary {
     /// The cluster's name.
     pub(super) cluster: String,
     /// Overall state: `bad`, `warn`, `unsure`, `ok` or `meant`.
@@ -40,30 +40,34 @@ pub(super) struct Told {
 
 /// One monitored cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Cluster {
+pub(super) struct MonitoredCluster {
     /// The cluster's name in the local settings.
     pub(super) name: String,
     /// URL of the cluster's own web UI, where users log in separately.
     pub(super) link: String,
     /// The time and content of the last response.
-    pub(super) heard: Option<(i64, Told)>,
+    pub(super) heard: Option<(i64, ClusterSummary)>,
     /// Since when the cluster has been unreachable, and why.
     pub(super) silent: Option<(i64, String)>,
 }
 
-impl Cluster {
-    fn new(at: &ClusterAt) -> Self {
+impl MonitoredCluster {
+    fn new(at: &LinkedCluster) -> Self {
         let first = at.addresses.first().map_or("", String::as_str);
         Self {
             name: at.name.clone(),
-            link: client::url(first),
+            link: client::web_ui_url(first),
             heard: None,
             silent: None,
         }
     }
 
     /// Updates the state with the result of a poll.
-    fn after(mut self, answer: Result<(String, Told), String>, now_s: i64) -> Self {
+    fn with_poll_result(
+        mut self,
+        answer: Result<(String, ClusterSummary), String>,
+        now_s: i64,
+    ) -> Self {
         match answer {
             Ok((link, told)) => {
                 self.link = link;
@@ -79,7 +83,7 @@ impl Cluster {
     }
 
     /// Returns the displayed fields, for change detection.
-    fn shown(&self) -> (Option<&Told>, Option<&(i64, String)>) {
+    fn displayed_fields(&self) -> (Option<&ClusterSummary>, Option<&(i64, String)>) {
         (
             self.heard.as_ref().map(|heard| &heard.1),
             self.silent.as_ref(),
@@ -89,11 +93,11 @@ impl Cluster {
 
 /// All monitored clusters.
 #[derive(Default)]
-pub(super) struct Clusters(Mutex<Vec<Cluster>>);
+pub(super) struct ClusterMonitor(Mutex<Vec<MonitoredCluster>>);
 
-impl Clusters {
+impl ClusterMonitor {
     /// Returns the last known state of each cluster.
-    pub(super) fn all(&self) -> Vec<Cluster> {
+    pub(super) fn all(&self) -> Vec<MonitoredCluster> {
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -101,9 +105,9 @@ impl Clusters {
     }
 
     /// Polls the clusters forever. The settings are reread each round, so changes need no restart.
-    pub(super) async fn keep(
+    pub(super) async fn poll_forever(
         self: Arc<Self>,
-        pages: Arc<Pages>,
+        pages: Arc<SubscriberHub>,
         settings: impl Fn() -> Result<WebSettings, String>,
     ) {
         let mut said = String::new();
@@ -111,8 +115,8 @@ impl Clusters {
             match settings() {
                 Ok(settings) => {
                     said.clear();
-                    if self.ask(&settings.clusters).await {
-                        pages.tell();
+                    if self.poll_all(&settings.clusters).await {
+                        pages.notify();
                     }
                 }
                 Err(why) if why != said => {
@@ -121,30 +125,38 @@ impl Clusters {
                         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
                         for it in all.iter_mut() {
                             let why = "failed to read this host's settings: see its log";
-                            *it = it.clone().after(Err(why.to_owned()), wall_s());
+                            *it = it.clone().with_poll_result(Err(why.to_owned()), wall_s());
                         }
                     }
-                    pages.tell();
+                    pages.notify();
                     said = why;
                 }
                 Err(_) => {}
             }
-            tokio::time::sleep(ROUND).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Polls all clusters concurrently. Returns whether any displayed state changed.
-    async fn ask(&self, wanted: &[ClusterAt]) -> bool {
+    async fn poll_all(&self, wanted: &[LinkedCluster]) -> bool {
         let before = self.all();
-        let known = |at: &ClusterAt| before.iter().find(|it| it.name == at.name).cloned();
+        let known = |at: &LinkedCluster| before.iter().find(|it| it.name == at.name).cloned();
         let mut asked = Vec::new();
         for at in wanted {
-            let known = known(at).unwrap_or_else(|| Cluster::new(at));
-            asked.push(async move { known.after(client::ask(at).await, wall_s()) });
+            let known = known(at).unwrap_or_else(|| MonitoredCluster::new(at));
+            asked.push(
+                async move { known.with_poll_result(client::fetch_summary(at).await, wall_s()) },
+            );
         }
         let now = join_all(asked).await;
-        let shown =
-            |all: &[Cluster]| format!("{:?}", all.iter().map(Cluster::shown).collect::<Vec<_>>());
+        let shown = |all: &[MonitoredCluster]| {
+            format!(
+                "{:?}",
+                all.iter()
+                    .map(MonitoredCluster::displayed_fields)
+                    .collect::<Vec<_>>()
+            )
+        };
         let is_new = shown(&now) != shown(&before);
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = now;
         is_new
@@ -157,29 +169,36 @@ mod tests {
 
     #[test]
     fn unreachable_since_is_the_time_of_the_last_response() {
-        let at = ClusterAt {
+        let at = LinkedCluster {
             name: "bank".into(),
             addresses: vec!["bank1".into()],
             token_file: "/etc/systole/bank".into(),
         };
-        let told = Told {
+        let told = ClusterSummary {
             cluster: "bank".into(),
             state: "ok".into(),
             quorate: true,
             answer: BTreeMap::new(),
         };
-        let silent = |it: &Cluster| it.silent.as_ref().map(|silent| silent.0);
-        let never = Cluster::new(&at).after(Err("refused".into()), 5);
-        assert_eq!(silent(&never.after(Err("refused".into()), 9)), Some(5));
-        let heard = Cluster::new(&at).after(Ok(("https://bank2:7630".into(), told.clone())), 10);
+        let silent = |it: &MonitoredCluster| it.silent.as_ref().map(|silent| silent.0);
+        let never = MonitoredCluster::new(&at).with_poll_result(Err("refused".into()), 5);
+        assert_eq!(
+            silent(&never.with_poll_result(Err("refused".into()), 9)),
+            Some(5)
+        );
+        let heard = MonitoredCluster::new(&at)
+            .with_poll_result(Ok(("https://bank2:7630".into(), told.clone())), 10);
         assert_eq!(
             (heard.link.as_str(), silent(&heard)),
             ("https://bank2:7630", None)
         );
-        let gone = heard.after(Err("timed out".into()), 15);
+        let gone = heard.with_poll_result(Err("timed out".into()), 15);
         assert_eq!(silent(&gone), Some(10));
-        let gone = gone.after(Err("timed out".into()), 20);
+        let gone = gone.with_poll_result(Err("timed out".into()), 20);
         assert_eq!(silent(&gone), Some(10));
-        assert_eq!(silent(&gone.after(Ok((String::new(), told)), 25)), None);
+        assert_eq!(
+            silent(&gone.with_poll_result(Ok((String::new(), told)), 25)),
+            None
+        );
     }
 }

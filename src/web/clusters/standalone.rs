@@ -10,16 +10,16 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 
-use super::Clusters;
-use crate::auth::Visit;
+use super::ClusterMonitor;
+use crate::auth::WebRequest;
 use crate::rpc::{ADMIN_GROUP, Paths, WebSettings};
-use crate::serve::{Ends, bind};
-use crate::subscribers::Pages;
+use crate::serve::{ConnectionAddrs, bind};
+use crate::subscribers::SubscriberHub;
 use crate::{PORT, api, ui};
 
-struct Site {
-    clusters: Arc<Clusters>,
-    pages: Arc<Pages>,
+struct StandaloneState {
+    clusters: Arc<ClusterMonitor>,
+    pages: Arc<SubscriberHub>,
 }
 
 /// Serves requests until the process is terminated.
@@ -37,47 +37,50 @@ pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
         "serving the cluster overview at http://localhost:{}",
         at.port()
     );
-    let site = Arc::new(Site {
+    let site = Arc::new(StandaloneState {
         clusters: Arc::default(),
-        pages: Arc::new(Pages::new()),
+        pages: Arc::new(SubscriberHub::new()),
     });
     let (clusters, pages) = (Arc::clone(&site.clusters), Arc::clone(&site.pages));
-    tokio::spawn(clusters.keep(pages, settings));
+    tokio::spawn(clusters.poll_forever(pages, settings));
     let routes = Router::new()
-        .route("/", get(show))
-        .route("/api/v1/events", get(listen_to))
+        .route("/", get(serve_overview))
+        .route("/api/v1/events", get(serve_notifications))
         .with_state(site)
-        .merge(ui::assets_alone());
+        .merge(ui::asset_routes());
     // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    let service = routes.into_make_service_with_connect_info::<Ends>();
+    let service = routes.into_make_service_with_connect_info::<ConnectionAddrs>();
     axum::serve(listener, service)
         .await
         .map_err(|e| e.to_string())
 }
 
 /// Rejects everyone but this host's administrators, who could read the tokens anyway.
-async fn refused(visit: &Visit) -> Option<Response> {
-    if let Err(refusal) = visit.is_local() {
+async fn reject_non_admin(visit: &WebRequest) -> Option<Response> {
+    if let Err(refusal) = visit.require_local() {
         return Some(refusal.into_response());
     }
     let visit = visit.clone();
-    let known = tokio::task::spawn_blocking(move || visit.keeper(ADMIN_GROUP)).await;
+    let known = tokio::task::spawn_blocking(move || visit.require_local_admin(ADMIN_GROUP)).await;
     let known = known.unwrap_or_else(|e| Err(e.to_string()));
     let why = known.err()?;
     Some((StatusCode::FORBIDDEN, why + "\n").into_response())
 }
 
-async fn show(State(site): State<Arc<Site>>, visit: Visit) -> Response {
-    match refused(&visit).await {
+async fn serve_overview(State(site): State<Arc<StandaloneState>>, visit: WebRequest) -> Response {
+    match reject_non_admin(&visit).await {
         Some(refusal) => refusal,
-        None => ui::clusters_alone(&visit, &site.clusters.all()),
+        None => ui::standalone_clusters_page(&visit, &site.clusters.all()),
     }
 }
 
-async fn listen_to(State(site): State<Arc<Site>>, visit: Visit) -> Response {
-    match refused(&visit).await {
+async fn serve_notifications(
+    State(site): State<Arc<StandaloneState>>,
+    visit: WebRequest,
+) -> Response {
+    match reject_non_admin(&visit).await {
         Some(refusal) => refusal,
-        None => api::hints(&site.pages),
+        None => api::serve_notifications(&site.pages),
     }
 }

@@ -17,47 +17,47 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::StreamExt as _;
 use tower::ServiceExt as _;
 
-use super::rate_limit::{Rate, Rates};
+use super::rate_limit::{RateLimit, RateLimiter};
 use super::{login, parse};
-use crate::auth::{Shown, Way};
+use crate::auth::{AuthMethod, TokenClient};
 use crate::clock::Mono;
-use crate::i18n::Tongue;
+use crate::i18n::Locale;
 use crate::rpc::{
-    AdminAnswer, AdminCall, Client, Guest, GuestAsk, GuestTold, Hidden, MetricsSettings, Paths,
-    Scope, WebSettings, is_named,
+    AdminCall, AdminResponse, AuthenticatedClient, BearerSecret, Client, MetricsSettings, Paths,
+    Scope, WebAuthRequest, WebAuthResponse, WebSettings, is_named,
 };
-use crate::serve::Ends;
+use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 use crate::{allowlist, i18n};
 
 /// Timeout for daemon requests. The daemon asks other members about a login code that it does not
 /// know.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// Response timeout; a forecast may take 30 seconds.
-const ANSWER: Duration = Duration::from_secs(35);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 /// Timeout for receiving a request body.
-const ARRIVAL: Duration = Duration::from_secs(30);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Rate limit for requests, per address.
-const REQUESTS: Rate = Rate {
+const REQUEST_RATE: RateLimit = RateLimit {
     burst: 60,
     each_ms: 50,
 };
 /// Rate limit for invalid login codes and tokens, per address.
-const WRONG: Rate = Rate {
+const FAILED_LOGIN_RATE: RateLimit = RateLimit {
     burst: 10,
     each_ms: 6_000,
 };
 /// Maximum number of open event streams per user.
-const EVENTS: usize = 8;
+const MAX_STREAMS_PER_USER: usize = 8;
 /// Maximum size of a request body.
-const BYTES: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 /// Maximum size of a request body that contains a configuration.
-const CONFIGURATION_BYTES: usize = 16 << 20;
+const MAX_CONFIGURATION_BYTES: usize = 16 << 20;
 
 /// Why a client was not admitted.
 #[derive(Debug)]
-pub(super) enum Refusal {
+pub(super) enum AdmissionError {
     /// The credentials are invalid.
     Denied(String),
     /// The credentials could not be checked, because the daemon is unavailable or failed.
@@ -65,31 +65,31 @@ pub(super) enum Refusal {
 }
 
 /// State shared by all remote requests.
-pub(super) struct Gate {
+pub(super) struct AdmissionControl {
     paths: Paths,
     socket: PathBuf,
     routes: Router,
     /// The host names for which the certificate is valid.
     names: Mutex<Vec<String>>,
-    asked: Mutex<Rates>,
-    wrong: Mutex<Rates>,
-    streams: Streams,
+    asked: Mutex<RateLimiter>,
+    wrong: Mutex<RateLimiter>,
+    streams: StreamCounts,
 }
 
 /// Number of open event streams, by user.
-type Streams = Arc<Mutex<BTreeMap<String, usize>>>;
+type StreamCounts = Arc<Mutex<BTreeMap<String, usize>>>;
 
 /// Guard that counts one open event stream.
-struct Listener {
-    streams: Streams,
+struct StreamGuard {
+    streams: StreamCounts,
     user: String,
 }
 
-impl Listener {
-    fn of(streams: &Streams, user: &str) -> Option<Self> {
+impl StreamGuard {
+    fn acquire(streams: &StreamCounts, user: &str) -> Option<Self> {
         let mut open = streams.lock().unwrap_or_else(PoisonError::into_inner);
         let number = open.entry(user.to_owned()).or_default();
-        (*number < EVENTS).then(|| {
+        (*number < MAX_STREAMS_PER_USER).then(|| {
             *number += 1;
             Self {
                 streams: Arc::clone(streams),
@@ -99,7 +99,7 @@ impl Listener {
     }
 }
 
-impl Drop for Listener {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
         let mut open = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(number) = open.get_mut(&self.user) {
@@ -111,7 +111,7 @@ impl Drop for Listener {
     }
 }
 
-impl Gate {
+impl AdmissionControl {
     /// Creates the admission check in front of these routes.
     pub(super) fn new(paths: &Paths, routes: Router) -> Self {
         Self {
@@ -119,24 +119,24 @@ impl Gate {
             socket: paths.socket.clone(),
             routes,
             names: Mutex::default(),
-            asked: Mutex::new(Rates::new(REQUESTS)),
-            wrong: Mutex::new(Rates::new(WRONG)),
-            streams: Streams::default(),
+            asked: Mutex::new(RateLimiter::new(REQUEST_RATE)),
+            wrong: Mutex::new(RateLimiter::new(FAILED_LOGIN_RATE)),
+            streams: StreamCounts::default(),
         }
     }
 
     /// Sets the accepted host names.
-    pub(super) fn is_called(&self, names: Vec<String>) {
+    pub(super) fn set_host_names(&self, names: Vec<String>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
     /// Handles a request, and adds security headers to every response.
-    pub(super) async fn answer(&self, ends: Ends, request: Request) -> Response {
-        let answer = self.pass(ends, request).await;
+    pub(super) async fn handle(&self, ends: ConnectionAddrs, request: Request) -> Response {
+        let answer = self.admit(ends, request).await;
         let mut answer = answer.unwrap_or_else(|refusal| refusal);
         let headers = answer.headers_mut();
         for (name, value) in [
-            (header::CONTENT_SECURITY_POLICY, login::POLICY),
+            (header::CONTENT_SECURITY_POLICY, login::CSP_HEADER),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
             (header::REFERRER_POLICY, "no-referrer"),
             (header::CACHE_CONTROL, "no-store"),
@@ -149,42 +149,47 @@ impl Gate {
         answer
     }
 
-    async fn pass(&self, ends: Ends, request: Request) -> Result<Response, Response> {
+    async fn admit(&self, ends: ConnectionAddrs, request: Request) -> Result<Response, Response> {
         let who = ends.peer.ip().to_canonical();
-        self.may_knock(who)?;
+        self.check_address(who)?;
         let (mut head, body) = request.into_parts();
-        self.is_meant_for_us(&head)?;
+        self.check_host(&head)?;
         match head.uri.path() {
             "/login" => return Ok(login::login(self, who, head, body).await),
             "/logout" => return Ok(login::logout(self, &head).await),
-            "/login.css" => return Ok(login::style()),
+            "/login.css" => return Ok(login::serve_stylesheet()),
             _ => {}
         }
         let path = head.uri.path();
         // Public paths: static assets, the language switch, and the health check for load
         // balancers.
-        let is_for_all =
-            path.starts_with("/assets/") || [i18n::PATH, "/api/v1/health"].contains(&path);
+        let is_for_all = path.starts_with("/assets/")
+            || [i18n::LOCALE_SWITCH_PATH, "/api/v1/health"].contains(&path);
         let (way, next) = match is_for_all {
-            true => (Way::Unknown, None),
-            false => self.known(who, &head).await?,
+            true => (AuthMethod::Unknown, None),
+            false => self.authenticate(who, &head).await?,
         };
         let listener = match &way {
-            Way::Shown(shown) if head.uri.path() == "/api/v1/events" => {
-                let listener = Listener::of(&self.streams, &shown.caller.user);
+            AuthMethod::Shown(shown) if head.uri.path() == "/api/v1/events" => {
+                let listener = StreamGuard::acquire(&self.streams, &shown.caller.user);
                 let why = "the limit of 8 live pages per user is reached: close one";
-                Some(listener.ok_or_else(|| later(why, 10))?)
+                Some(listener.ok_or_else(|| too_many_requests(why, 10))?)
             }
             _ => None,
         };
         head.extensions.insert(way);
         head.extensions.insert(ConnectInfo(ends));
-        let request = bounded(head, body).await?;
+        let request = read_bounded_body(head, body).await?;
         let answer = self.routes.clone().oneshot(request);
-        let answer = tokio::time::timeout(ANSWER, answer).await.map_err(|_| {
-            let why = format!("the request timed out after {} s", ANSWER.as_secs());
-            refused(StatusCode::SERVICE_UNAVAILABLE, &why)
-        })?;
+        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, answer)
+            .await
+            .map_err(|_| {
+                let why = format!(
+                    "the request timed out after {} s",
+                    RESPONSE_TIMEOUT.as_secs()
+                );
+                rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why)
+            })?;
         let mut answer = answer.into_response();
         if let Some(listener) = listener {
             answer = answer.map(|body| {
@@ -197,7 +202,7 @@ impl Gate {
             });
         }
         if let Some(ticket) = next {
-            let cookie = login::cookie(&ticket);
+            let cookie = login::session_cookie(&ticket);
             answer.headers_mut().append(header::SET_COOKIE, cookie);
         }
         Ok(answer)
@@ -205,23 +210,23 @@ impl Gate {
 
     /// Applies the rate limit and the address allowlist. As for metrics, the settings are reread on
     /// every request.
-    fn may_knock(&self, who: IpAddr) -> Result<(), Stop> {
+    fn check_address(&self, who: IpAddr) -> Result<(), EarlyRejection> {
         let asked = &self.asked;
         let mut asked = asked.lock().unwrap_or_else(PoisonError::into_inner);
-        if !asked.take(who, Mono::now()) {
+        if !asked.try_acquire(who, Mono::now()) {
             let why =
                 "rate limit exceeded (20 requests per second, bursts of 60): retry in a second";
-            return Err(later(why, 1));
+            return Err(too_many_requests(why, 1));
         }
         drop(asked);
         let file = MetricsSettings::file(&self.paths);
         let file = file.display();
-        let broken = |why: String| Stop::new(StatusCode::INTERNAL_SERVER_ERROR, why);
+        let broken = |why: String| EarlyRejection::new(StatusCode::INTERNAL_SERVER_ERROR, why);
         let settings = WebSettings::load(&self.paths).map_err(|e| broken(e.to_string()))?;
         let Some(mut from) = settings.from else {
             return Ok(());
         };
-        match allowlist::allow(&from, who) {
+        match allowlist::is_allowed(&from, who) {
             Ok(true) => Ok(()),
             Ok(false) => {
                 from.push(who.to_string());
@@ -229,15 +234,15 @@ impl Gate {
                     "access from {who} is not allowed. To allow it, add this to \
                      {file}:\n\n[web]\nfrom = {from:?}"
                 );
-                Err(Stop::new(StatusCode::FORBIDDEN, why))
+                Err(EarlyRejection::new(StatusCode::FORBIDDEN, why))
             }
             Err(why) => Err(broken(format!("{file}: `from` in [web]: {why}"))),
         }
     }
 
     /// Checks the requested host name, which prevents DNS rebinding.
-    fn is_meant_for_us(&self, head: &Parts) -> Result<(), Stop> {
-        let authority = authority(head);
+    fn check_host(&self, head: &Parts) -> Result<(), EarlyRejection> {
+        let authority = requested_host(head);
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         if parse::host(authority).is_some_and(|host| is_named(&names, host)) {
             return Ok(());
@@ -248,54 +253,61 @@ impl Gate {
             names.join(", "),
             MetricsSettings::file(&self.paths).display()
         );
-        Err(Stop::new(StatusCode::MISDIRECTED_REQUEST, why))
+        Err(EarlyRejection::new(StatusCode::MISDIRECTED_REQUEST, why))
     }
 
     /// Authenticates the request. Also returns a renewed token for the browser, if one was issued.
-    async fn known(&self, who: IpAddr, head: &Parts) -> Result<(Way, Option<Hidden>), Response> {
-        let Some((ticket, by_browser)) = shown(&head.headers) else {
-            return Err(turned_away(head, "no credentials were provided"));
+    async fn authenticate(
+        &self,
+        who: IpAddr,
+        head: &Parts,
+    ) -> Result<(AuthMethod, Option<BearerSecret>), Response> {
+        let Some((ticket, by_browser)) = presented_token(&head.headers) else {
+            return Err(unauthenticated_response(
+                head,
+                "no credentials were provided",
+            ));
         };
-        self.may_try(who)?;
-        let asked = GuestAsk::Whose {
+        self.check_login_rate(who)?;
+        let asked = WebAuthRequest::Whose {
             ticket: ticket.clone(),
-            active: by_browser && is_somebody(head),
+            active: by_browser && is_user_activity(head),
         };
-        let guest = match self.guest(asked).await {
+        let guest = match self.authenticate_client(asked).await {
             Ok(guest) => guest,
-            Err(Refusal::Denied(why)) => {
+            Err(AdmissionError::Denied(why)) => {
                 // A browser keeps sending an expired cookie until it gets a new one, so do not
                 // count it.
                 if !by_browser {
-                    self.was_wrong(who);
+                    self.record_failed_login(who);
                 }
-                return Err(turned_away(head, &why));
+                return Err(unauthenticated_response(head, &why));
             }
-            Err(Refusal::Trouble(why)) => {
+            Err(AdmissionError::Trouble(why)) => {
                 tracing::warn!("failed to verify an access token: {why}");
-                return Ok((Way::Unknown, None));
+                return Ok((AuthMethod::Unknown, None));
             }
         };
         if guest.scope == Scope::Metrics && head.uri.path() != "/metrics" {
             let why = "this token is only valid for /metrics: create one for other paths with `systole \
                  token --web --name NAME --scope read`";
-            return Err(refused(StatusCode::FORBIDDEN, why));
+            return Err(rejection_response(StatusCode::FORBIDDEN, why));
         }
-        let shown = Shown {
+        let shown = TokenClient {
             caller: guest.caller,
             scope: guest.scope,
             ticket,
             by_browser,
         };
-        Ok((Way::Shown(Arc::new(shown)), guest.ticket))
+        Ok((AuthMethod::Shown(Arc::new(shown)), guest.ticket))
     }
 
     /// Checks that this address has not exceeded the limit for failed logins.
-    pub(super) fn may_try(&self, who: IpAddr) -> Result<(), Stop> {
+    pub(super) fn check_login_rate(&self, who: IpAddr) -> Result<(), EarlyRejection> {
         let wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        match wrong.has(who, Mono::now()) {
+        match wrong.has_token(who, Mono::now()) {
             true => Ok(()),
-            false => Err(later(
+            false => Err(too_many_requests(
                 "the limit of 10 wrong codes or tokens per minute is reached: wait a few seconds",
                 6,
             )),
@@ -303,28 +315,31 @@ impl Gate {
     }
 
     /// Counts a failed login from this address.
-    pub(super) fn was_wrong(&self, who: IpAddr) {
+    pub(super) fn record_failed_login(&self, who: IpAddr) {
         let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        wrong.take(who, Mono::now());
+        wrong.try_acquire(who, Mono::now());
     }
 
     /// Asks the daemon to authenticate a web client.
-    pub(super) async fn guest(&self, ask: GuestAsk) -> Result<Guest, Refusal> {
-        match self.ask(ask, PATIENCE).await? {
-            GuestTold::Guest(guest) => Ok(guest),
-            _ => Err(Refusal::Trouble(
+    pub(super) async fn authenticate_client(
+        &self,
+        ask: WebAuthRequest,
+    ) -> Result<AuthenticatedClient, AdmissionError> {
+        match self.request_daemon(ask, DAEMON_TIMEOUT).await? {
+            WebAuthResponse::Guest(guest) => Ok(guest),
+            _ => Err(AdmissionError::Trouble(
                 "unexpected response from the daemon".into(),
             )),
         }
     }
 
     /// Sends a request to the daemon. A timeout cancels the request and any work started for it.
-    pub(super) async fn ask(
+    pub(super) async fn request_daemon(
         &self,
-        ask: GuestAsk,
+        ask: WebAuthRequest,
         patience: Duration,
-    ) -> Result<GuestTold, Refusal> {
-        let trouble = |why: String| Refusal::Trouble(why);
+    ) -> Result<WebAuthResponse, AdmissionError> {
+        let trouble = |why: String| AdmissionError::Trouble(why);
         let asked = async {
             let mut client = Client::connect(&self.socket).await?;
             client.call(&AdminCall::Guests(ask).into()).await
@@ -332,51 +347,51 @@ impl Gate {
         let answer = tokio::time::timeout(patience, asked).await;
         let answer = answer.map_err(|_| trouble(format!("no answer within {patience:?}")))?;
         match answer.map_err(|e| trouble(e.to_string()))? {
-            AdminAnswer::Json(told) => {
+            AdminResponse::Json(told) => {
                 serde_json::from_value(told).map_err(|e| trouble(e.to_string()))
             }
-            AdminAnswer::Failed { exit, message } if exit == CrmExit::INSUFFICIENT_PRIV => {
-                Err(Refusal::Denied(message))
+            AdminResponse::Failed { exit, message } if exit == CrmExit::INSUFFICIENT_PRIV => {
+                Err(AdmissionError::Denied(message))
             }
-            AdminAnswer::Failed { message, .. } => Err(trouble(message)),
+            AdminResponse::Failed { message, .. } => Err(trouble(message)),
             _ => Err(trouble("unexpected response from the daemon".into())),
         }
     }
 }
 
 /// Returns the presented token, and whether it came from a cookie. A bearer token takes precedence.
-pub(super) fn shown(headers: &HeaderMap) -> Option<(Hidden, bool)> {
-    if let Some(token) = parse::bearer(text(headers, "authorization")) {
-        return Some((Hidden(token.to_owned()), false));
+pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, bool)> {
+    if let Some(token) = parse::bearer(header_text(headers, "authorization")) {
+        return Some((BearerSecret(token.to_owned()), false));
     }
     // HTTP/2 may send each cookie in its own header.
     let cookies = headers.get_all(header::COOKIE).iter();
     let mut cookies =
-        cookies.filter_map(|header| parse::cookie(header.to_str().ok()?, login::COOKIE));
-    cookies.next().map(|it| (Hidden(it.to_owned()), true))
+        cookies.filter_map(|header| parse::cookie(header.to_str().ok()?, login::SESSION_COOKIE));
+    cookies.next().map(|it| (BearerSecret(it.to_owned()), true))
 }
 
 /// Returns whether the request is user activity rather than an automatic refresh. A forgotten page
 /// must not keep a session alive.
-fn is_somebody(head: &Parts) -> bool {
+fn is_user_activity(head: &Parts) -> bool {
     // Plan previews are not GET requests, and count as activity because the user is typing.
-    let by_itself = head.method == Method::GET && !text(&head.headers, "x-part").is_empty();
+    let by_itself = head.method == Method::GET && !header_text(&head.headers, "x-part").is_empty();
     !by_itself && !head.uri.path().starts_with("/api/v1/events")
 }
 
 /// Returns the requested host. HTTP/2 carries it in the URI.
-pub(super) fn authority(head: &Parts) -> &str {
+pub(super) fn requested_host(head: &Parts) -> &str {
     let authority = head.uri.authority().map(|it| it.as_str());
-    authority.unwrap_or_else(|| text(&head.headers, "host"))
+    authority.unwrap_or_else(|| header_text(&head.headers, "host"))
 }
 
-pub(super) fn text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
+pub(super) fn header_text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
     let value = headers.get(name).and_then(|value| value.to_str().ok());
     value.unwrap_or_default()
 }
 
 /// Reads the whole request body, within the size and time limits, before it is processed.
-async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
+async fn read_bounded_body(head: Parts, body: Body) -> Result<Request, Response> {
     if matches!(head.method, Method::GET | Method::HEAD) {
         return Ok(Request::from_parts(head, body));
     }
@@ -384,10 +399,10 @@ async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
     let most = match path.starts_with("/configuration")
         || ["/api/v1/plans", "/api/v1/commits", "/api/v1/completions"].contains(&path)
     {
-        true => CONFIGURATION_BYTES,
-        false => BYTES,
+        true => MAX_CONFIGURATION_BYTES,
+        false => MAX_BODY_BYTES,
     };
-    let read = tokio::time::timeout(ARRIVAL, to_bytes(body, most)).await;
+    let read = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, most)).await;
     match read {
         Ok(Ok(body)) => Ok(Request::from_parts(head, Body::from(body))),
         Ok(Err(_)) => {
@@ -395,27 +410,29 @@ async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
                 "the request body exceeds {} KiB or is incomplete",
                 most >> 10
             );
-            Err(refused(StatusCode::PAYLOAD_TOO_LARGE, &why))
+            Err(rejection_response(StatusCode::PAYLOAD_TOO_LARGE, &why))
         }
         Err(_) => {
             let why = format!(
                 "the request body did not arrive within {} s",
-                ARRIVAL.as_secs()
+                BODY_TIMEOUT.as_secs()
             );
-            Err(refused(StatusCode::REQUEST_TIMEOUT, &why))
+            Err(rejection_response(StatusCode::REQUEST_TIMEOUT, &why))
         }
     }
 }
 
 /// Responds to an unauthenticated request: browsers are sent to the login page, and API clients are
 /// told how to authenticate.
-fn turned_away(head: &Parts, why: &str) -> Response {
-    let wants_page = text(&head.headers, "accept").contains("text/html");
+fn unauthenticated_response(head: &Parts, why: &str) -> Response {
+    let wants_page = header_text(&head.headers, "accept").contains("text/html");
     if wants_page && head.method == Method::GET {
         let to = head.uri.path_and_query().map_or("/", |it| it.as_str());
         // A link from another site or from an email carries no cookie, even if the browser has one.
-        if text(&head.headers, "sec-fetch-site") == "cross-site" && shown(&head.headers).is_none() {
-            return login::again(Tongue::asked(&head.headers), to);
+        if header_text(&head.headers, "sec-fetch-site") == "cross-site"
+            && presented_token(&head.headers).is_none()
+        {
+            return login::retry_from_own_origin(Locale::from_headers(&head.headers), to);
         }
         let to = parse::as_field(to);
         let to = format!("/login?to={to}");
@@ -438,20 +455,20 @@ fn turned_away(head: &Parts, why: &str) -> Response {
 }
 
 /// Returns a plain-text rejection.
-pub(super) fn refused(status: StatusCode, why: &str) -> Response {
+pub(super) fn rejection_response(status: StatusCode, why: &str) -> Response {
     (status, format!("{why}\n")).into_response()
 }
 
 /// A rejection that is decided without waiting for anything.
 #[derive(Debug)]
-pub(super) struct Stop {
+pub(super) struct EarlyRejection {
     status: StatusCode,
     why: String,
     /// Value of the `Retry-After` header, in seconds.
     after_s: Option<u32>,
 }
 
-impl Stop {
+impl EarlyRejection {
     fn new(status: StatusCode, why: String) -> Self {
         Self {
             status,
@@ -461,9 +478,9 @@ impl Stop {
     }
 }
 
-impl From<Stop> for Response {
-    fn from(stop: Stop) -> Self {
-        let mut answer = refused(stop.status, &stop.why);
+impl From<EarlyRejection> for Response {
+    fn from(stop: EarlyRejection) -> Self {
+        let mut answer = rejection_response(stop.status, &stop.why);
         if let Some(after_s) = stop.after_s {
             let after = HeaderValue::from(after_s);
             answer.headers_mut().insert(header::RETRY_AFTER, after);
@@ -472,9 +489,9 @@ impl From<Stop> for Response {
     }
 }
 
-fn later(why: &str, after_s: u32) -> Stop {
-    Stop {
+fn too_many_requests(why: &str, after_s: u32) -> EarlyRejection {
+    EarlyRejection {
         after_s: Some(after_s),
-        ..Stop::new(StatusCode::TOO_MANY_REQUESTS, why.to_owned())
+        ..EarlyRejection::new(StatusCode::TOO_MANY_REQUESTS, why.to_owned())
     }
 }

@@ -9,66 +9,75 @@ use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::admission::{Gate, PATIENCE, Refusal, authority, refused, shown, text};
+use super::admission::{
+    AdmissionControl, AdmissionError, DAEMON_TIMEOUT, header_text, presented_token,
+    rejection_response, requested_host,
+};
 use super::parse;
-use crate::i18n::Tongue;
-use crate::rpc::{GuestAsk, Hidden, Scope};
+use crate::i18n::Locale;
+use crate::rpc::{BearerSecret, Scope, WebAuthRequest};
 
 /// Name of the session cookie. With this prefix, browsers send it only to the host that set it, and
 /// only over TLS.
-pub(super) const COOKIE: &str = "__Host-systole";
+pub(super) const SESSION_COOKIE: &str = "__Host-systole";
 /// Cookie lifetime: the maximum length of a session. The token inside expires sooner.
-const LASTS_S: u32 = 12 * 3600;
+const SESSION_COOKIE_MAX_AGE_S: u32 = 12 * 3600;
 /// Cookie lifetime for an API token, such as on a wall display. This is the maximum that browsers
 /// allow.
-const TOKEN_LASTS_S: u32 = 400 * 86_400;
+const TOKEN_COOKIE_MAX_AGE_S: u32 = 400 * 86_400;
 /// Length that separates login codes (shorter) from tokens (longer).
-const CODE_LETTERS: usize = 64;
+const MAX_CODE_LEN: usize = 64;
 
 /// Content security policy: no external resources, no external requests and no framing.
-pub(super) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+pub(super) const CSP_HEADER: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                                  form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 const STYLE: &str = include_str!("../assets/style.css");
 const ICONS: &str = include_str!("../assets/icons.svg");
 
 /// Maximum size of a login form.
-const BYTES: usize = 4096;
+const MAX_FORM_BYTES: usize = 4096;
 
 /// Returns the session cookie for a token.
-pub(super) fn cookie(ticket: &Hidden) -> HeaderValue {
-    set(&ticket.0, LASTS_S)
+pub(super) fn session_cookie(ticket: &BearerSecret) -> HeaderValue {
+    build_cookie(&ticket.0, SESSION_COOKIE_MAX_AGE_S)
 }
 
-fn set(value: &str, lasts_s: u32) -> HeaderValue {
-    let cookie =
-        format!("{COOKIE}={value}; Path=/; Max-Age={lasts_s}; Secure; HttpOnly; SameSite=Strict");
+fn build_cookie(value: &str, lasts_s: u32) -> HeaderValue {
+    let cookie = format!(
+        "{SESSION_COOKIE}={value}; Path=/; Max-Age={lasts_s}; Secure; HttpOnly; SameSite=Strict"
+    );
     // Tokens contain only letters, digits, dots and dashes.
     HeaderValue::try_from(cookie).unwrap_or_else(|_| HeaderValue::from_static(""))
 }
 
 /// Shows the login form, or accepts a code from the form or from a link.
-pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> Response {
-    let say = Tongue::asked(&head.headers);
+pub(super) async fn login(
+    gate: &AdmissionControl,
+    who: IpAddr,
+    head: Parts,
+    body: Body,
+) -> Response {
+    let say = Locale::from_headers(&head.headers);
     let query = head.uri.query().unwrap_or_default().to_owned();
     let sent = match head.method {
         Method::GET => query,
         // Link checkers must not consume the code.
         Method::HEAD => String::new(),
-        Method::POST if !is_own(&head) => {
-            return refused(StatusCode::FORBIDDEN, "cross-site login request rejected");
+        Method::POST if !is_same_origin(&head) => {
+            return rejection_response(StatusCode::FORBIDDEN, "cross-site login request rejected");
         }
-        Method::POST => match to_bytes(body, BYTES).await {
+        Method::POST => match to_bytes(body, MAX_FORM_BYTES).await {
             Ok(form) => String::from_utf8_lossy(&form).into_owned(),
             Err(_) => {
-                return refused(
+                return rejection_response(
                     StatusCode::PAYLOAD_TOO_LARGE,
                     "the login request is too large",
                 );
             }
         },
         _ => {
-            return refused(
+            return rejection_response(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "the login page accepts only GET and POST",
             );
@@ -78,107 +87,132 @@ pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> 
     let to = parse::own_place(&to).unwrap_or("/");
     let code = parse::field(&sent, "code").filter(|code| !code.trim().is_empty());
     let Some(code) = code else {
-        return form(say, StatusCode::OK, to, None);
+        return render_login_form(say, StatusCode::OK, to, None);
     };
-    if let Err(stop) = gate.may_try(who) {
+    if let Err(stop) = gate.check_login_rate(who) {
         return stop.into();
     }
     // Accept tokens only by POST: URLs end up in histories and logs, so they may carry only
     // one-time codes.
-    if code.trim().len() > CODE_LETTERS && head.method == Method::POST {
-        return with_token(say, gate, who, code.trim(), to).await;
+    if code.trim().len() > MAX_CODE_LEN && head.method == Method::POST {
+        return login_with_token(say, gate, who, code.trim(), to).await;
     }
-    match gate.guest(GuestAsk::Enter(Hidden(code))).await {
+    match gate
+        .authenticate_client(WebAuthRequest::Enter(BearerSecret(code)))
+        .await
+    {
         Ok(guest) => match guest.ticket {
-            Some(ticket) => welcome(say, cookie(&ticket), to),
-            None => form(
+            Some(ticket) => redirect_after_login(say, session_cookie(&ticket), to),
+            None => render_login_form(
                 say,
                 StatusCode::SERVICE_UNAVAILABLE,
                 to,
-                Some(&crm("the daemon did not issue an access token")),
+                Some(&render_message("the daemon did not issue an access token")),
             ),
         },
-        Err(Refusal::Denied(why)) => {
-            gate.was_wrong(who);
-            form(say, StatusCode::FORBIDDEN, to, Some(&crm(&why)))
+        Err(AdmissionError::Denied(why)) => {
+            gate.record_failed_login(who);
+            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(&why)))
         }
-        Err(Refusal::Trouble(why)) => {
-            form(say, StatusCode::SERVICE_UNAVAILABLE, to, Some(&crm(&why)))
-        }
+        Err(AdmissionError::Trouble(why)) => render_login_form(
+            say,
+            StatusCode::SERVICE_UNAVAILABLE,
+            to,
+            Some(&render_message(&why)),
+        ),
     }
 }
 
 /// Logs in with an API token instead of a code, by storing it as the cookie.
-async fn with_token(say: Tongue, gate: &Gate, who: IpAddr, token: &str, to: &str) -> Response {
-    let ticket = Hidden(token.to_owned());
-    let asked = GuestAsk::Whose {
+async fn login_with_token(
+    say: Locale,
+    gate: &AdmissionControl,
+    who: IpAddr,
+    token: &str,
+    to: &str,
+) -> Response {
+    let ticket = BearerSecret(token.to_owned());
+    let asked = WebAuthRequest::Whose {
         ticket: ticket.clone(),
         active: false,
     };
-    match gate.guest(asked).await {
+    match gate.authenticate_client(asked).await {
         Ok(guest) if guest.scope == Scope::Metrics => {
             let why = "this token is only valid for /metrics: create one for the web UI with `systole \
                  token --web --name NAME --scope read`";
-            form(say, StatusCode::FORBIDDEN, to, Some(&crm(why)))
+            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(why)))
         }
-        Ok(_) => welcome(say, set(&ticket.0, TOKEN_LASTS_S), to),
-        Err(Refusal::Denied(why)) => {
-            gate.was_wrong(who);
-            form(say, StatusCode::FORBIDDEN, to, Some(&crm(&why)))
+        Ok(_) => redirect_after_login(say, build_cookie(&ticket.0, TOKEN_COOKIE_MAX_AGE_S), to),
+        Err(AdmissionError::Denied(why)) => {
+            gate.record_failed_login(who);
+            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(&why)))
         }
-        Err(Refusal::Trouble(why)) => {
-            form(say, StatusCode::SERVICE_UNAVAILABLE, to, Some(&crm(&why)))
-        }
+        Err(AdmissionError::Trouble(why)) => render_login_form(
+            say,
+            StatusCode::SERVICE_UNAVAILABLE,
+            to,
+            Some(&render_message(&why)),
+        ),
     }
 }
 
 /// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
 /// one.
-pub(super) fn again(say: Tongue, to: &str) -> Response {
+pub(super) fn retry_from_own_origin(say: Locale, to: &str) -> Response {
     let to = parse::own_place(to).unwrap_or("/");
     let body = html! { p { a href=(to) { (say.go_on()) } } };
     let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
-    page(say, StatusCode::OK, say.go_on(), to, [&head, &body])
+    render_page(say, StatusCode::OK, say.go_on(), to, [&head, &body])
 }
 
 /// Ends the session on this node and on all members.
-pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
-    let say = Tongue::asked(&head.headers);
-    if head.method == Method::POST && !is_own(head) {
+pub(super) async fn logout(gate: &AdmissionControl, head: &Parts) -> Response {
+    let say = Locale::from_headers(&head.headers);
+    if head.method == Method::POST && !is_same_origin(head) {
         let why = "cross-site logout request rejected; you are still logged in";
-        return refused(StatusCode::FORBIDDEN, why);
+        return rejection_response(StatusCode::FORBIDDEN, why);
     }
     if head.method != Method::POST {
-        return whole(say, StatusCode::OK, say.log_out(), "/logout", &leaving(say));
+        return render_simple_page(
+            say,
+            StatusCode::OK,
+            say.log_out(),
+            "/logout",
+            &render_logout_form(say),
+        );
     }
-    if let Some((ticket, _)) = shown(&head.headers)
-        && let Err(Refusal::Trouble(why)) = gate.ask(GuestAsk::Leave(ticket), PATIENCE).await
+    if let Some((ticket, _)) = presented_token(&head.headers)
+        && let Err(AdmissionError::Trouble(why)) = gate
+            .request_daemon(WebAuthRequest::Leave(ticket), DAEMON_TIMEOUT)
+            .await
     {
         tracing::warn!("failed to revoke a session; only its cookie was cleared: {why}");
     }
-    let mut answer = form(
+    let mut answer = render_login_form(
         say,
         StatusCode::OK,
         "/",
         Some(&html! { (say.you_are_out()) }),
     );
-    answer.headers_mut().insert(header::SET_COOKIE, set("", 0));
+    answer
+        .headers_mut()
+        .insert(header::SET_COOKIE, build_cookie("", 0));
     answer
 }
 
 /// Returns whether a form was submitted from the same origin.
-fn is_own(head: &Parts) -> bool {
-    match text(&head.headers, "sec-fetch-site") {
+fn is_same_origin(head: &Parts) -> bool {
+    match header_text(&head.headers, "sec-fetch-site") {
         "" => {
-            let origin = text(&head.headers, "origin").split_once("://");
-            origin.is_some_and(|(_, from)| from == authority(head))
+            let origin = header_text(&head.headers, "origin").split_once("://");
+            origin.is_some_and(|(_, from)| from == requested_host(head))
         }
         site => site == "same-origin",
     }
 }
 
 /// Serves the stylesheet at a path that needs no login.
-pub(super) fn style() -> Response {
+pub(super) fn serve_stylesheet() -> Response {
     let kept = [
         (header::CONTENT_TYPE, "text/css; charset=utf-8"),
         (header::CACHE_CONTROL, "public, max-age=600"),
@@ -188,7 +222,7 @@ pub(super) fn style() -> Response {
 
 /// Returns a page that redirects by meta refresh. An HTTP redirect would count as part of the
 /// cross-site navigation, for example from an email, and the browser would not send the cookie.
-fn welcome(say: Tongue, cookie: HeaderValue, to: &str) -> Response {
+fn redirect_after_login(say: Locale, cookie: HeaderValue, to: &str) -> Response {
     let body = html! {
         section.answer.ok #answer {
             svg.sign aria-hidden="true" { use href="#i-ok" {} }
@@ -197,12 +231,12 @@ fn welcome(say: Tongue, cookie: HeaderValue, to: &str) -> Response {
         }
     };
     let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
-    let mut answer = page(say, StatusCode::OK, say.logged_in(), to, [&head, &body]);
+    let mut answer = render_page(say, StatusCode::OK, say.logged_in(), to, [&head, &body]);
     answer.headers_mut().insert(header::SET_COOKIE, cookie);
     answer
 }
 
-fn form(say: Tongue, status: StatusCode, to: &str, why: Option<&Markup>) -> Response {
+fn render_login_form(say: Locale, status: StatusCode, to: &str, why: Option<&Markup>) -> Response {
     let body = html! {
         section.answer.meant #answer aria-labelledby="said" {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
@@ -232,10 +266,10 @@ fn form(say: Tongue, status: StatusCode, to: &str, why: Option<&Markup>) -> Resp
         }
     };
     let back = format!("/login?to={}", parse::as_field(to));
-    whole(say, status, say.log_in(), &back, &body)
+    render_simple_page(say, status, say.log_in(), &back, &body)
 }
 
-fn leaving(say: Tongue) -> Markup {
+fn render_logout_form(say: Locale) -> Markup {
     html! {
         section.answer.meant #answer {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
@@ -246,7 +280,7 @@ fn leaving(say: Tongue) -> Markup {
 }
 
 /// Renders an English message from the daemon, with commands in backticks shown as code.
-fn crm(text: &str) -> Markup {
+fn render_message(text: &str) -> Markup {
     html! {
         span lang="en" {
             @for (at, part) in text.split('`').enumerate() {
@@ -256,13 +290,19 @@ fn crm(text: &str) -> Markup {
     }
 }
 
-fn whole(say: Tongue, status: StatusCode, title: &str, back: &str, body: &Markup) -> Response {
-    page(say, status, title, back, [&html! {}, body])
+fn render_simple_page(
+    say: Locale,
+    status: StatusCode,
+    title: &str,
+    back: &str,
+    body: &Markup,
+) -> Response {
+    render_page(say, status, title, back, [&html! {}, body])
 }
 
 /// Renders a login page. A language change returns to `back`.
-fn page(
-    say: Tongue,
+fn render_page(
+    say: Locale,
     status: StatusCode,
     title: &str,
     back: &str,
@@ -282,7 +322,7 @@ fn page(
             body {
                 (PreEscaped(ICONS))
                 main #main tabindex="-1" { (body) }
-                footer.foot { (say.choices(back)) }
+                footer.foot { (say.render_language_links(back)) }
             }
         }
     };

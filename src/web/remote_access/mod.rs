@@ -18,4 +18,4 @@ pub use parse as words;
 #[cfg(test)]
 mod tests;
 
-pub(super) use tls::keep;
+pub(super) use tls::serve_remote;

@@ -129,7 +129,7 @@ mod tests {
                 let _ = crate::rpc::is_named(&["*.example.org".to_owned()], host);
             }
             let shown = cookie(&text, "a").or_else(|| bearer(&text)).unwrap_or(&text);
-            proptest::prop_assert!(crate::rpc::Sealer::new("kept").open(shown).is_none());
+            proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").open(shown).is_none());
             let written = format!("to={}", as_field(&text));
             proptest::prop_assert_eq!(field(&written, "to"), Some(text));
         }

@@ -12,47 +12,50 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
-use super::admission::Gate;
-use crate::auth::Visit;
+use super::admission::AdmissionControl;
+use crate::auth::WebRequest;
 use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
 use crate::rpc::{
-    AdminAnswer, AdminCall, AdminRequest, AdminService, Book, Caller, ChangeNotice, Founding,
-    Grant, Guest, GuestAsk, GuestTold, Hidden, Listening, Notes, Paths, Scope, Sealer,
-    SiteAuthority, Taken, Ticket, serve_tools,
+    AccessGrant, AccessTokenClaims, AdminCall, AdminRequest, AdminResponse, AdminService,
+    AuthenticatedClient, BearerSecret, BootstrapParams, Caller, ChangeNotice, ListenerHandle,
+    LoginCodeStore, Paths, RedeemResult, Scope, TokenRegistry, TokenSigner, WebAuthRequest,
+    WebAuthResponse, WebCa, serve_tools,
 };
-use crate::serve::Ends;
+use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 
 const KEPT: &str = "what all members keep";
 
 /// A mock daemon that only authenticates web clients.
 struct Daemon {
-    book: Book,
-    notes: Notes,
+    book: TokenRegistry,
+    notes: LoginCodeStore,
 }
 
 impl Daemon {
-    fn told(&self, ask: GuestAsk) -> Result<GuestTold, String> {
-        let guest = |ticket: &Ticket, sealed| {
-            Ok(GuestTold::Guest(Guest {
+    fn told(&self, ask: WebAuthRequest) -> Result<WebAuthResponse, String> {
+        let guest = |ticket: &AccessTokenClaims, sealed| {
+            Ok(WebAuthResponse::Guest(AuthenticatedClient {
                 caller: ticket.caller("haclient"),
                 scope: ticket.scope,
                 ticket: sealed,
             }))
         };
         match ask {
-            GuestAsk::Enter(Hidden(code)) => {
-                let digest = Notes::digest(&code).ok_or("no code")?;
-                let Taken::By(caller) = self.notes.take(&digest, Mono::now()) else {
+            WebAuthRequest::Enter(BearerSecret(code)) => {
+                let digest = LoginCodeStore::digest(&code).ok_or("no code")?;
+                let RedeemResult::By(caller) = self.notes.take(&digest, Mono::now()) else {
                     return Err("used: `systole token --web` makes another one".into());
                 };
-                let ticket = Ticket::session(&caller, wall_ms());
-                let sealed = Sealer::new(KEPT).seal(&ticket)?;
+                let ticket = AccessTokenClaims::session(&caller, wall_ms());
+                let sealed = TokenSigner::new(KEPT).seal(&ticket)?;
                 guest(&ticket, Some(sealed))
             }
-            GuestAsk::Whose { ticket, .. } => guest(&self.book.check(&ticket.0, wall_s())?, None),
-            _ => Ok(GuestTold::Text(String::new())),
+            WebAuthRequest::Whose { ticket, .. } => {
+                guest(&self.book.check(&ticket.0, wall_s())?, None)
+            }
+            _ => Ok(WebAuthResponse::Text(String::new())),
         }
     }
 }
@@ -63,7 +66,7 @@ impl AdminService for Daemon {
         Cib::empty()
     }
 
-    async fn admin(&self, _: Caller, _: Grant, request: AdminRequest) -> AdminAnswer {
+    async fn admin(&self, _: Caller, _: AccessGrant, request: AdminRequest) -> AdminResponse {
         let AdminRequest::Call(name, body) = request else {
             panic!("only guests are asked about");
         };
@@ -71,34 +74,34 @@ impl AdminService for Daemon {
             panic!("only guests are asked about");
         };
         match self.told(ask) {
-            Ok(told) => AdminAnswer::Json(serde_json::to_value(told).expect("JSON")),
-            Err(why) => AdminAnswer::failed(CrmExit::INSUFFICIENT_PRIV, why),
+            Ok(told) => AdminResponse::Json(serde_json::to_value(told).expect("JSON")),
+            Err(why) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, why),
         }
     }
 
-    async fn subscribe(&self, _: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
+    async fn subscribe(&self, _: Caller, _: AccessGrant) -> mpsc::Receiver<ChangeNotice> {
         mpsc::channel(1).1
     }
 }
 
 struct House {
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionControl>,
     daemon: Arc<Daemon>,
     paths: Paths,
-    _door: Listening,
+    _door: ListenerHandle,
     _dir: TempDir,
 }
 
 /// Test handler that reports whether the request passes the cross-site check.
-async fn who(visit: Visit) -> String {
-    assert!(visit.has_ticket() && visit.is_local().is_ok());
-    format!("meant: {}", visit.is_meant().is_ok())
+async fn who(visit: WebRequest) -> String {
+    assert!(visit.is_remote() && visit.require_local().is_ok());
+    format!("meant: {}", visit.check_csrf().is_ok())
 }
 
 async fn house(settings: &str) -> House {
     let dir = TempDir::new().expect("a temporary directory");
     let paths = Paths::new(Some(dir.path().join("node")));
-    let founding = Founding {
+    let founding = BootstrapParams {
         cluster_name: "shop".into(),
         name: "host1".into(),
         addresses: vec!["127.0.0.1:5405".parse().expect("an address")],
@@ -108,11 +111,11 @@ async fn house(settings: &str) -> House {
     let text = std::fs::read_to_string(paths.config()).expect("written") + settings;
     std::fs::write(paths.config(), text).expect("writable");
     let secrets = paths.data.join("secrets");
-    let kept = Book::new_authority(KEPT.into(), wall_ms());
+    let kept = TokenRegistry::new_authority(KEPT.into(), wall_ms());
     kept.write(&secrets).expect("writable");
     let daemon = Arc::new(Daemon {
-        book: Book::new(&secrets),
-        notes: Notes::default(),
+        book: TokenRegistry::new(&secrets),
+        notes: LoginCodeStore::default(),
     });
     let service = Arc::clone(&daemon) as Arc<dyn AdminService>;
     let door = serve_tools(&paths.socket, "haclient", service).await;
@@ -121,8 +124,8 @@ async fn house(settings: &str) -> House {
         .route("/metrics", get(who))
         .route("/api/v1/events", get(async || "so much"))
         .route("/assets/{name}", get(async || "for all"));
-    let gate = Arc::new(Gate::new(&paths, routes));
-    gate.is_called(vec!["host1".into(), "192.0.2.11".into()]);
+    let gate = Arc::new(AdmissionControl::new(&paths, routes));
+    gate.set_host_names(vec!["host1".into(), "192.0.2.11".into()]);
     House {
         gate,
         daemon,
@@ -143,8 +146,8 @@ fn anna() -> Caller {
 }
 
 fn token(scope: Scope) -> String {
-    let ticket = Ticket::program(&anna(), "p", scope, wall_ms(), 60);
-    Sealer::new(KEPT).seal(&ticket).expect("short").0
+    let ticket = AccessTokenClaims::program(&anna(), "p", scope, wall_ms(), 60);
+    TokenSigner::new(KEPT).seal(&ticket).expect("short").0
 }
 
 /// A response: status, relevant headers and body.
@@ -169,7 +172,10 @@ impl House {
             .body(Body::from(body.to_owned()))
             .expect("a request");
         let peer = SocketAddr::new(from.parse().expect("an address"), 40_000);
-        let answer = self.gate.answer(Ends { peer, own: None }, request).await;
+        let answer = self
+            .gate
+            .handle(ConnectionAddrs { peer, own: None }, request)
+            .await;
         let header = |name| {
             let value = answer
                 .headers()
@@ -346,8 +352,8 @@ async fn each_rejection_names_its_limit() {
         let request = Request::get("/api/v1/events").header("host", "host1");
         let request = request.header("authorization", &shown).body(Body::empty());
         let peer = SocketAddr::new("192.0.2.10".parse().expect("an address"), 40_000);
-        let ends = Ends { peer, own: None };
-        let answer = house.gate.answer(ends, request.expect("a request")).await;
+        let ends = ConnectionAddrs { peer, own: None };
+        let answer = house.gate.handle(ends, request.expect("a request")).await;
         match answer.status() {
             StatusCode::OK => open.push(answer),
             status => break status,
@@ -391,11 +397,11 @@ async fn over_tls(
     alpn: &[&[u8]],
     versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Result<(Option<Vec<u8>>, String), String> {
-    let authority = SiteAuthority::create("shop").expect("made");
+    let authority = WebCa::create("shop").expect("made");
     let names = ["localhost".to_owned()].into();
     let site = authority.issue(&names, wall_s()).expect("signed");
-    let (config, named) = super::tls::config(&site)?;
-    house.gate.is_called(named);
+    let (config, named) = super::tls::build_server_config(&site)?;
+    house.gate.set_host_names(named);
     let mut roots = rustls::RootCertStore::empty();
     let ca = crate::rpc::certificate_of(&authority.certificate_pem()).expect("a certificate");
     roots.add(ca).expect("an authority");
@@ -430,8 +436,8 @@ async fn over_tls(
     };
     let serves = async {
         let (stream, peer) = listener.accept().await.expect("somebody comes");
-        let (ends, gate) = (Ends { peer, own: None }, Arc::clone(&house.gate));
-        super::tls::serve(stream, ends, config, gate, false).await;
+        let (ends, gate) = (ConnectionAddrs { peer, own: None }, Arc::clone(&house.gate));
+        super::tls::serve_connection(stream, ends, config, gate, false).await;
     };
     tokio::join!(asks, serves).0
 }

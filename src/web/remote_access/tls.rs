@@ -19,41 +19,43 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::admission::{Gate, Refusal, refused};
+use super::admission::{AdmissionControl, AdmissionError, rejection_response};
 use crate::process::cannot_listen;
-use crate::rpc::{GuestAsk, GuestTold, Paths, Site, WEB_PORT, WebSettings, names_in};
-use crate::serve::Ends;
+use crate::rpc::{
+    Paths, WEB_PORT, WebAuthRequest, WebAuthResponse, WebCertificate, WebSettings, names_in,
+};
+use crate::serve::ConnectionAddrs;
 
 /// Maximum number of open connections.
-const CONNECTIONS: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 /// Number of further connections that are accepted only to report the limit.
-const TOLD: usize = 16;
+const MAX_OVERFLOW_CONNECTIONS: usize = 16;
 /// Timeout for the TLS handshake and for request headers.
-const HEAD: Duration = Duration::from_secs(10);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of request headers.
-const HEAD_BYTES: u32 = 32 << 10;
+const MAX_HEADER_BYTES: u32 = 32 << 10;
 /// Maximum number of concurrent HTTP/2 streams per connection.
-const STREAMS: u32 = 64;
+const MAX_HTTP2_STREAMS: u32 = 64;
 /// Interval for checking for a new certificate. Members that start simultaneously each create a CA,
 /// and soon agree on one.
-const RENEWAL: Duration = Duration::from_secs(10);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout for the first certificate. It may require creating a CA, which waits for unreachable
 /// members.
-const MAKING: Duration = Duration::from_secs(20);
+const FIRST_CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a renewal check, during which no connections are accepted.
-const LOOKING: Duration = Duration::from_secs(2);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Retry interval while the daemon is not yet running.
-const AGAIN: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Serves these routes to remote clients, if the settings enable remote access.
-pub(crate) async fn keep(paths: Paths, routes: Router) {
+pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
         Ok(settings) if settings.is_open() => settings,
         Ok(_) => return,
         Err(e) => return tracing::error!("remote access to the web UI is disabled: {e}"),
     };
-    let gate = Arc::new(Gate::new(&paths, routes));
-    let (mut site, mut config) = first(&gate).await;
+    let gate = Arc::new(AdmissionControl::new(&paths, routes));
+    let (mut site, mut config) = await_first_certificate(&gate).await;
     let (listener, at) = match bind(&settings).await {
         Ok(bound) => bound,
         Err(why) => return tracing::error!("remote access to the web UI is disabled: {why}"),
@@ -62,10 +64,10 @@ pub(crate) async fn keep(paths: Paths, routes: Router) {
         "serving the web UI at https://{at}; create a login link with `systole token --web`"
     );
     let (places, told) = (
-        Arc::new(Semaphore::new(CONNECTIONS)),
-        Arc::new(Semaphore::new(TOLD)),
+        Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+        Arc::new(Semaphore::new(MAX_OVERFLOW_CONNECTIONS)),
     );
-    let mut renewal = Instant::now() + RENEWAL;
+    let mut renewal = Instant::now() + RENEWAL_INTERVAL;
     loop {
         let stream = tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -78,8 +80,8 @@ pub(crate) async fn keep(paths: Paths, routes: Router) {
                 }
             },
             () = tokio::time::sleep_until(renewal) => {
-                renewal = Instant::now() + RENEWAL;
-                match certified(&gate, Some(&site)).await {
+                renewal = Instant::now() + RENEWAL_INTERVAL;
+                match fetch_certificate(&gate, Some(&site)).await {
                     Ok(Some(new)) => (site, config) = new,
                     Ok(None) => {}
                     Err(why) => tracing::debug!("failed to renew the web UI certificate; keeping the current one: {why}"),
@@ -100,7 +102,7 @@ pub(crate) async fn keep(paths: Paths, routes: Router) {
         let own = stream.local_addr().ok();
         let (gate, config) = (Arc::clone(&gate), Arc::clone(&config));
         tokio::spawn(async move {
-            serve(stream, Ends { peer, own }, config, gate, is_full).await;
+            serve_connection(stream, ConnectionAddrs { peer, own }, config, gate, is_full).await;
             drop(place);
         });
     }
@@ -125,10 +127,10 @@ async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), Strin
 
 /// Waits for the first certificate; the daemon may be an older release or not yet running. Logs
 /// each distinct error once.
-async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
+async fn await_first_certificate(gate: &AdmissionControl) -> (WebCertificate, Arc<ServerConfig>) {
     let mut said = String::new();
     loop {
-        match certified(gate, None).await {
+        match fetch_certificate(gate, None).await {
             Ok(Some(found)) => return found,
             Ok(None) => {}
             Err(why) if why != said => {
@@ -137,31 +139,37 @@ async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
             }
             Err(_) => {}
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Fetches the server certificate from the daemon. Returns `None` if it is unchanged.
-async fn certified(
-    gate: &Gate,
-    known: Option<&Site>,
-) -> Result<Option<(Site, Arc<ServerConfig>)>, String> {
-    let patience = if known.is_some() { LOOKING } else { MAKING };
-    let site = match gate.ask(GuestAsk::Site, patience).await {
-        Ok(GuestTold::Site(site)) => site,
+async fn fetch_certificate(
+    gate: &AdmissionControl,
+    known: Option<&WebCertificate>,
+) -> Result<Option<(WebCertificate, Arc<ServerConfig>)>, String> {
+    let patience = if known.is_some() {
+        RENEWAL_TIMEOUT
+    } else {
+        FIRST_CERTIFICATE_TIMEOUT
+    };
+    let site = match gate.request_daemon(WebAuthRequest::Site, patience).await {
+        Ok(WebAuthResponse::Site(site)) => site,
         Ok(_) => return Err("unexpected response from the daemon".into()),
-        Err(Refusal::Denied(why) | Refusal::Trouble(why)) => return Err(why),
+        Err(AdmissionError::Denied(why) | AdmissionError::Trouble(why)) => return Err(why),
     };
     if known == Some(&site) {
         return Ok(None);
     }
-    let (config, names) = config(&site)?;
-    gate.is_called(names);
+    let (config, names) = build_server_config(&site)?;
+    gate.set_host_names(names);
     Ok(Some((site, config)))
 }
 
 /// Returns the TLS configuration, and the host names in the certificate.
-pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
+pub(super) fn build_server_config(
+    site: &WebCertificate,
+) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(site.chain.as_bytes()).collect();
     let chain = chain.map_err(|e| format!("failed to parse the web UI certificate: {e}"))?;
     let names = chain.first().map(|it| names_in(it)).unwrap_or_default();
@@ -182,29 +190,30 @@ pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), St
 }
 
 /// Serves one connection until either side closes it.
-pub(super) async fn serve(
+pub(super) async fn serve_connection(
     stream: TcpStream,
-    ends: Ends,
+    ends: ConnectionAddrs,
     config: Arc<ServerConfig>,
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionControl>,
     is_full: bool,
 ) {
     // Handshake failures of unauthenticated clients are not worth logging.
-    let Ok(Ok(stream)) = timeout(HEAD, TlsAcceptor::from(config).accept(stream)).await else {
+    let Ok(Ok(stream)) = timeout(HEADER_TIMEOUT, TlsAcceptor::from(config).accept(stream)).await
+    else {
         return;
     };
     let is_h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
     let mut http = Builder::new(TokioExecutor::new());
     http.http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEAD)
-        .max_buf_size(HEAD_BYTES as usize);
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(MAX_HEADER_BYTES as usize);
     http.http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(HEAD * 2)
-        .keep_alive_timeout(HEAD)
-        .max_header_list_size(HEAD_BYTES)
-        .max_concurrent_streams(STREAMS);
+        .keep_alive_interval(HEADER_TIMEOUT * 2)
+        .keep_alive_timeout(HEADER_TIMEOUT)
+        .max_header_list_size(MAX_HEADER_BYTES)
+        .max_concurrent_streams(MAX_HTTP2_STREAMS);
     // Fix the protocol: auto-detection would wait indefinitely for a client that sends nothing
     // after the handshake.
     let http = if is_h2 {
@@ -217,11 +226,11 @@ pub(super) async fn serve(
         async move {
             if is_full {
                 let why = format!(
-                    "the limit of {CONNECTIONS} open connections is reached: try again soon"
+                    "the limit of {MAX_CONNECTIONS} open connections is reached: try again soon"
                 );
-                return Ok(refused(StatusCode::SERVICE_UNAVAILABLE, &why));
+                return Ok(rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
-            Ok::<_, std::convert::Infallible>(gate.answer(ends, request.map(Body::new)).await)
+            Ok::<_, std::convert::Infallible>(gate.handle(ends, request.map(Body::new)).await)
         }
     });
     let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(answer));

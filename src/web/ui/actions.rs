@@ -4,30 +4,38 @@
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::components::{Face, Words, action, cmd, crm, encoded, name, node, rsc, sign};
-use super::forms::{Reply, Sent};
-use super::layout::Content;
-use super::permissions::Deed;
-use super::plan::{Refused, agreed, difference, done, effect, shown};
-use super::snapshot::Now;
-use crate::i18n::Tongue;
+use super::components::{
+    SourcedText, StatusStyle, action_button, crm_message, isolated_name, node_link, percent_encode,
+    render_icon, resource_link, shell_command,
+};
+use super::forms::{FormFields, PageResponse};
+use super::layout::PageContent;
+use super::permissions::UiPermission;
+use super::plan::{
+    FormRejection, commit_change, describe_effect, render_diff, render_plan, reviewed_plan,
+};
+use super::snapshot::PageContext;
+use crate::i18n::Locale;
 use crate::terms::{CrmExit, span};
 use systole_admin::access::Access as _;
-use systole_admin::analysis::explain::{Asked, resource::tables};
-use systole_admin::change::{Change, Lasting, NodeDeed, Plan, Refusal, RscDeed, Terms, plan};
+use systole_admin::analysis::explain::{ExplainContext, resource::score_tables};
+use systole_admin::change::{
+    ChangeRequest, CommitOptions, CommitRejection, MoveLifetime, NodeOperation, Plan,
+    ResourceOperation, plan,
+};
 use systole_admin::failure::Failure;
-use systole_admin::ops::resource::no_resource;
+use systole_admin::ops::resource::unknown_resource_error;
 
 /// The lifetimes offered for a move.
-const LASTING: [&str; 5] = ["1m", "10m", "30m", "8h", "forever"];
+const MOVE_LIFETIMES: [&str; 5] = ["1m", "10m", "30m", "8h", "forever"];
 /// The default lifetime.
-const USUAL: &str = "30m";
+const DEFAULT_LIFETIME: &str = "30m";
 /// Seconds after which an unconfirmed configuration change is rolled back.
-pub(super) const CONFIRM_S: u64 = 300;
+pub(super) const CONFIRM_TIMEOUT_S: u64 = 300;
 
 /// The target of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Whom {
+pub(super) enum ActionTarget {
     Resource(String),
     Node(String),
     /// The configuration after this change.
@@ -36,7 +44,7 @@ pub(super) enum Whom {
 
 /// The kind of action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verb {
+pub(crate) enum UiActionKind {
     Move,
     Ban,
     Clear,
@@ -52,25 +60,25 @@ pub(crate) enum Verb {
     Rollback,
 }
 
-impl Verb {
-    const ALL: [Verb; 13] = [
-        Verb::Move,
-        Verb::Ban,
-        Verb::Clear,
-        Verb::Start,
-        Verb::Stop,
-        Verb::Restart,
-        Verb::Cleanup,
-        Verb::Maintenance,
-        Verb::Care,
-        Verb::Standby,
-        Verb::Online,
-        Verb::Fence,
-        Verb::Rollback,
+impl UiActionKind {
+    const ALL: [UiActionKind; 13] = [
+        UiActionKind::Move,
+        UiActionKind::Ban,
+        UiActionKind::Clear,
+        UiActionKind::Start,
+        UiActionKind::Stop,
+        UiActionKind::Restart,
+        UiActionKind::Cleanup,
+        UiActionKind::Maintenance,
+        UiActionKind::Care,
+        UiActionKind::Standby,
+        UiActionKind::Online,
+        UiActionKind::Fence,
+        UiActionKind::Rollback,
     ];
 
     /// Returns the action's URL path segment.
-    fn word(self) -> &'static str {
+    fn path_segment(self) -> &'static str {
         match self {
             Self::Move => "move",
             Self::Ban => "ban",
@@ -89,96 +97,98 @@ impl Verb {
     }
 
     /// Returns the permission that the action requires.
-    pub(super) fn needs(self) -> Deed {
+    pub(super) fn required_permission(self) -> UiPermission {
         match self {
-            Self::Cleanup => Deed::CleanUp,
-            Self::Fence => Deed::Fence,
-            _ => Deed::Configure,
+            Self::Cleanup => UiPermission::CleanUp,
+            Self::Fence => UiPermission::Fence,
+            _ => UiPermission::Configure,
         }
     }
 }
 
 /// An action and its target.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Act {
-    pub(super) whom: Whom,
-    pub(super) verb: Verb,
+pub(super) struct UiAction {
+    pub(super) whom: ActionTarget,
+    pub(super) verb: UiActionKind,
 }
 
-impl Act {
+impl UiAction {
     /// Parses an action from a URL. Returns `None` if it does not apply to the target.
-    pub(super) fn at(whom: Whom, word: &str) -> Option<Self> {
-        let verb = Verb::ALL.into_iter().find(|verb| verb.word() == word)?;
+    pub(super) fn parse(whom: ActionTarget, word: &str) -> Option<Self> {
+        let verb = UiActionKind::ALL
+            .into_iter()
+            .find(|verb| verb.path_segment() == word)?;
         let act = Self { whom, verb };
-        act.change(&Sent::default()).map(|_| act)
+        act.change(&FormFields::default()).map(|_| act)
     }
 
     /// Returns the change that the form requests.
-    fn change(&self, sent: &Sent) -> Option<Change> {
+    fn change(&self, sent: &FormFields) -> Option<ChangeRequest> {
         let to = sent.get("to").map(str::to_owned);
-        let lasting = match sent.get("for").unwrap_or(USUAL) {
-            "forever" => Lasting::Forever,
+        let lasting = match sent.get("for").unwrap_or(DEFAULT_LIFETIME) {
+            "forever" => MoveLifetime::Forever,
             time => match span::parse_ms(time) {
-                Ok(ms) => Lasting::Seconds(ms / 1000),
-                Err(_) => Lasting::Usual,
+                Ok(ms) => MoveLifetime::Seconds(ms / 1000),
+                Err(_) => MoveLifetime::Usual,
             },
         };
         let change = match &self.whom {
-            Whom::Resource(id) => Change::Resource {
+            ActionTarget::Resource(id) => ChangeRequest::Resource {
                 id: id.clone(),
                 deed: match self.verb {
-                    Verb::Move => RscDeed::Move { node: to, lasting },
-                    Verb::Ban => RscDeed::Ban { node: to, lasting },
-                    Verb::Clear => RscDeed::Clear { node: None },
-                    Verb::Start => RscDeed::Start,
-                    Verb::Stop => RscDeed::Stop,
-                    Verb::Restart => RscDeed::Restart,
-                    Verb::Cleanup => RscDeed::Cleanup { node: None },
-                    Verb::Maintenance => RscDeed::Maintenance { on: true },
-                    Verb::Care => RscDeed::Maintenance { on: false },
+                    UiActionKind::Move => ResourceOperation::Move { node: to, lasting },
+                    UiActionKind::Ban => ResourceOperation::Ban { node: to, lasting },
+                    UiActionKind::Clear => ResourceOperation::Clear { node: None },
+                    UiActionKind::Start => ResourceOperation::Start,
+                    UiActionKind::Stop => ResourceOperation::Stop,
+                    UiActionKind::Restart => ResourceOperation::Restart,
+                    UiActionKind::Cleanup => ResourceOperation::Cleanup { node: None },
+                    UiActionKind::Maintenance => ResourceOperation::Maintenance { on: true },
+                    UiActionKind::Care => ResourceOperation::Maintenance { on: false },
                     _ => return None,
                 },
             },
-            Whom::Node(name) => Change::Node {
+            ActionTarget::Node(name) => ChangeRequest::Node {
                 name: name.clone(),
                 deed: match self.verb {
-                    Verb::Standby => NodeDeed::Standby {
+                    UiActionKind::Standby => NodeOperation::Standby {
                         until_reboot: false,
                     },
-                    Verb::Online => NodeDeed::Online,
-                    Verb::Maintenance => NodeDeed::Maintenance,
-                    Verb::Care => NodeDeed::Ready,
-                    Verb::Fence => NodeDeed::Fence,
+                    UiActionKind::Online => NodeOperation::Online,
+                    UiActionKind::Maintenance => NodeOperation::Maintenance,
+                    UiActionKind::Care => NodeOperation::Ready,
+                    UiActionKind::Fence => NodeOperation::Fence,
                     _ => return None,
                 },
             },
-            Whom::Change(number) if self.verb == Verb::Rollback => {
-                Change::Rollback { number: *number }
+            ActionTarget::Change(number) if self.verb == UiActionKind::Rollback => {
+                ChangeRequest::Rollback { number: *number }
             }
-            Whom::Change(_) => return None,
+            ActionTarget::Change(_) => return None,
         };
         Some(change)
     }
 
     /// Returns the path of the target's page.
-    fn home(&self) -> String {
+    fn target_path(&self) -> String {
         match &self.whom {
-            Whom::Resource(id) => format!("/resources/{}", encoded(id)),
-            Whom::Node(name) => format!("/nodes/{}", encoded(name)),
-            Whom::Change(number) => format!("/configuration/changes/{number}"),
+            ActionTarget::Resource(id) => format!("/resources/{}", percent_encode(id)),
+            ActionTarget::Node(name) => format!("/nodes/{}", percent_encode(name)),
+            ActionTarget::Change(number) => format!("/configuration/changes/{number}"),
         }
     }
 
     fn path(&self) -> String {
-        format!("{}/{}", self.home(), self.verb.word())
+        format!("{}/{}", self.target_path(), self.verb.path_segment())
     }
 
-    fn crumbs(&self, say: Tongue) -> Markup {
+    fn breadcrumbs(&self, say: Locale) -> Markup {
         let (list, title, one) = match &self.whom {
-            Whom::Resource(id) => ("/resources", say.resources(), rsc(id)),
-            Whom::Node(name) => ("/nodes", say.nodes(), node(name)),
-            Whom::Change(number) => {
-                let home = html! { a href=(self.home()) { (say.change_number(*number)) } };
+            ActionTarget::Resource(id) => ("/resources", say.resources(), resource_link(id)),
+            ActionTarget::Node(name) => ("/nodes", say.nodes(), node_link(name)),
+            ActionTarget::Change(number) => {
+                let home = html! { a href=(self.target_path()) { (say.change_number(*number)) } };
                 ("/configuration", say.configuration(), home)
             }
         };
@@ -186,14 +196,14 @@ impl Act {
     }
 
     /// Returns the subject of the preview sentence, such as `Moving vip to host1`.
-    fn begins(&self, say: Tongue, sent: &Sent) -> Markup {
+    fn preview_subject(&self, say: Locale, sent: &FormFields) -> Markup {
         let whom = match &self.whom {
-            Whom::Resource(id) | Whom::Node(id) => name(id),
-            Whom::Change(number) => html! { (number) },
+            ActionTarget::Resource(id) | ActionTarget::Node(id) => isolated_name(id),
+            ActionTarget::Change(number) => html! { (number) },
         };
         match (self.verb, sent.get("to")) {
-            (Verb::Move, Some(to)) => say.moving_to(&whom, &name(to)),
-            (Verb::Ban, Some(from)) => say.banning_from(&whom, &name(from)),
+            (UiActionKind::Move, Some(to)) => say.moving_to(&whom, &isolated_name(to)),
+            (UiActionKind::Ban, Some(from)) => say.banning_from(&whom, &isolated_name(from)),
             _ => say.doing(self.verb, &whom),
         }
     }
@@ -201,25 +211,32 @@ impl Act {
 
 /// Renders the action buttons. A button is disabled, with the reason, if the action is currently
 /// impossible, and omitted if the user lacks permission.
-pub(super) fn buttons(now: &Now, whom: &Whom, verbs: &[Verb]) -> Markup {
+pub(super) fn render_buttons(
+    now: &PageContext,
+    whom: &ActionTarget,
+    verbs: &[UiActionKind],
+) -> Markup {
     let mut reasons: Vec<Markup> = Vec::new();
     let mut each = Vec::new();
     for verb in verbs {
-        if let Err(why) = now.has_right(verb.needs()) {
+        if let Err(why) = now.check_permission(verb.required_permission()) {
             if !reasons.iter().any(|known| known.0 == why.0) {
                 reasons.push(why);
             }
             continue;
         }
-        let act = Act {
+        let act = UiAction {
             whom: whom.clone(),
             verb: *verb,
         };
         let text = now.say.verb(*verb);
-        let bare = Sent::new(vec![("for".to_owned(), "usual".to_owned())], false);
-        let line = act.change(&bare).map(|it| it.line()).unwrap_or_default();
-        each.push(match now.may(verb.needs()) {
-            Ok(()) => action(&text, &line, &act.path()),
+        let bare = FormFields::new(vec![("for".to_owned(), "usual".to_owned())], false);
+        let line = act
+            .change(&bare)
+            .map(|it| it.command_line())
+            .unwrap_or_default();
+        each.push(match now.check_allowed(verb.required_permission()) {
+            Ok(()) => action_button(&text, &line, &act.path()),
             Err(why) => {
                 if !reasons.iter().any(|known| known.0 == why.0) {
                     reasons.push(why);
@@ -235,14 +252,18 @@ pub(super) fn buttons(now: &Now, whom: &Whom, verbs: &[Verb]) -> Markup {
 }
 
 /// Renders the preview page, or executes the submitted action.
-pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Failure> {
+pub(super) fn handle_request(
+    now: &mut PageContext,
+    act: &UiAction,
+    sent: &FormFields,
+) -> Result<PageResponse, Failure> {
     let places = match act.verb {
-        Verb::Move | Verb::Ban => places(now, act)?,
+        UiActionKind::Move | UiActionKind::Ban => candidate_nodes(now, act)?,
         _ => Vec::new(),
     };
     // Preselect the most likely node when the page is first opened.
     let sent = &match (sent.get("to"), places.iter().find(|it| it.likely)) {
-        (None, Some(place)) => sent.with("to", &place.node),
+        (None, Some(place)) => sent.with_field("to", &place.node),
         _ => sent.clone(),
     };
     let say = now.say;
@@ -253,9 +274,9 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
         )
     };
     let change = act.change(sent).ok_or_else(unknown)?;
-    let look = |now: &Now| -> Result<Plan, Failure> {
-        let mut plan = plan(&mut *now.theirs(), &change)?;
-        if let (Verb::Fence, Whom::Node(name)) = (act.verb, &act.whom) {
+    let look = |now: &PageContext| -> Result<Plan, Failure> {
+        let mut plan = plan(&mut *now.user_access(), &change)?;
+        if let (UiActionKind::Fence, ActionTarget::Node(name)) = (act.verb, &act.whom) {
             // Typing the node name is confirmation enough, so drop this warning.
             let itself = format!("fences {name}:");
             plan.guard_rails
@@ -263,10 +284,11 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
         }
         Ok(plan)
     };
-    let page = |now: &Now, planned: Result<&Plan, &Failure>, refused: Option<Refused>| {
-        let form = form(now, act, sent, &places, planned, refused);
-        Content::form(say.verb(act.verb), form)
-    };
+    let page =
+        |now: &PageContext, planned: Result<&Plan, &Failure>, refused: Option<FormRejection>| {
+            let form = render_form(now, act, sent, &places, planned, refused);
+            PageContent::form(say.verb(act.verb), form)
+        };
     if !sent.does {
         let planned = look(now);
         // A nonexistent target gets no form.
@@ -279,39 +301,47 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
         return Ok(page(now, planned.as_ref(), None).into());
     }
     let is_sure = || match &act.whom {
-        Whom::Node(name) if act.verb == Verb::Fence && sent.get("sure") != Some(name) => {
-            Err(Refused::new(CrmExit::UNSAFE, say.name_not_typed(name)))
+        ActionTarget::Node(name)
+            if act.verb == UiActionKind::Fence && sent.get("sure") != Some(name) =>
+        {
+            Err(FormRejection::new(
+                CrmExit::UNSAFE,
+                say.name_not_typed(name),
+            ))
         }
-        _ => agreed(say, sent),
+        _ => reviewed_plan(say, sent),
     };
     let refused = match is_sure() {
-        Ok(mark) => match done(now, change.clone(), terms(sent, mark)) {
-            Ok(_) => return Ok(Reply::See(act.home())),
-            Err(Refusal::Otherwise(plan)) => {
-                let refused = Refused::new(CrmExit::OLD, say.cluster_changed());
+        Ok(mark) => match commit_change(now, change.clone(), commit_options(sent, mark)) {
+            Ok(_) => return Ok(PageResponse::See(act.target_path())),
+            Err(CommitRejection::Otherwise(plan)) => {
+                let refused = FormRejection::new(CrmExit::OLD, say.cluster_changed());
                 let content = page(now, Ok(&plan), Some(refused));
-                return Ok(Reply::Page(StatusCode::CONFLICT, content));
+                return Ok(PageResponse::Page(StatusCode::CONFLICT, content));
             }
-            Err(Refusal::Failed(failure)) => Refused::from(&failure),
+            Err(CommitRejection::Failed(failure)) => FormRejection::from(&failure),
         },
         Err(refused) => refused,
     };
     let (planned, status) = (look(now), refused.status);
     let content = page(now, planned.as_ref(), Some(refused));
-    Ok(Reply::Page(status, content))
+    Ok(PageResponse::Page(status, content))
 }
 
 /// Returns the commit options from the form.
-pub(super) fn terms(sent: &Sent, mark: systole_admin::change::Mark) -> Terms {
-    Terms {
+pub(super) fn commit_options(
+    sent: &FormFields,
+    mark: systole_admin::change::Mark,
+) -> CommitOptions {
+    CommitOptions {
         shown: Some(mark),
         comment: sent.get("comment").map(str::to_owned),
-        confirm_within_s: sent.get("confirm").map(|_| CONFIRM_S),
+        confirm_within_s: sent.get("confirm").map(|_| CONFIRM_TIMEOUT_S),
     }
 }
 
 /// A candidate node for a resource.
-struct Place {
+struct CandidateNode {
     node: String,
     /// Why the resource cannot run there, if it cannot.
     hindrance: Option<&'static str>,
@@ -320,24 +350,24 @@ struct Place {
     likely: bool,
 }
 
-fn places(now: &mut Now, act: &Act) -> Result<Vec<Place>, Failure> {
-    let Whom::Resource(id) = &act.whom else {
+fn candidate_nodes(now: &mut PageContext, act: &UiAction) -> Result<Vec<CandidateNode>, Failure> {
+    let ActionTarget::Resource(id) = &act.whom else {
         return Ok(Vec::new());
     };
-    let asked = Asked::present(&mut now.access)?;
-    let Some(found) = asked.resource(id) else {
-        return Err(no_resource(now.access.cib()?.root(), id));
+    let asked = ExplainContext::load_current(&mut now.access)?;
+    let Some(found) = asked.find_resource(id) else {
+        return Err(unknown_resource_error(now.access.cib()?.root(), id));
     };
-    let tables = tables(&asked, found);
+    let tables = score_tables(&asked, found);
     let there = |node: &str| {
-        let row = now.board.row(id);
+        let row = now.board.find_row(id);
         row.is_some_and(|row| row.on.iter().any(|(on, _)| on == node))
     };
     let candidates = tables.first().map(|(_, all)| all.as_slice());
-    let mut places: Vec<Place> = candidates
+    let mut places: Vec<CandidateNode> = candidates
         .unwrap_or_default()
         .iter()
-        .map(|it| Place {
+        .map(|it| CandidateNode {
             is_there: there(&it.node),
             node: it.node.clone(),
             hindrance: it.hindrance,
@@ -345,7 +375,7 @@ fn places(now: &mut Now, act: &Act) -> Result<Vec<Place>, Failure> {
         })
         .collect();
     // A ban defaults to the current node, and a move to the first of the others.
-    let leaves = act.verb == Verb::Ban;
+    let leaves = act.verb == UiActionKind::Ban;
     if let Some(best) = places
         .iter_mut()
         .find(|it| it.is_there == leaves && it.hindrance.is_none())
@@ -355,72 +385,72 @@ fn places(now: &mut Now, act: &Act) -> Result<Vec<Place>, Failure> {
     Ok(places)
 }
 
-fn form(
-    now: &Now,
-    act: &Act,
-    sent: &Sent,
-    places: &[Place],
+fn render_form(
+    now: &PageContext,
+    act: &UiAction,
+    sent: &FormFields,
+    places: &[CandidateNode],
     planned: Result<&Plan, &Failure>,
-    refused: Option<Refused>,
+    refused: Option<FormRejection>,
 ) -> Markup {
     let (say, path) = (now.say, act.path());
     let (may, has_right) = (
-        now.may(act.verb.needs()),
-        now.has_right(act.verb.needs()).is_ok(),
+        now.check_allowed(act.verb.required_permission()),
+        now.check_permission(act.verb.required_permission()).is_ok(),
     );
     let leads = match refused {
         Some(refused) => Err(refused),
-        None => planned.map_err(Refused::from),
+        None => planned.map_err(FormRejection::from),
     };
     let (face, sentence, reason) = match leads {
         Ok(plan) => {
-            let (mood, sentence) = effect(say, &act.begins(say, sent), plan);
-            let reason = reason(say, act).map(|it| Words::Own(it.to_owned()));
+            let (mood, sentence) = describe_effect(say, &act.preview_subject(say, sent), plan);
+            let reason = action_help(say, act).map(|it| SourcedText::Own(it.to_owned()));
             (mood.into(), sentence, reason)
         }
-        Err(it) => (Face::UNSURE, html! { (it.sentence) }, it.help),
+        Err(it) => (StatusStyle::UNKNOWN, html! { (it.sentence) }, it.help),
     };
     html! {
         section #asks class=(format!("answer {}", face.word)) aria-labelledby="plan-title" {
-            (act.crumbs(say))
-            (sign(face.word))
+            (act.breadcrumbs(say))
+            (render_icon(face.word))
             h1 #plan-title tabindex="-1" aria-live="polite" { (sentence) }
             div.stack { @if let Some(line) = &reason { p { (line) } } }
         }
         form.tile #plan-form method="post" action=(path) data-plan=(format!("{path}/plan")) {
-            (fields(say, act, sent, places))
+            (render_fields(say, act, sent, places))
             div.stack #plan {
                 @if let Ok(plan) = planned {
-                    (shown(say, plan))
-                    @if act.verb == Verb::Rollback { h2 { (say.what_changes()) } (difference(&plan.diff)) }
-                    @if act.verb == Verb::Rollback { (for_now(now, sent)) }
-                    p { (cmd(&plan.command)) }
+                    (render_plan(say, plan))
+                    @if act.verb == UiActionKind::Rollback { h2 { (say.what_changes()) } (render_diff(&plan.diff)) }
+                    @if act.verb == UiActionKind::Rollback { (render_commit_fields(now, sent)) }
+                    p { (shell_command(&plan.command)) }
                 }
                 @if let Err(why) = &may { p { small { (why) } } }
             }
             p.row {
                 @if has_right { button.do disabled[may.is_err()] { (say.do_it(act.verb)) } }
                 " " button.no-script formaction=(format!("{path}/plan")) formnovalidate { (say.work_out_again()) }
-                " " a.button href=(act.home()) data-close { (say.leave_it()) }
+                " " a.button href=(act.target_path()) data-close { (say.leave_it()) }
             }
         }
     }
 }
 
 /// Returns a short explanation of the action for first-time users.
-fn reason(say: Tongue, act: &Act) -> Option<&'static str> {
+fn action_help(say: Locale, act: &UiAction) -> Option<&'static str> {
     Some(match (act.verb, &act.whom) {
-        (Verb::Fence, _) => say.fencing_means(),
-        (Verb::Standby, _) => say.standby_means(),
-        (Verb::Maintenance, Whom::Node(_)) => say.node_maintenance_means(),
-        (Verb::Maintenance, _) => say.maintenance_means(),
-        (Verb::Cleanup, _) => say.cleanup_means(),
+        (UiActionKind::Fence, _) => say.fencing_means(),
+        (UiActionKind::Standby, _) => say.standby_means(),
+        (UiActionKind::Maintenance, ActionTarget::Node(_)) => say.node_maintenance_means(),
+        (UiActionKind::Maintenance, _) => say.maintenance_means(),
+        (UiActionKind::Cleanup, _) => say.cleanup_means(),
         _ => return None,
     })
 }
 
 /// Formats a lifetime for display.
-fn lasting(say: Tongue, value: &str) -> String {
+fn format_lifetime(say: Locale, value: &str) -> String {
     match value.split_at(value.len() - 1) {
         (count, "m") if let Ok(count) = count.parse() => say.minutes(count),
         (count, "h") if let Ok(count) = count.parse() => say.hours(count),
@@ -428,20 +458,25 @@ fn lasting(say: Tongue, value: &str) -> String {
     }
 }
 
-fn fields(say: Tongue, act: &Act, sent: &Sent, places: &[Place]) -> Markup {
-    let chosen = sent.get("for").unwrap_or(USUAL);
+fn render_fields(
+    say: Locale,
+    act: &UiAction,
+    sent: &FormFields,
+    places: &[CandidateNode],
+) -> Markup {
+    let chosen = sent.get("for").unwrap_or(DEFAULT_LIFETIME);
     html! {
         @if !places.is_empty() {
             fieldset {
-                legend { @if act.verb == Verb::Move { (say.move_it_to()) } @else { (say.keep_it_off()) } }
+                legend { @if act.verb == UiActionKind::Move { (say.move_it_to()) } @else { (say.keep_it_off()) } }
                 @for it in places {
-                    @let moves = act.verb == Verb::Move;
+                    @let moves = act.verb == UiActionKind::Move;
                     @let off = it.hindrance.is_some() && moves || it.is_there && moves;
                     label.choice {
                         input type="radio" name="to" value=(it.node) checked[sent.get("to") == Some(&it.node)] disabled[off];
-                        (name(&it.node))
+                        (isolated_name(&it.node))
                         @match (it.hindrance, it.is_there) {
-                            (Some(why), _) => { " " small { (crm(why)) } }
+                            (Some(why), _) => { " " small { (crm_message(why)) } }
                             (None, true) => { " " small { (say.it_is_there()) } }
                             _ => {}
                         }
@@ -451,11 +486,11 @@ fn fields(say: Tongue, act: &Act, sent: &Sent, places: &[Place]) -> Markup {
             label.field {
                 (say.for_how_long()) " "
                 select name="for" {
-                    @for value in LASTING { option value=(value) selected[value == chosen] { (lasting(say, value)) } }
+                    @for value in MOVE_LIFETIMES { option value=(value) selected[value == chosen] { (format_lifetime(say, value)) } }
                 }
             }
         }
-        @if act.verb == Verb::Fence && let Whom::Node(node) = &act.whom {
+        @if act.verb == UiActionKind::Fence && let ActionTarget::Node(node) = &act.whom {
             label.field {
                 (say.type_its_name()) " "
                 input name="sure" required autocomplete="off" autocapitalize="off" spellcheck="false" size="20"
@@ -466,16 +501,16 @@ fn fields(say: Tongue, act: &Act, sent: &Sent, places: &[Place]) -> Markup {
 }
 
 /// Renders the comment field and the automatic rollback option.
-pub(super) fn for_now(now: &Now, sent: &Sent) -> Markup {
-    let (say, may) = (now.say, now.may(Deed::Try));
+pub(super) fn render_commit_fields(now: &PageContext, sent: &FormFields) -> Markup {
+    let (say, may) = (now.say, now.check_allowed(UiPermission::Try));
     // An unticked checkbox is not submitted. The comment field shows whether the form was displayed
     // before.
-    let confirm = sent.text("comment").is_none() || sent.get("confirm").is_some();
+    let confirm = sent.raw_text("comment").is_none() || sent.get("confirm").is_some();
     html! {
         label.field { (say.what_is_it_for()) " " input name="comment" size="40" value=(sent.get("comment").unwrap_or_default()); }
         label.choice {
             input type="checkbox" name="confirm" value="yes" checked[confirm && may.is_ok()] disabled[may.is_err()];
-            (say.returns_by_itself(CONFIRM_S / 60))
+            (say.returns_by_itself(CONFIRM_TIMEOUT_S / 60))
             @if let Err(why) = &may { " " small { (why) } }
         }
     }

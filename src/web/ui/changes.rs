@@ -2,32 +2,34 @@
 
 use maud::{Markup, html};
 
-use super::actions::{Verb, Whom, buttons};
-use super::components::{answer, cols, name, tile, time};
-use super::layout::Content;
-use super::plan::difference;
-use super::snapshot::Now;
-use crate::i18n::Tongue;
+use super::actions::{ActionTarget, UiActionKind, render_buttons};
+use super::components::{isolated_name, render_headline, render_time, tile, two_columns};
+use super::layout::PageContent;
+use super::plan::render_diff;
+use super::snapshot::PageContext;
+use crate::i18n::Locale;
 use crate::rpc::AdminRequest;
-use systole_admin::analysis::dashboard::Mood;
+use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::{HistoryEntry, author, configuration, entries, entry};
+use systole_admin::ops::config_history::{
+    HistoryEntry, configuration_after, fetch_entries, fetch_entry, format_author,
+};
 use systole_admin::show::changes::{lines_changed, text_of};
 
 /// Maximum number of objects named in a row.
-const NAMED: usize = 4;
+const MAX_NAMED_OBJECTS: usize = 4;
 
 /// Returns the author of a change, by name if known.
-pub(super) fn who(say: Tongue, entry: &HistoryEntry) -> String {
+pub(super) fn author_name(say: Locale, entry: &HistoryEntry) -> String {
     match entry.user.as_str() {
         "" if entry.uid.is_none() => say.the_cluster_itself().to_owned(),
-        "" => author(entry),
+        "" => format_author(entry),
         user => user.to_owned(),
     }
 }
 
 /// Renders the changes as a table, newest first.
-pub(super) fn table(say: Tongue, log: &[HistoryEntry]) -> Markup {
+pub(super) fn render_table(say: Locale, log: &[HistoryEntry]) -> Markup {
     html! {
         table {
             thead { tr { th scope="col" { (say.change()) } th scope="col" { (say.when()) } th scope="col" { (say.by()) } th scope="col" { (say.what()) } } }
@@ -35,9 +37,9 @@ pub(super) fn table(say: Tongue, log: &[HistoryEntry]) -> Markup {
                 @for entry in log.iter().rev() {
                     tr {
                         th scope="row" { a href=(format!("/configuration/changes/{}", entry.number)) { (entry.number) } }
-                        td { (time(entry.time_s, "short")) }
-                        td { (name(&who(say, entry))) }
-                        td { (what(say, entry)) }
+                        td { (render_time(entry.time_s, "short")) }
+                        td { (isolated_name(&author_name(say, entry))) }
+                        td { (render_summary(say, entry)) }
                     }
                 }
             }
@@ -47,41 +49,41 @@ pub(super) fn table(say: Tongue, log: &[HistoryEntry]) -> Markup {
 }
 
 /// Renders the change's comment, or else its affected objects.
-fn what(say: Tongue, entry: &HistoryEntry) -> Markup {
-    let objects = entry.objects.iter().take(NAMED);
+fn render_summary(say: Locale, entry: &HistoryEntry) -> Markup {
+    let objects = entry.objects.iter().take(MAX_NAMED_OBJECTS);
     html! {
         @if entry.comment.is_empty() {
-            @for (at, it) in objects.enumerate() { @if at > 0 { (say.comma()) } (name(&it.to_string())) }
-            @if entry.objects.len() > NAMED { (say.comma()) (say.others_more(entry.objects.len() - NAMED)) }
-        } @else { (name(&entry.comment)) }
+            @for (at, it) in objects.enumerate() { @if at > 0 { (say.list_separator()) } (isolated_name(&it.to_string())) }
+            @if entry.objects.len() > MAX_NAMED_OBJECTS { (say.list_separator()) (say.others_more(entry.objects.len() - MAX_NAMED_OBJECTS)) }
+        } @else { (isolated_name(&entry.comment)) }
     }
 }
 
 /// Renders the page of one change.
-pub(super) fn one(now: &mut Now, number: u64) -> Result<Content, Failure> {
+pub(super) fn render_detail(now: &mut PageContext, number: u64) -> Result<PageContent, Failure> {
     let say = now.say;
-    let access = &mut *now.theirs();
-    let it = entry(access, number)?;
-    let newest = entries(access, AdminRequest::Log { last: 1 })?;
+    let access = &mut *now.user_access();
+    let it = fetch_entry(access, number)?;
+    let newest = fetch_entries(access, AdminRequest::Log { last: 1 })?;
     let is_newest = newest.last().is_some_and(|last| last.number == number);
     let before = match number {
         0 | 1 => None,
         // The previous change may no longer be retained.
-        number => entry(access, number - 1).ok(),
+        number => fetch_entry(access, number - 1).ok(),
     };
-    let before = before.and_then(|it| configuration(&it).ok());
-    let after = configuration(&it).ok();
+    let before = before.and_then(|it| configuration_after(&it).ok());
+    let after = configuration_after(&it).ok();
     let changed = match (&before, &after) {
-        (Some(before), Some(after)) => difference(&lines_changed(before, after)),
+        (Some(before), Some(after)) => render_diff(&lines_changed(before, after)),
         _ => html! { p { (say.not_kept()) } },
     };
-    let sentence = say.change_made_by(number, &who(say, &it));
+    let sentence = say.change_made_by(number, &author_name(say, &it));
     let reason = html! {
-        @if !it.comment.is_empty() { p { q { (name(&it.comment)) } } }
+        @if !it.comment.is_empty() { p { q { (isolated_name(&it.comment)) } } }
         p {
-            (time(it.time_s, "day"))
-            @if !it.node.is_empty() { " \u{b7} " (say.on_node(&name(&it.node))) }
-            @if !it.client.is_empty() { " \u{b7} " (say.with_tool(&name(&it.client))) }
+            (render_time(it.time_s, "day"))
+            @if !it.node.is_empty() { " \u{b7} " (say.on_node(&isolated_name(&it.node))) }
+            @if !it.client.is_empty() { " \u{b7} " (say.with_tool(&isolated_name(&it.client))) }
             " \u{b7} "
             a href="/configuration" { (say.all_changes()) }
         }
@@ -89,11 +91,11 @@ pub(super) fn one(now: &mut Now, number: u64) -> Result<Content, Failure> {
     let back = html! {
         @if before.is_some() {
             h3 { (say.before_this_change()) }
-            (buttons(now, &Whom::Change(number - 1), &[Verb::Rollback]))
+            (render_buttons(now, &ActionTarget::Change(number - 1), &[UiActionKind::Rollback]))
         }
         @if after.is_some() && !is_newest {
             h3 { (say.after_this_change()) }
-            (buttons(now, &Whom::Change(number), &[Verb::Rollback]))
+            (render_buttons(now, &ActionTarget::Change(number), &[UiActionKind::Rollback]))
         }
     };
     let left = tile("changed", say.what_changed(), "", &changed);
@@ -103,6 +105,6 @@ pub(super) fn one(now: &mut Now, number: u64) -> Result<Content, Failure> {
             (tile("after", say.all_of_it(), "", &html! { details #whole { summary { (say.show_it()) } pre { (text_of(after)) } } }))
         }
     };
-    let body = html! { (answer(Mood::Ok.into(), &sentence, &reason)) (cols(&left, &right)) };
-    Ok(Content::new(say.change_number(number), body))
+    let body = html! { (render_headline(DashboardHealth::Ok.into(), &sentence, &reason)) (two_columns(&left, &right)) };
+    Ok(PageContent::new(say.change_number(number), body))
 }

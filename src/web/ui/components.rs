@@ -3,17 +3,17 @@
 
 use maud::{Markup, Render, html};
 
-use crate::i18n::Tongue;
+use crate::i18n::Locale;
 use crate::terms::DateTime;
-use systole_admin::analysis::dashboard::Mood;
-use systole_admin::analysis::events::Event;
+use systole_admin::analysis::dashboard::DashboardHealth;
+use systole_admin::analysis::events::ClusterEventRecord;
 
 /// Length above which a name may wrap.
-const LONG: usize = 20;
+const WRAP_THRESHOLD: usize = 20;
 
 /// A status style: icon and colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Face {
+pub(super) struct StatusStyle {
     /// The name of both the icon and the CSS class.
     pub(super) word: &'static str,
     /// Whether the whole banner is red: only when a service is down, quorum is lost or the daemon
@@ -21,61 +21,61 @@ pub(super) struct Face {
     pub(super) lit: bool,
 }
 
-impl Face {
+impl StatusStyle {
     /// The all-red alert style.
-    pub(super) const LIT: Face = Face {
+    pub(super) const ALERT: StatusStyle = StatusStyle {
         word: "bad",
         lit: true,
     };
     /// The style for an unknown state.
-    pub(super) const UNSURE: Face = Face {
+    pub(super) const UNKNOWN: StatusStyle = StatusStyle {
         word: "unsure",
         lit: false,
     };
 }
 
-impl From<Mood> for Face {
-    fn from(mood: Mood) -> Self {
+impl From<DashboardHealth> for StatusStyle {
+    fn from(mood: DashboardHealth) -> Self {
         let word = match mood {
-            Mood::Bad => "bad",
-            Mood::Warn => "warn",
-            Mood::Unsure => "unsure",
-            Mood::Ok => "ok",
-            Mood::Meant => "meant",
+            DashboardHealth::Bad => "bad",
+            DashboardHealth::Warn => "warn",
+            DashboardHealth::Unsure => "unsure",
+            DashboardHealth::Ok => "ok",
+            DashboardHealth::Meant => "meant",
         };
         Self { word, lit: false }
     }
 }
 
 /// Renders an icon.
-pub(super) fn sign(kind: &str) -> Markup {
+pub(super) fn render_icon(kind: &str) -> Markup {
     html! { svg.sign aria-hidden="true" { use href=(format!("#i-{kind}")) {} } }
 }
 
 /// Renders a status icon, always with a text label.
-pub(super) fn state(mood: Mood, words: impl Render) -> Markup {
-    let word = Face::from(mood).word;
-    html! { span class=(format!("state {word}")) { (sign(word)) span { (words) } } }
+pub(super) fn status_badge(mood: DashboardHealth, words: impl Render) -> Markup {
+    let word = StatusStyle::from(mood).word;
+    html! { span class=(format!("state {word}")) { (render_icon(word)) span { (words) } } }
 }
 
 /// Renders a name with its text direction isolated.
-pub(super) fn name(text: &str) -> Markup {
-    let is_long = text.chars().count() > LONG;
+pub(super) fn isolated_name(text: &str) -> Markup {
+    let is_long = text.chars().count() > WRAP_THRESHOLD;
     html! { bdi class=[is_long.then_some("long")] { (text) } }
 }
 
 /// Renders a link to a resource.
-pub(super) fn rsc(id: &str) -> Markup {
-    html! { a href=(format!("/resources/{}", encoded(id))) { (name(id)) } }
+pub(super) fn resource_link(id: &str) -> Markup {
+    html! { a href=(format!("/resources/{}", percent_encode(id))) { (isolated_name(id)) } }
 }
 
 /// Renders a link to a node.
-pub(super) fn node(id: &str) -> Markup {
-    html! { a href=(format!("/nodes/{}", encoded(id))) { (name(id)) } }
+pub(super) fn node_link(id: &str) -> Markup {
+    html! { a href=(format!("/nodes/{}", percent_encode(id))) { (isolated_name(id)) } }
 }
 
 /// Percent-encodes everything except ASCII letters, digits, `-`, `_` and `~`.
-pub(super) fn encoded(text: &str) -> String {
+pub(super) fn percent_encode(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
         match byte {
@@ -90,7 +90,7 @@ pub(super) fn encoded(text: &str) -> String {
 }
 
 /// Decodes percent-encoded text. Returns `None` if it is invalid.
-pub(super) fn decoded(text: &str) -> Option<String> {
+pub(super) fn percent_decode(text: &str) -> Option<String> {
     let mut bytes = text.bytes();
     let mut out = Vec::new();
     while let Some(byte) = bytes.next() {
@@ -106,36 +106,36 @@ pub(super) fn decoded(text: &str) -> Option<String> {
 }
 
 /// Renders a shell command that one click selects.
-pub(super) fn cmd(text: &str) -> Markup {
+pub(super) fn shell_command(text: &str) -> Markup {
     html! { code.cmd { (text) } }
 }
 
 /// Renders a message in which commands are enclosed in backticks.
-pub(super) fn told(text: &str) -> Markup {
+pub(super) fn message_with_commands(text: &str) -> Markup {
     let parts: Vec<&str> = text.split('`').collect();
     let last = parts.len() - 1;
     html! {
         @for (at, part) in parts.iter().enumerate() {
-            @if at % 2 == 0 { (part) } @else if at < last { (cmd(part)) } @else { "`" (part) }
+            @if at % 2 == 0 { (part) } @else if at < last { (shell_command(part)) } @else { "`" (part) }
         }
     }
 }
 
 /// Renders a `crm` message, marked as English whatever the UI language.
-pub(super) fn crm(text: &str) -> Markup {
-    html! { span lang="en" { (told(text)) } }
+pub(super) fn crm_message(text: &str) -> Markup {
+    html! { span lang="en" { (message_with_commands(text)) } }
 }
 
 /// A text and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Words {
+pub(super) enum SourcedText {
     /// A localized UI string.
     Own(String),
     /// An English message from `crm`.
     Crm(String),
 }
 
-impl Words {
+impl SourcedText {
     /// Returns the plain text.
     pub(super) fn text(&self) -> &str {
         match self {
@@ -144,17 +144,17 @@ impl Words {
     }
 }
 
-impl Render for Words {
+impl Render for SourcedText {
     fn render(&self) -> Markup {
         match self {
-            Self::Own(text) => told(text),
-            Self::Crm(text) => crm(text),
+            Self::Own(text) => message_with_commands(text),
+            Self::Crm(text) => crm_message(text),
         }
     }
 }
 
 /// Renders a problem's hint, with its `crm` commands as code.
-pub(super) fn advised(text: &str) -> Markup {
+pub(super) fn render_hint(text: &str) -> Markup {
     const BEGIN: &str = "crm ";
     let mut pieces = text.split(BEGIN);
     let first = pieces.next().unwrap_or_default();
@@ -162,19 +162,19 @@ pub(super) fn advised(text: &str) -> Markup {
         (first)
         @for piece in pieces {
             @let (command, rest) = piece.split_at(piece.find([',', ';']).unwrap_or(piece.len()));
-            (cmd(&format!("{BEGIN}{command}"))) (rest)
+            (shell_command(&format!("{BEGIN}{command}"))) (rest)
         }
     }
 }
 
 /// Formats a time for the HTML `datetime` attribute.
-pub(super) fn utc(time_s: i64) -> String {
+pub(super) fn format_datetime(time_s: i64) -> String {
     DateTime::from_epoch(time_s).to_string().replace(' ', "T")
 }
 
 /// Renders a time in UTC, which the script converts to local time. `show` selects the format.
-pub(super) fn time(time_s: i64, show: &str) -> Markup {
-    let utc = utc(time_s);
+pub(super) fn render_time(time_s: i64, show: &str) -> Markup {
+    let utc = format_datetime(time_s);
     let text = match show {
         "clock" => utc.get(11..19),
         "short" | "left" => utc.get(11..16),
@@ -185,24 +185,24 @@ pub(super) fn time(time_s: i64, show: &str) -> Markup {
 }
 
 /// Renders a time given in milliseconds.
-pub(super) fn time_ms(time_ms: i64, show: &str) -> Markup {
+pub(super) fn render_time_ms(time_ms: i64, show: &str) -> Markup {
     let (second, ms) = (time_ms.div_euclid(1000), time_ms.rem_euclid(1000));
     if show != "ms" {
-        return time(second, show);
+        return render_time(second, show);
     }
-    let utc = utc(second);
+    let utc = format_datetime(second);
     let whole = utc.trim_end_matches('Z');
     let clock = whole.get(11..).unwrap_or(whole);
     html! { time datetime=(format!("{whole}.{ms:03}Z")) data-show="ms" { (clock) "." (format!("{ms:03}")) " UTC" } }
 }
 
 /// Renders the page headline: a one-sentence summary with details.
-pub(super) fn answer(face: Face, sentence: impl Render, reason: &Markup) -> Markup {
+pub(super) fn render_headline(face: StatusStyle, sentence: impl Render, reason: &Markup) -> Markup {
     let word = face.word;
     let lit = if face.lit { " lit" } else { "" };
     html! {
         section #answer class=(format!("answer {word}{lit}")) aria-labelledby="said" {
-            (sign(word))
+            (render_icon(word))
             h1 #said { (sentence) }
             div.stack { (reason) }
         }
@@ -221,7 +221,7 @@ pub(super) fn tile(id: &str, title: &str, small: &str, body: &Markup) -> Markup 
 }
 
 /// Renders a submit button with its equivalent command, disabled if the action is not allowed.
-pub(super) fn push(
+pub(super) fn submit_button(
     key: &str,
     value: &str,
     text: &str,
@@ -234,24 +234,27 @@ pub(super) fn push(
 }
 
 /// Renders an action button, which links to the action's preview page.
-pub(super) fn action(text: &str, line: &str, path: &str) -> Markup {
+pub(super) fn action_button(text: &str, line: &str, path: &str) -> Markup {
     html! { a.button href=(path) data-dialog { (text) code { (line) } } }
 }
 
 /// Renders two columns, side by side if there is room.
-pub(super) fn cols(left: &Markup, right: &Markup) -> Markup {
+pub(super) fn two_columns(left: &Markup, right: &Markup) -> Markup {
     html! { div.cols { div.col { (left) } div.col { (right) } } }
 }
 
 /// Renders a list of events, which the caller passes newest first.
-pub(super) fn log<'e>(events: impl Iterator<Item = &'e Event>, show: &str) -> Markup {
+pub(super) fn event_list<'e>(
+    events: impl Iterator<Item = &'e ClusterEventRecord>,
+    show: &str,
+) -> Markup {
     html! {
         ol.log {
             @for event in events {
                 li {
-                    (time(event.time_s, show))
+                    (render_time(event.time_s, show))
                     span {
-                        @if event.failed { (state(Mood::Bad, crm(&event.text))) } @else { (crm(&event.text)) }
+                        @if event.failed { (status_badge(DashboardHealth::Bad, crm_message(&event.text))) } @else { (crm_message(&event.text)) }
                     }
                 }
             }
@@ -260,9 +263,9 @@ pub(super) fn log<'e>(events: impl Iterator<Item = &'e Event>, show: &str) -> Ma
 }
 
 /// Renders a tile of shell commands with their descriptions.
-pub(super) fn lines(say: Tongue, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
+pub(super) fn commands_tile(say: Locale, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
     let body = html! {
-        dl.facts { @for (what, line) in all { dt { (what) } dd { (cmd(line)) } } }
+        dl.facts { @for (what, line) in all { dt { (what) } dd { (shell_command(line)) } } }
     };
     tile(id, title, say.in_a_shell(), &body)
 }

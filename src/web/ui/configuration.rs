@@ -7,34 +7,41 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use similar::TextDiff;
 
-use super::actions::{for_now, terms};
-use super::changes::{table, who};
-use super::components::{Face, Words, cols, crm, name, sign, tile};
-use super::forms::{Reply, Sent};
-use super::layout::{Content, capital, sentence as headline_of};
-use super::merge::merged;
-use super::permissions::Deed;
-use super::plan::{Refused, agreed, difference, done, effect, shown, status_of};
-use super::snapshot::Now;
+use super::actions::{commit_options, render_commit_fields};
+use super::changes::{author_name, render_table};
+use super::components::{
+    SourcedText, StatusStyle, crm_message, isolated_name, render_icon, tile, two_columns,
+};
+use super::forms::{FormFields, PageResponse};
+use super::layout::{PageContent, capitalize, to_headline as headline_of};
+use super::merge::three_way_merge;
+use super::permissions::UiPermission;
+use super::plan::{
+    FormRejection, commit_change, describe_effect, failure_http_status, render_diff, render_plan,
+    reviewed_plan,
+};
+use super::snapshot::PageContext;
 use crate::cib::Cib;
-use crate::i18n::Tongue;
+use crate::i18n::Locale;
 use crate::rpc::AdminRequest;
 use crate::terms::CrmExit;
 use crate::xml::Element;
-use systole_admin::analysis::dashboard::Mood;
-use systole_admin::change::{Change, Plan, Refusal, plan, version_of};
+use systole_admin::analysis::dashboard::DashboardHealth;
+use systole_admin::change::{ChangeRequest, CommitRejection, Plan, config_version, plan};
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::{HistoryEntry, configuration, entries, entry};
-use systole_admin::ops::load::{How, Language};
+use systole_admin::ops::config_history::{
+    HistoryEntry, configuration_after, fetch_entries, fetch_entry,
+};
+use systole_admin::ops::load::{InputFormat, LoadMode};
 use systole_admin::show::changes::{lines_changed, text_of};
 
 /// Number of recent changes listed.
-const CHANGES: usize = 25;
+const RECENT_CHANGES: usize = 25;
 /// Number of recent changes whose full configuration may still be retained.
-const KEPT: usize = 50;
+const RETAINED_VERSIONS: usize = 50;
 
 /// The editor's text, and the configuration version that it is based on.
-pub(super) struct Written {
+pub(super) struct EditorDraft {
     pub(super) text: String,
     pub(super) version: String,
     /// Whether the text differs from a freshly loaded page.
@@ -42,7 +49,7 @@ pub(super) struct Written {
 }
 
 /// The result of checking the text.
-enum Verdict {
+enum DraftCheck {
     /// The text has not been edited.
     Untouched,
     /// The text is valid and has this plan.
@@ -50,11 +57,11 @@ enum Verdict {
     /// The text is invalid.
     Wrong(Failure),
     /// The configuration has changed in the meantime.
-    Overtaken(Overtaken),
+    Overtaken(ConcurrentChanges),
 }
 
 /// Concurrent changes by other users.
-struct Overtaken {
+struct ConcurrentChanges {
     who: Vec<HistoryEntry>,
     theirs: String,
     yours: String,
@@ -63,105 +70,116 @@ struct Overtaken {
 }
 
 /// Renders the editor, or commits the submitted text.
-pub(super) fn reply(now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
+pub(super) fn handle_request(
+    now: &mut PageContext,
+    sent: &FormFields,
+) -> Result<PageResponse, Failure> {
     let say = now.say;
-    let (Some(text), Some(version)) = (sent.text("text"), sent.get("version")) else {
-        let written = Written {
-            text: text(now.cib()),
+    let (Some(text), Some(version)) = (sent.raw_text("text"), sent.get("version")) else {
+        let written = EditorDraft {
+            text: configuration_text(now.cib()),
             version: now.version(),
             is_changed: false,
         };
-        return Ok(page(now, sent, &written, &Verdict::Untouched, None)?.into());
+        return Ok(render_page(now, sent, &written, &DraftCheck::Untouched, None)?.into());
     };
-    let mut written = Written {
+    let mut written = EditorDraft {
         text,
         version: version.to_owned(),
         is_changed: true,
     };
-    let newest = match now.theirs().cib() {
+    let newest = match now.user_access().cib() {
         Ok(newest) => newest,
         // Without quorum nothing can be changed; keep the user's text in the editor.
         Err(failure) => {
-            let status = status_of(&failure);
-            let content = page(now, sent, &written, &Verdict::Wrong(failure), None)?;
-            return Ok(Reply::Page(status, content));
+            let status = failure_http_status(&failure);
+            let content = render_page(now, sent, &written, &DraftCheck::Wrong(failure), None)?;
+            return Ok(PageResponse::Page(status, content));
         }
     };
-    let is_newest = |written: &Written| written.version == version_of(&newest);
+    let is_newest = |written: &EditorDraft| written.version == config_version(&newest);
     let mut notes = Vec::new();
     if sent.get("merge").is_some() && !is_newest(&written) {
-        notes = merge(now, &mut written, &newest)?;
+        notes = rebase_draft(now, &mut written, &newest)?;
     }
     if !is_newest(&written) {
-        let verdict = Verdict::Overtaken(overtaken(now, &written, &newest)?);
-        let content = page(now, sent, &written, &verdict, None)?;
+        let verdict = DraftCheck::Overtaken(find_concurrent_changes(now, &written, &newest)?);
+        let content = render_page(now, sent, &written, &verdict, None)?;
         let status = match sent.does {
             true => StatusCode::PRECONDITION_FAILED,
             false => StatusCode::OK,
         };
-        return Ok(Reply::Page(status, content));
+        return Ok(PageResponse::Page(status, content));
     }
-    let change = Change::Text {
+    let change = ChangeRequest::Text {
         text: written.text.clone(),
-        language: Some(Language::Crm),
-        how: How::Replace,
+        language: Some(InputFormat::Crm),
+        how: LoadMode::Replace,
     };
     let mut refused = None;
     if sent.does {
         let is_other = |seen: &str| seen != digest_of(&written);
-        refused = match agreed(say, sent) {
+        refused = match reviewed_plan(say, sent) {
             Err(refused) => Some(refused),
             Ok(_) if sent.get("seen").is_some_and(is_other) => {
-                Some(Refused::new(CrmExit::OLD, say.another_text()))
+                Some(FormRejection::new(CrmExit::OLD, say.another_text()))
             }
-            Ok(mark) => match done(now, change.clone(), terms(sent, mark)) {
-                Ok(_) => return Ok(Reply::See("/configuration".to_owned())),
-                Err(Refusal::Otherwise(_)) => {
-                    Some(Refused::new(CrmExit::OLD, say.cluster_moved_on()))
+            Ok(mark) => match commit_change(now, change.clone(), commit_options(sent, mark)) {
+                Ok(_) => return Ok(PageResponse::See("/configuration".to_owned())),
+                Err(CommitRejection::Otherwise(_)) => {
+                    Some(FormRejection::new(CrmExit::OLD, say.cluster_moved_on()))
                 }
-                Err(Refusal::Failed(failure)) => Some(Refused::from(&failure)),
+                Err(CommitRejection::Failed(failure)) => Some(FormRejection::from(&failure)),
             },
         };
         // Another user committed a change while this one was being processed.
-        let newest = now.theirs().cib().unwrap_or(newest);
-        if written.version != version_of(&newest) {
-            let verdict = Verdict::Overtaken(overtaken(now, &written, &newest)?);
-            let content = page(now, sent, &written, &verdict, None)?;
-            return Ok(Reply::Page(StatusCode::PRECONDITION_FAILED, content));
+        let newest = now.user_access().cib().unwrap_or(newest);
+        if written.version != config_version(&newest) {
+            let verdict = DraftCheck::Overtaken(find_concurrent_changes(now, &written, &newest)?);
+            let content = render_page(now, sent, &written, &verdict, None)?;
+            return Ok(PageResponse::Page(StatusCode::PRECONDITION_FAILED, content));
         }
     }
-    let verdict = match plan(&mut *now.theirs(), &change) {
-        Ok(plan) => Verdict::Leads(Box::new(plan), notes),
-        Err(failure) => Verdict::Wrong(failure),
+    let verdict = match plan(&mut *now.user_access(), &change) {
+        Ok(plan) => DraftCheck::Leads(Box::new(plan), notes),
+        Err(failure) => DraftCheck::Wrong(failure),
     };
     // Without a rejection, this was only a validation request.
     let status = refused.as_ref().map_or(StatusCode::OK, |it| it.status);
-    let content = page(now, sent, &written, &verdict, refused)?;
-    Ok(Reply::Page(status, content))
+    let content = render_page(now, sent, &written, &verdict, refused)?;
+    Ok(PageResponse::Page(status, content))
 }
 
 /// Returns the digest of the previewed text, since a different text may have the same plan.
-fn digest_of(written: &Written) -> String {
+fn digest_of(written: &EditorDraft) -> String {
     crate::xml::digest::bytes(written.text.as_bytes())
 }
 
 /// Carries the comment and rollback option in hidden fields while their inputs are not shown.
-pub(super) fn said_so_far(sent: &Sent) -> Markup {
+pub(super) fn hidden_commit_fields(sent: &FormFields) -> Markup {
     html! {
         @for key in ["comment", "confirm"] {
-            @if let Some(value) = sent.text(key) { input type="hidden" name=(key) value=(value); }
+            @if let Some(value) = sent.raw_text(key) { input type="hidden" name=(key) value=(value); }
         }
     }
 }
 
-fn text(cib: &Cib) -> String {
+fn configuration_text(cib: &Cib) -> String {
     cib.configuration().map(text_of).unwrap_or_default()
 }
 
 /// Returns the base configuration of an edit, if still retained, and the changes since.
-fn since(now: &Now, version: &str) -> Result<(Option<Element>, Vec<HistoryEntry>), Failure> {
-    let access = &mut *now.theirs();
-    let mut all = entries(access, AdminRequest::Log { last: KEPT })?;
+fn base_and_changes_since(
+    now: &PageContext,
+    version: &str,
+) -> Result<(Option<Element>, Vec<HistoryEntry>), Failure> {
+    let access = &mut *now.user_access();
+    let mut all = fetch_entries(
+        access,
+        AdminRequest::Log {
+            last: RETAINED_VERSIONS,
+        },
+    )?;
     let is_it = |entry: &HistoryEntry| {
         let rest = entry.version.strip_prefix(version);
         rest.is_some_and(|rest| rest.starts_with('.'))
@@ -171,15 +189,19 @@ fn since(now: &Now, version: &str) -> Result<(Option<Element>, Vec<HistoryEntry>
     };
     let later = all.split_off(at + 1);
     let number = all[at].number;
-    let base = entry(access, number).ok();
-    let base = base.and_then(|entry| configuration(&entry).ok());
+    let base = fetch_entry(access, number).ok();
+    let base = base.and_then(|entry| configuration_after(&entry).ok());
     Ok((base, later))
 }
 
-fn overtaken(now: &Now, written: &Written, newest: &Cib) -> Result<Overtaken, Failure> {
-    let (base, who) = since(now, &written.version)?;
+fn find_concurrent_changes(
+    now: &PageContext,
+    written: &EditorDraft,
+    newest: &Cib,
+) -> Result<ConcurrentChanges, Failure> {
+    let (base, who) = base_and_changes_since(now, &written.version)?;
     let Some(base) = base else {
-        return Ok(Overtaken {
+        return Ok(ConcurrentChanges {
             who,
             theirs: String::new(),
             yours: String::new(),
@@ -189,7 +211,7 @@ fn overtaken(now: &Now, written: &Written, newest: &Cib) -> Result<Overtaken, Fa
     let theirs = newest.configuration().map(|it| lines_changed(&base, it));
     let base = text_of(&base);
     let yours = TextDiff::from_lines(base.as_str(), written.text.as_str());
-    Ok(Overtaken {
+    Ok(ConcurrentChanges {
         who,
         theirs: theirs.unwrap_or_default(),
         yours: yours.unified_diff().context_radius(1).to_string(),
@@ -198,43 +220,52 @@ fn overtaken(now: &Now, written: &Written, newest: &Cib) -> Result<Overtaken, Fa
 }
 
 /// Rebases the user's text onto the latest configuration. Returns notes about conflicts.
-fn merge(now: &Now, written: &mut Written, newest: &Cib) -> Result<Vec<String>, Failure> {
-    let (Some(base), _) = since(now, &written.version)? else {
+fn rebase_draft(
+    now: &PageContext,
+    written: &mut EditorDraft,
+    newest: &Cib,
+) -> Result<Vec<String>, Failure> {
+    let (Some(base), _) = base_and_changes_since(now, &written.version)? else {
         return Ok(Vec::new());
     };
-    let both = merged(&text_of(&base), &written.text, &text(newest));
+    let both = three_way_merge(&text_of(&base), &written.text, &configuration_text(newest));
     written.text = both.text;
-    written.version = version_of(newest);
+    written.version = config_version(newest);
     let both = both.both.iter();
     Ok(both.map(|what| now.say.both_changed(what)).collect())
 }
 
-fn page(
-    now: &mut Now,
-    sent: &Sent,
-    written: &Written,
-    verdict: &Verdict,
-    refused: Option<Refused>,
-) -> Result<Content, Failure> {
+fn render_page(
+    now: &mut PageContext,
+    sent: &FormFields,
+    written: &EditorDraft,
+    verdict: &DraftCheck,
+    refused: Option<FormRejection>,
+) -> Result<PageContent, Failure> {
     let say = now.say;
-    let log = entries(&mut now.access, AdminRequest::Log { last: CHANGES })?;
+    let log = fetch_entries(
+        &mut now.access,
+        AdminRequest::Log {
+            last: RECENT_CHANGES,
+        },
+    )?;
     let last = log.last();
     let (mood, sentence, reasons) = headline(say, verdict, refused, last);
-    let face = Face::from(mood);
+    let face = StatusStyle::from(mood);
     let wrong = match verdict {
-        Verdict::Wrong(failure) => failure.source.as_ref().map(place),
+        DraftCheck::Wrong(failure) => failure.source.as_ref().map(locate_error),
         _ => None,
     };
     let (may, has_right) = (
-        now.may(Deed::Configure),
-        now.has_right(Deed::Configure).is_ok(),
+        now.check_allowed(UiPermission::Configure),
+        now.check_permission(UiPermission::Configure).is_ok(),
     );
-    let ready = matches!(verdict, Verdict::Leads(plan, _) if !plan.is_nothing()) && may.is_ok();
+    let ready = matches!(verdict, DraftCheck::Leads(plan, _) if !plan.is_noop()) && may.is_ok();
     let planned = html! {
         section.tile.stack #plan aria-label=(say.plan()) {
-            (told_of(say, verdict, wrong.as_ref(), sent))
-            @if has_right && matches!(verdict, Verdict::Leads(plan, _) if !plan.is_nothing()) { (for_now(now, sent)) }
-            @else if !matches!(verdict, Verdict::Overtaken(_)) { (said_so_far(sent)) }
+            (render_check_result(say, verdict, wrong.as_ref(), sent))
+            @if has_right && matches!(verdict, DraftCheck::Leads(plan, _) if !plan.is_noop()) { (render_commit_fields(now, sent)) }
+            @else if !matches!(verdict, DraftCheck::Overtaken(_)) { (hidden_commit_fields(sent)) }
             input type="hidden" name="seen" value=(digest_of(written));
             @if let Err(why) = &may { p { small { (why) } } }
             p.row {
@@ -248,104 +279,119 @@ fn page(
         "edit",
         say.configuration(),
         "crm configure edit",
-        &editor(say, written, wrong.as_ref().map(|it| it.line)),
+        &render_editor(say, written, wrong.as_ref().map(|it| it.line)),
     );
-    let right = html! { (planned) (tile("changes", say.changes_so_far(), "crm cib log", &table(say, &log))) };
+    let right = html! { (planned) (tile("changes", say.changes_so_far(), "crm cib log", &render_table(say, &log))) };
     let body = html! {
         p.band #moved role="status" hidden {
             (say.somebody_changed_it()) " "
             a href="/configuration" { (say.load_anew()) }
         }
         section #answer class=(format!("answer {}", face.word)) aria-labelledby="plan-title" {
-            (sign(face.word))
+            (render_icon(face.word))
             h1 #plan-title aria-live="polite" { (sentence) }
             div.stack { @for line in &reasons { p { (line) } } }
         }
         form #plan-form method="post" action="/configuration" data-plan="/configuration/plan" {
             input type="hidden" name="version" value=(written.version);
-            (cols(&left, &right))
+            (two_columns(&left, &right))
         }
     };
-    Ok(Content::form(say.configuration().to_owned(), body))
+    Ok(PageContent::form(say.configuration().to_owned(), body))
 }
 
 /// Returns the headline's severity, sentence and details.
 fn headline(
-    say: Tongue,
-    verdict: &Verdict,
-    refused: Option<Refused>,
+    say: Locale,
+    verdict: &DraftCheck,
+    refused: Option<FormRejection>,
     last: Option<&HistoryEntry>,
-) -> (Mood, Markup, Vec<Words>) {
+) -> (DashboardHealth, Markup, Vec<SourcedText>) {
     if let Some(it) = refused {
-        return (Mood::Warn, html! { (it.sentence) }, Vec::from_iter(it.help));
+        return (
+            DashboardHealth::Warn,
+            html! { (it.sentence) },
+            Vec::from_iter(it.help),
+        );
     }
-    let nothing_yet = Words::Own(say.nothing_changed_yet().to_owned());
+    let nothing_yet = SourcedText::Own(say.nothing_changed_yet().to_owned());
     match verdict {
-        Verdict::Untouched => {
+        DraftCheck::Untouched => {
             let sentence = match last {
-                Some(last) => say.that_of_change(last.number, &who(say, last)),
+                Some(last) => say.that_of_change(last.number, &author_name(say, last)),
                 None => say.as_at_the_beginning().to_owned(),
             };
-            let how = Words::Own(say.change_the_text().to_owned());
-            (Mood::Ok, html! { (sentence) }, vec![how])
+            let how = SourcedText::Own(say.change_the_text().to_owned());
+            (DashboardHealth::Ok, html! { (sentence) }, vec![how])
         }
-        Verdict::Leads(plan, notes) => {
-            let (mood, sentence) = effect(say, &html! { (say.this()) }, plan);
-            let notes = notes.iter().cloned().map(Words::Own);
+        DraftCheck::Leads(plan, notes) => {
+            let (mood, sentence) = describe_effect(say, &html! { (say.this()) }, plan);
+            let notes = notes.iter().cloned().map(SourcedText::Own);
             (mood, sentence, notes.chain([nothing_yet]).collect())
         }
-        Verdict::Wrong(failure) => {
-            let sentence = match failure.source.as_ref().map(place) {
-                Some(at) => say.line_cant_be_used(at.line, &crm(&failure.message)),
-                None => crm(&headline_of(&failure.message)),
+        DraftCheck::Wrong(failure) => {
+            let sentence = match failure.source.as_ref().map(locate_error) {
+                Some(at) => say.line_cant_be_used(at.line, &crm_message(&failure.message)),
+                None => crm_message(&headline_of(&failure.message)),
             };
-            (Mood::Warn, sentence, vec![nothing_yet])
+            (DashboardHealth::Warn, sentence, vec![nothing_yet])
         }
-        Verdict::Overtaken(overtaken) => {
+        DraftCheck::Overtaken(overtaken) => {
             let sentence = match overtaken.who.last() {
-                Some(last) => say.was_quicker(&who(say, last), last.number),
+                Some(last) => say.was_quicker(&author_name(say, last), last.number),
                 None => say.somebody_was_quicker().to_owned(),
             };
-            (Mood::Warn, html! { (sentence) }, vec![nothing_yet])
+            (
+                DashboardHealth::Warn,
+                html! { (sentence) },
+                vec![nothing_yet],
+            )
         }
     }
 }
 
-fn told_of(say: Tongue, verdict: &Verdict, wrong: Option<&Place>, sent: &Sent) -> Markup {
+fn render_check_result(
+    say: Locale,
+    verdict: &DraftCheck,
+    wrong: Option<&ErrorPosition>,
+    sent: &FormFields,
+) -> Markup {
     match verdict {
-        Verdict::Untouched => html! { h2 { (say.would_do()) } p { (say.this_changes_nothing()) } },
-        Verdict::Leads(plan, _) if plan.is_nothing() => {
+        DraftCheck::Untouched => {
             html! { h2 { (say.would_do()) } p { (say.this_changes_nothing()) } }
         }
-        Verdict::Leads(plan, _) => {
-            html! { (shown(say, plan)) h2 { (say.what_changes()) } (difference(&plan.diff)) }
+        DraftCheck::Leads(plan, _) if plan.is_noop() => {
+            html! { h2 { (say.would_do()) } p { (say.this_changes_nothing()) } }
         }
-        Verdict::Wrong(failure) => html! {
+        DraftCheck::Leads(plan, _) => {
+            html! { (render_plan(say, plan)) h2 { (say.what_changes()) } (render_diff(&plan.diff)) }
+        }
+        DraftCheck::Wrong(failure) => html! {
             h2 { (say.to_mend()) }
             ul.needs {
                 li.bad {
-                    (sign("bad"))
+                    (render_icon("bad"))
                     h3 {
                         @if let Some(at) = wrong {
                             a href="#text" data-line=(at.line) data-column=(at.column) data-length=(at.length) { (say.line(at.line)) } ": "
                         }
-                        (crm(&failure.message))
+                        (crm_message(&failure.message))
                     }
                     @if let Some(at) = wrong { pre { (at.text) "\n" (" ".repeat(at.column - 1)) ("^".repeat(at.length.max(1))) } }
-                    @if let Some(help) = &failure.help { p { (crm(&capital(help))) } }
+                    @if let Some(help) = &failure.help { p { (crm_message(&capitalize(help))) } }
                 }
             }
         },
-        Verdict::Overtaken(it) => html! {
+        DraftCheck::Overtaken(it) => html! {
             h2 { (say.they_changed()) }
             @for entry in &it.who {
-                p { (say.change_by(entry.number, &name(&who(say, entry)))) @if !entry.comment.is_empty() { ": " q { (name(&entry.comment)) } } }
+                p { (say.change_by(entry.number, &isolated_name(&author_name(say, entry)))) @if !entry.comment.is_empty() { ": " q { (isolated_name(&entry.comment)) } } }
             }
-            (said_so_far(sent))
+            (hidden_commit_fields(sent))
             @if it.can_merge {
-                (difference(&it.theirs))
+                (render_diff(&it.theirs))
                 h2 { (say.you_changed()) }
-                (difference(&it.yours))
+                (render_diff(&it.yours))
                 p { button name="merge" value="yes" formaction="/configuration/plan" formnovalidate { (say.merge_both()) } }
             } @else {
                 p { (say.cant_merge()) }
@@ -354,7 +400,7 @@ fn told_of(say: Tongue, verdict: &Verdict, wrong: Option<&Place>, sent: &Sent) -
     }
 }
 
-pub(super) fn editor(say: Tongue, written: &Written, wrong: Option<usize>) -> Markup {
+pub(super) fn render_editor(say: Locale, written: &EditorDraft, wrong: Option<usize>) -> Markup {
     let lines = written.text.matches('\n').count() + 1;
     html! {
         div.editor {
@@ -373,20 +419,20 @@ pub(super) fn editor(say: Tongue, written: &Written, wrong: Option<usize>) -> Ma
 
 /// Position of an error. Line and column start at 1 and count characters, not bytes.
 #[derive(Debug, PartialEq, Eq)]
-struct Place {
+struct ErrorPosition {
     line: usize,
     column: usize,
     length: usize,
     text: String,
 }
 
-fn place((source, span): &(String, Range<usize>)) -> Place {
+fn locate_error((source, span): &(String, Range<usize>)) -> ErrorPosition {
     let start = source.floor_char_boundary(span.start);
     let begin = source[..start].rfind('\n').map_or(0, |at| at + 1);
     let text = source[begin..].lines().next().unwrap_or_default();
     let end = source.floor_char_boundary(span.end.max(start));
     let end = end.min(begin + text.len()).max(start);
-    Place {
+    ErrorPosition {
         line: source[..start].matches('\n').count() + 1,
         column: source[begin..start].chars().count() + 1,
         length: source[start..end].chars().count(),
@@ -402,11 +448,11 @@ mod tests {
     fn error_position_counts_characters() {
         let source = "node 1: h1\n\u{e4}\tgroup web shpo\n".to_owned();
         let at = source.find("shpo").expect("there");
-        let found = place(&(source.clone(), at..at + 4));
+        let found = locate_error(&(source.clone(), at..at + 4));
         assert_eq!((found.line, found.column, found.length), (2, 13, 4));
         assert_eq!(found.text, "\u{e4} group web shpo");
         let end = source.len();
-        let found = place(&(source, end..end));
+        let found = locate_error(&(source, end..end));
         assert_eq!((found.line, found.column, found.length), (3, 1, 0));
     }
 }

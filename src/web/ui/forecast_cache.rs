@@ -6,34 +6,34 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::daemon::Seen;
-use crate::subscribers::Pages;
-use systole_admin::analysis::forecast::{Verdict, each_loss};
+use crate::daemon::DaemonSnapshot;
+use crate::subscribers::SubscriberHub;
+use systole_admin::analysis::forecast::{DrillResult, drill_each_node};
 
 /// The latest forecast, and the requests waiting for the next one.
-pub(super) struct Foreseen {
+pub(super) struct ForecastCache {
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    known: Mutex<Known>,
+    known: Mutex<CachedForecast>,
     done: watch::Sender<()>,
-    pages: Arc<Pages>,
+    pages: Arc<SubscriberHub>,
 }
 
 #[derive(Default)]
-struct Known {
+struct CachedForecast {
     /// The cluster state that the forecast is based on.
     from: String,
-    found: Option<Arc<Vec<Verdict>>>,
+    found: Option<Arc<Vec<DrillResult>>>,
     under_way: bool,
     /// Whether a page was served without the forecast.
     missed: bool,
 }
 
-impl Foreseen {
+impl ForecastCache {
     /// Creates an empty cache.
-    pub(super) fn new(pages: Arc<Pages>) -> Self {
+    pub(super) fn new(pages: Arc<SubscriberHub>) -> Self {
         let shared = Shared {
             known: Mutex::default(),
             done: watch::Sender::new(()),
@@ -46,7 +46,11 @@ impl Foreseen {
 
     /// Returns the forecast for this state, or `None` on timeout. Open pages are then notified when
     /// it is ready.
-    pub(super) async fn of(&self, seen: &Seen, patience: Duration) -> Option<Arc<Vec<Verdict>>> {
+    pub(super) async fn get_or_compute(
+        &self,
+        seen: &DaemonSnapshot,
+        patience: Duration,
+    ) -> Option<Arc<Vec<DrillResult>>> {
         let shared = &self.shared;
         let from = format!("{} {}", seen.measured.cib, seen.status.quorate);
         let found = async {
@@ -59,7 +63,7 @@ impl Foreseen {
                     }
                     if !known.under_way {
                         known.under_way = true;
-                        begin(shared, from.clone(), seen);
+                        spawn_forecast(shared, from.clone(), seen);
                     }
                 }
                 done.changed().await.ok()?;
@@ -73,24 +77,24 @@ impl Foreseen {
     }
 }
 
-fn begin(shared: &Arc<Shared>, from: String, seen: &Seen) {
+fn spawn_forecast(shared: &Arc<Shared>, from: String, seen: &DaemonSnapshot) {
     let (shared, cib, status) = (Arc::clone(shared), seen.cib.clone(), seen.status.clone());
     tokio::spawn(async move {
-        let found = tokio::task::spawn_blocking(move || each_loss(&cib, Some(&status))).await;
+        let found = tokio::task::spawn_blocking(move || drill_each_node(&cib, Some(&status))).await;
         let missed = {
             let mut known = shared.known.lock().expect("no panic while held");
             let found = found.ok().and_then(Result::ok).map(Arc::new);
             let missed = known.missed;
-            *known = Known {
+            *known = CachedForecast {
                 from,
                 found,
-                ..Known::default()
+                ..CachedForecast::default()
             };
             missed
         };
         shared.done.send_replace(());
         if missed {
-            shared.pages.tell();
+            shared.pages.notify();
         }
     });
 }

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 
-use super::layout::Content;
+use super::layout::PageContent;
 
 /// The fields of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Sent {
+pub(super) struct FormFields {
     fields: Vec<(String, String)>,
     /// Whether to execute the action rather than preview it.
     pub(super) does: bool,
 }
 
-impl Sent {
+impl FormFields {
     /// Wraps form fields or query parameters.
     pub(super) fn new(fields: Vec<(String, String)>, does: bool) -> Self {
         Self { fields, does }
@@ -29,38 +29,38 @@ impl Sent {
     }
 
     /// Returns a field's untrimmed value, with the browser's CRLF line endings converted to LF.
-    pub(super) fn text(&self, name: &str) -> Option<String> {
+    pub(super) fn raw_text(&self, name: &str) -> Option<String> {
         let mut all = self.fields.iter().filter(|(known, _)| known == name);
         all.next_back()
             .map(|(_, value)| value.replace("\r\n", "\n"))
     }
 
     /// Returns a copy with one more field.
-    pub(super) fn with(&self, name: &str, value: &str) -> Self {
+    pub(super) fn with_field(&self, name: &str, value: &str) -> Self {
         let mut sent = self.clone();
         sent.fields.push((name.to_owned(), value.to_owned()));
         sent
     }
 
     /// Returns the values of the ticked checkboxes with this name.
-    pub(super) fn ticked(&self, name: &str) -> BTreeSet<&str> {
+    pub(super) fn checked_values(&self, name: &str) -> BTreeSet<&str> {
         let all = self.fields.iter().filter(|(known, _)| known == name);
         all.map(|(_, value)| value.as_str()).collect()
     }
 }
 
 /// A response to the browser.
-pub(super) enum Reply {
+pub(super) enum PageResponse {
     /// A page.
-    Page(StatusCode, Content),
+    Page(StatusCode, PageContent),
     /// A redirect to the page that shows the result of a completed action.
     See(String),
     /// A file: its content type and content.
     File(&'static str, String),
 }
 
-impl From<Content> for Reply {
-    fn from(content: Content) -> Self {
+impl From<PageContent> for PageResponse {
+    fn from(content: PageContent) -> Self {
         Self::Page(StatusCode::OK, content)
     }
 }
@@ -79,10 +79,10 @@ mod tests {
             ("text", "a\r\n  b\r\n"),
         ];
         let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let sent = Sent::new(fields.to_vec(), true);
+        let sent = FormFields::new(fields.to_vec(), true);
         assert_eq!(sent.get("to"), Some("host1"));
         assert_eq!((sent.get("for"), sent.get("by")), (None, None));
-        assert_eq!(sent.ticked("rail"), BTreeSet::from(["a", "b"]));
-        assert_eq!(sent.text("text").as_deref(), Some("a\n  b\n"));
+        assert_eq!(sent.checked_values("rail"), BTreeSet::from(["a", "b"]));
+        assert_eq!(sent.raw_text("text").as_deref(), Some("a\n  b\n"));
     }
 }

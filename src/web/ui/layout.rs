@@ -9,14 +9,14 @@ use axum::response::{IntoResponse, Response};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use md5::{Digest, Md5};
 
-use super::components::{name, push, sign, time, utc};
+use super::components::{format_datetime, isolated_name, render_icon, render_time, submit_button};
 use super::peer_links;
-use super::permissions::Deed;
-use super::snapshot::Now;
-use crate::auth::Visit;
+use super::permissions::UiPermission;
+use super::snapshot::PageContext;
+use crate::auth::WebRequest;
 use crate::clock;
-use crate::i18n::Tongue;
-use systole_admin::out::visible;
+use crate::i18n::Locale;
+use systole_admin::out::escape_controls;
 
 /// Static assets: name, content type and content.
 const ASSETS: [(&str, &str, &str); 3] = [
@@ -35,7 +35,7 @@ const ASSETS: [(&str, &str, &str); 3] = [
 const ICONS: &str = include_str!("../assets/icons.svg");
 
 /// Digest of the assets. It is part of their URLs, so browsers can cache them forever.
-static DIGEST: LazyLock<String> = LazyLock::new(|| {
+static ASSETS_DIGEST: LazyLock<String> = LazyLock::new(|| {
     let mut all = Md5::new();
     ASSETS.iter().for_each(|(.., text)| all.update(text));
     let digest = all.finalize();
@@ -47,7 +47,7 @@ static DIGEST: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Returns the security headers: no external resources, no external requests and no framing.
-fn guards() -> [(HeaderName, &'static str); 3] {
+fn security_headers() -> [(HeaderName, &'static str); 3] {
     [
         (
             header::CONTENT_SECURITY_POLICY,
@@ -60,18 +60,18 @@ fn guards() -> [(HeaderName, &'static str); 3] {
 }
 
 /// A view's path and title.
-type View = (&'static str, fn(Tongue) -> &'static str);
-const VIEWS: [View; 6] = [
-    ("/", Tongue::overview),
-    ("/resources", Tongue::resources),
-    ("/nodes", Tongue::nodes),
-    ("/timeline", Tongue::timeline),
-    ("/configuration", Tongue::configuration),
-    ("/what-if", Tongue::what_if),
+type NavEntry = (&'static str, fn(Locale) -> &'static str);
+const NAV_ENTRIES: [NavEntry; 6] = [
+    ("/", Locale::overview),
+    ("/resources", Locale::resources),
+    ("/nodes", Locale::nodes),
+    ("/timeline", Locale::timeline),
+    ("/configuration", Locale::configuration),
+    ("/what-if", Locale::what_if),
 ];
 
 /// A view's content, without the layout.
-pub(super) struct Content {
+pub(super) struct PageContent {
     /// The page title: a short status summary.
     pub(super) title: String,
     /// Number of services that are down.
@@ -84,7 +84,7 @@ pub(super) struct Content {
     pub(super) body: Markup,
 }
 
-impl Content {
+impl PageContent {
     /// Creates a live view with no services down.
     pub(super) fn new(title: String, body: Markup) -> Self {
         Self {
@@ -106,56 +106,59 @@ impl Content {
 }
 
 /// Capitalizes the first letter.
-pub(super) fn capital(text: &str) -> String {
+pub(super) fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(letters).collect()
 }
 
 /// Turns a CLI message into a headline, with commands as plain text.
-pub(super) fn sentence(message: &str) -> String {
-    format!("{}.", capital(&message.replace('`', "")))
+pub(super) fn to_headline(message: &str) -> String {
+    format!("{}.", capitalize(&message.replace('`', "")))
 }
 
 /// Serves a static asset.
-pub(super) async fn assets(visit: Visit, Path((digest, name)): Path<(String, String)>) -> Response {
-    if let Err(refusal) = visit.is_local() {
+pub(super) async fn serve_asset(
+    visit: WebRequest,
+    Path((digest, name)): Path<(String, String)>,
+) -> Response {
+    if let Err(refusal) = visit.require_local() {
         return refusal.into_response();
     }
     let found = ASSETS.iter().find(|(known, ..)| *known == name);
-    let Some((_, kind, text)) = found.filter(|_| digest == *DIGEST) else {
-        return (guards(), StatusCode::NOT_FOUND).into_response();
+    let Some((_, kind, text)) = found.filter(|_| digest == *ASSETS_DIGEST) else {
+        return (security_headers(), StatusCode::NOT_FOUND).into_response();
     };
     let kept = [
         (header::CONTENT_TYPE, *kind),
         (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
     ];
-    (guards(), kept, *text).into_response()
+    (security_headers(), kept, *text).into_response()
 }
 
 /// Returns a non-HTML response.
-pub(super) fn file(kind: &'static str, text: String) -> Response {
+pub(super) fn file_response(kind: &'static str, text: String) -> Response {
     let kept = [
         (header::CONTENT_TYPE, kind),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (guards(), kept, text).into_response()
+    (security_headers(), kept, text).into_response()
 }
 
 /// Builds the full response. A user without access gets no navigation.
-pub(super) fn answered(
+pub(super) fn page_response(
     status: StatusCode,
-    visit: &Visit,
-    of: Option<&Now>,
-    content: Content,
+    visit: &WebRequest,
+    of: Option<&PageContext>,
+    content: PageContent,
 ) -> Response {
     let cluster = of.map_or("Systole", |now| now.status().name.as_str());
     let title = format!("{} - {cluster}", content.title);
-    let version = of.map(Now::version);
+    let version = of.map(PageContext::version);
     let main = html! {
-        main #main tabindex="-1" data-at=(utc(clock::wall_s())) data-down=(content.down) data-live[content.live]
+        main #main tabindex="-1" data-at=(format_datetime(clock::wall_s())) data-down=(content.down) data-live[content.live]
             data-version=[version] data-failed[!status.is_success()] {
-            (trial(visit, of))
+            (unconfirmed_change_banner(visit, of))
             (content.body)
         }
     };
@@ -163,9 +166,9 @@ pub(super) fn answered(
         true => html! { title { (title) } (main) },
         false => {
             let has_links = status != StatusCode::FORBIDDEN && !content.alone;
-            let top = top(visit, of, cluster, has_links);
+            let top = render_header(visit, of, cluster, has_links);
             let parts = [&top, &main];
-            whole(visit, of, &title, content.live, parts)
+            render_document(visit, of, &title, content.live, parts)
         }
     };
     let kept = [
@@ -173,20 +176,20 @@ pub(super) fn answered(
         (header::CACHE_CONTROL, "no-store"),
     ];
     // Escape invisible control characters, whatever their source.
-    let page = visible(&page.into_string()).into_owned();
-    (status, guards(), kept, page).into_response()
+    let page = escape_controls(&page.into_string()).into_owned();
+    (status, security_headers(), kept, page).into_response()
 }
 
-fn whole(
-    visit: &Visit,
-    now: Option<&Now>,
+fn render_document(
+    visit: &WebRequest,
+    now: Option<&PageContext>,
     title: &str,
     is_live: bool,
     [top, main]: [&Markup; 2],
 ) -> Markup {
-    let asset = |name: &str| format!("/assets/{}/{name}", *DIGEST);
+    let asset = |name: &str| format!("/assets/{}/{name}", *ASSETS_DIGEST);
     let say = visit.say;
-    let on = name(now.map_or(say.this_machine(), Now::node));
+    let on = isolated_name(now.map_or(say.this_machine(), PageContext::node_name));
     html! {
         (DOCTYPE)
         html lang=(say.lang()) data-theme=[visit.theme] {
@@ -207,7 +210,7 @@ fn whole(
                     div.top { (top) }
                     div.band.lit #old hidden {
                         p { (say.old_since(&on, &html! { span {} })) }
-                        (peer_links::links(visit, now))
+                        (peer_links::render_links(visit, now))
                     }
                 }
                 (main)
@@ -218,7 +221,7 @@ fn whole(
                         span.script { (say.times_are_here()) }
                         @if now.is_some() { " " a href="/metrics" { (say.metrics_for_programs()) } }
                     }
-                    (say.choices(&visit.place))
+                    (say.render_language_links(&visit.place))
                 }
                 p.unseen #say role="status" {}
                 p.unseen #alarm role="alert" {}
@@ -228,9 +231,14 @@ fn whole(
     }
 }
 
-fn top(visit: &Visit, of: Option<&Now>, cluster: &str, has_links: bool) -> Markup {
+fn render_header(
+    visit: &WebRequest,
+    of: Option<&PageContext>,
+    cluster: &str,
+    has_links: bool,
+) -> Markup {
     let say = visit.say;
-    let on = of.map_or(say.this_machine(), Now::node);
+    let on = of.map_or(say.this_machine(), PageContext::node_name);
     // A view's subpages count as that view.
     let is_here = |path: &str| match path {
         "/" => visit.path == "/",
@@ -239,23 +247,23 @@ fn top(visit: &Visit, of: Option<&Now>, cluster: &str, has_links: bool) -> Marku
     let here = |path: &str| is_here(path).then_some("page");
     html! {
         @if has_links {
-            button.open-menu type="button" popovertarget="menu" aria-label=(say.menu()) { (sign("menu")) }
+            button.open-menu type="button" popovertarget="menu" aria-label=(say.menu()) { (render_icon("menu")) }
         }
-        a.brand href="/" { (name(cluster)) }
+        a.brand href="/" { (isolated_name(cluster)) }
         @if has_links {
             nav #menu popover aria-label=(say.views()) {
-                @for (path, text) in VIEWS { a href=(path) aria-current=[here(path)] { (text(say)) } }
+                @for (path, text) in NAV_ENTRIES { a href=(path) aria-current=[here(path)] { (text(say)) } }
                 @if of.is_some_and(|now| !now.clusters.is_empty()) { a href="/clusters" aria-current=[here("/clusters")] { (say.clusters()) } }
             }
         }
         span.live #live data-live=(say.live()) data-late=(say.late()) data-old=(say.old()) data-left=(say.left())
             data-tell-old=(say.not_heard(on)) data-tell-live=(say.live_again())
             data-unsent=(say.not_sent()) data-login=(say.login_has_ended()) {
-            (sign("beat"))
-            span { span.less { (say.as_of()) " " } (time(clock::wall_s(), "clock")) }
+            (render_icon("beat"))
+            span { span.less { (say.as_of()) " " } (render_time(clock::wall_s(), "clock")) }
         }
         @if let Some(now) = of {
-            @let user = name(&now.caller.user);
+            @let user = isolated_name(&now.caller.user);
             button.script type="button" popovertarget="me" { (user) }
             div.me #me popover {
                 p { (say.known_as(&user)) }
@@ -265,29 +273,29 @@ fn top(visit: &Visit, of: Option<&Now>, cluster: &str, has_links: bool) -> Marku
                         button type="button" name="theme" value=(theme) { (text) }
                     }
                 }
-                @if visit.has_ticket() { p { a href="/logout" { (say.log_out()) } } }
+                @if visit.is_remote() { p { a href="/logout" { (say.log_out()) } } }
             }
         }
     }
 }
 
 /// Renders the banner for an unconfirmed change, which every user sees.
-fn trial(visit: &Visit, of: Option<&Now>) -> Markup {
+fn unconfirmed_change_banner(visit: &WebRequest, of: Option<&PageContext>) -> Markup {
     let Some((now, trial)) = of.and_then(|now| Some((now, now.status().trial.as_ref()?))) else {
         return html! {};
     };
-    let (say, may) = (visit.say, now.may(Deed::EndTrial));
+    let (say, may) = (visit.say, now.check_allowed(UiPermission::EndTrial));
     html! {
         div.band #trial role="region" aria-label=(say.on_trial()) {
             p {
-                (say.returns(trial.number, &name(&trial.user), &time(trial.until_s, "left")))
-                @if now.part.is_none() && !trial.comment.is_empty() { " " q { (name(&trial.comment)) } }
+                (say.returns(trial.number, &isolated_name(&trial.user), &render_time(trial.until_s, "left")))
+                @if now.part.is_none() && !trial.comment.is_empty() { " " q { (isolated_name(&trial.comment)) } }
             }
-            @if now.has_right(Deed::EndTrial).is_ok() { form method="post" action="/trial" {
+            @if now.check_permission(UiPermission::EndTrial).is_ok() { form method="post" action="/trial" {
                 input type="hidden" name="back" value=(visit.path);
                 input type="hidden" name="change" value=(trial.number);
-                (push("do", "keep", say.keep_it(), "crm configure confirm", &may))
-                (push("do", "revert", say.take_it_back(), "crm configure revert", &may))
+                (submit_button("do", "keep", say.keep_it(), "crm configure confirm", &may))
+                (submit_button("do", "revert", say.take_it_back(), "crm configure revert", &may))
                 @if let Err(why) = &may { small { (why) } }
             } }
         }

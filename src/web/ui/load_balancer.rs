@@ -4,23 +4,28 @@ use std::net::SocketAddr;
 
 use maud::{Markup, html};
 
-use super::components::{crm, node, tile};
+use super::components::{crm_message, node_link, tile};
 use crate::balance::status::Picture;
-use crate::i18n::Tongue;
+use crate::i18n::Locale;
 use crate::vrrp::status::Story;
-use systole_admin::show::service_states::{Said, States};
+use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 use systole_admin::show::virtual_server::{ago, of_server};
 
 /// Renders a tile for each virtual server and each VRRP speaker.
-pub(super) fn tiles(say: Tongue, states: &States) -> Markup {
+pub(super) fn render_tiles(say: Locale, states: &LoadBalancerStates) -> Markup {
     html! {
-        @for (said, servers) in &states.virtual_servers { (virtual_server(say, said, servers, states.now_s)) }
-        @for said in &states.speakers { (speaker(say, said, states.now_s)) }
+        @for (said, servers) in &states.virtual_servers { (virtual_server_tile(say, said, servers, states.now_s)) }
+        @for said in &states.speakers { (speaker_tile(say, said, states.now_s)) }
     }
 }
 
 /// Renders a row per real server and a column per node.
-fn virtual_server(say: Tongue, said: &Said<Picture>, servers: &[SocketAddr], now_s: i64) -> Markup {
+fn virtual_server_tile(
+    say: Locale,
+    said: &PerNodeStatus<Picture>,
+    servers: &[SocketAddr],
+    now_s: i64,
+) -> Markup {
     let all = said.nodes.iter();
     let seen = all.filter_map(|(node, picture)| Some((node, picture.as_ref()?)));
     let seen: Vec<(&String, &Picture)> = seen.collect();
@@ -33,7 +38,7 @@ fn virtual_server(say: Tongue, said: &Said<Picture>, servers: &[SocketAddr], now
         table {
             thead { tr {
                 th scope="col" { (say.server()) }
-                @for (from, _) in &seen { th scope="col" { (say.seen_from_node(&node(from))) } }
+                @for (from, _) in &seen { th scope="col" { (say.seen_from_node(&node_link(from))) } }
             } }
             tbody {
                 @for at in servers {
@@ -42,7 +47,7 @@ fn virtual_server(say: Tongue, said: &Said<Picture>, servers: &[SocketAddr], now
                         @for (_, picture) in &seen {
                             td {
                                 @if let Some(server) = picture.servers.iter().find(|it| it.at == *at) {
-                                    (crm(&of_server(server, now_s)))
+                                    (crm_message(&of_server(server, now_s)))
                                 }
                             }
                         }
@@ -59,14 +64,14 @@ fn virtual_server(say: Tongue, said: &Said<Picture>, servers: &[SocketAddr], now
     html! { @if !seen.is_empty() { (tile(&id, say.real_servers(), &said.id, &table)) } }
 }
 
-fn speaker(say: Tongue, said: &Said<Story>, now_s: i64) -> Markup {
+fn speaker_tile(say: Locale, said: &PerNodeStatus<Story>, now_s: i64) -> Markup {
     let all = said.nodes.iter();
     let told = all.filter_map(|(on, story)| Some((on, story.as_ref()?)));
     html! {
         @for (on, story) in told {
             (tile("vrrp", "VRRP", &said.id, &html! {
                 dl.facts {
-                    dt { (node(on)) }
+                    dt { (node_link(on)) }
                     dd { (say.vrrp_state(&story.state, &ago(now_s - story.since_s), story.priority)) }
                     @if let Some(master) = story.master {
                         dt { (say.vrrp_master()) }
@@ -91,15 +96,15 @@ mod tests {
     fn renders_a_column_per_node_and_escapes_reasons() {
         let picture = r#"{"plane":"ipvs","quorum":false,"sorry":"10.0.0.9:80","servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
             "trouble":{"check":"HTTP_GET","why":"<b>500</b>","since_s":40}}]}"#;
-        let states = States {
+        let states = LoadBalancerStates {
             virtual_servers: vec![(
-                Said {
+                PerNodeStatus {
                     id: "lb".into(),
                     nodes: vec![("n1".into(), Picture::read(picture)), ("n2".into(), None)],
                 },
                 vec!["10.0.0.1:80".parse().expect("an address")],
             )],
-            speakers: vec![Said {
+            speakers: vec![PerNodeStatus {
                 id: "gw".into(),
                 nodes: vec![(
                     "n2".into(),
@@ -110,7 +115,7 @@ mod tests {
             }],
             now_s: 100,
         };
-        let page = tiles(Tongue::En, &states).into_string();
+        let page = render_tiles(Locale::En, &states).into_string();
         assert!(
             page.contains("down for 1m (HTTP_GET: &lt;b&gt;500&lt;/b&gt;)"),
             "{page}"

@@ -4,7 +4,7 @@ use indexmap::IndexMap;
 
 /// The result of a merge.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Merged {
+pub(super) struct MergeResult {
     /// The merged text. In a conflict, `mine` wins.
     pub(super) text: String,
     /// The conflicting statements, identified by their first words.
@@ -12,8 +12,8 @@ pub(super) struct Merged {
 }
 
 /// Applies the changes from `base` to `mine` on top of `theirs`.
-pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
-    let [base, mine, theirs] = [base, mine, theirs].map(statements);
+pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResult {
+    let [base, mine, theirs] = [base, mine, theirs].map(split_statements);
     let (mut out, mut both) = (IndexMap::new(), Vec::new());
     for (key, theirs) in &theirs {
         let (before, mine) = (base.get(key), mine.get(key));
@@ -53,7 +53,7 @@ pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
         out.shift_insert(place, key.clone(), text.clone());
         place += 1;
     }
-    Merged {
+    MergeResult {
         text: out.into_values().collect(),
         both,
     }
@@ -61,7 +61,7 @@ pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
 
 /// Splits a text into statements with their continuation lines, keyed by their first two words:
 /// kind and name.
-fn statements(text: &str) -> IndexMap<String, String> {
+fn split_statements(text: &str) -> IndexMap<String, String> {
     let mut all: IndexMap<String, String> = IndexMap::new();
     let mut goes_on = false;
     for line in text.lines() {
@@ -94,7 +94,7 @@ mod tests {
     fn merge_contains_both_changes() {
         let mine = BASE.replace("x=1", "x=2") + "primitive mine Dummy\n";
         let theirs = BASE.replace("primitive b Dummy\n", "primitive theirs Dummy\n");
-        let merged = merged(BASE, &mine, &theirs);
+        let merged = three_way_merge(BASE, &mine, &theirs);
         assert_eq!(
             merged.text,
             "node 1: h1\nprimitive a Dummy \\\n\tparams x=2\nprimitive theirs Dummy\nprimitive c Dummy\nprimitive mine Dummy\n"
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn conflict_is_reported_and_mine_wins() {
         let (mine, theirs) = (BASE.replace("x=1", "x=2"), BASE.replace("x=1", "x=3"));
-        let merged = merged(BASE, &mine, &theirs);
+        let merged = three_way_merge(BASE, &mine, &theirs);
         assert_eq!(merged.text, mine);
         assert_eq!(merged.both, ["primitive a"]);
     }
@@ -117,11 +117,11 @@ mod tests {
             BASE.replace("c Dummy", "c Stateful"),
         );
         for (mine, theirs) in [(&without, &changed), (&changed, &without)] {
-            let merged = merged(BASE, mine, theirs);
+            let merged = three_way_merge(BASE, mine, theirs);
             assert!(merged.text.contains("c Stateful"), "{merged:?}");
             assert_eq!(merged.both, ["primitive c"]);
         }
-        let same = merged(BASE, &without, &without);
+        let same = three_way_merge(BASE, &without, &without);
         assert_eq!((same.text, same.both), (without, Vec::new()));
     }
 }

@@ -46,27 +46,27 @@ use axum::{Form, Router};
 use maud::{Markup, html};
 use tokio::sync::Mutex;
 
-use super::auth::Visit;
-use super::clusters::{Cluster, Clusters};
-use super::i18n::{self, Tongue};
+use super::auth::WebRequest;
+use super::clusters::{ClusterMonitor, MonitoredCluster};
+use super::i18n::{self, Locale};
 use super::metrics::Metrics;
-use super::subscribers::Pages;
+use super::subscribers::SubscriberHub;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 use crate::xml::Limits;
-use actions::{Act, Whom};
-use components::{answer, crm, decoded, told};
-use forecast_cache::Foreseen;
-use forms::{Reply, Sent};
-use layout::{Content, answered, assets};
-use permissions::Deed;
-use snapshot::Now;
+use actions::{ActionTarget, UiAction};
+use components::{crm_message, message_with_commands, percent_decode, render_headline};
+use forecast_cache::ForecastCache;
+use forms::{FormFields, PageResponse};
+use layout::{PageContent, page_response, serve_asset};
+use permissions::UiPermission;
+use snapshot::PageContext;
 use systole_admin::failure::Failure;
 
 /// How long the overview waits for a forecast; it refreshes when the forecast is ready.
-const GLANCE: Duration = Duration::from_millis(300);
+const OVERVIEW_FORECAST_WAIT: Duration = Duration::from_millis(300);
 /// How long the forecast view waits for a forecast.
-const PATIENCE: Duration = Duration::from_secs(30);
+const FORECAST_WAIT: Duration = Duration::from_secs(30);
 
 /// A view of the web UI.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +78,7 @@ enum View {
     Node(String),
     Timeline,
     /// Export of one incident.
-    Report(report::Form),
+    Report(report::ExportFormat),
     Configuration,
     Change(u64),
     WhatIf,
@@ -87,7 +87,7 @@ enum View {
     /// Only the status summary, for another cluster's overview.
     Answer,
     /// An action on a resource, node or change.
-    Act(Act),
+    Act(UiAction),
     /// Confirmation or rollback of the unconfirmed change.
     Trial,
     /// An unknown path.
@@ -96,8 +96,8 @@ enum View {
 
 impl View {
     /// Returns the view at a path.
-    fn at(path: &str) -> Self {
-        let names: Option<Vec<String>> = path.split('/').skip(1).map(decoded).collect();
+    fn from_path(path: &str) -> Self {
+        let names: Option<Vec<String>> = path.split('/').skip(1).map(percent_decode).collect();
         let names = names.unwrap_or_default();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         match names.as_slice() {
@@ -107,28 +107,32 @@ impl View {
             ["nodes"] => Self::Nodes,
             ["nodes", name] => Self::Node((*name).to_owned()),
             ["timeline"] => Self::Timeline,
-            ["timeline", file] => report::Form::of(file).map_or(Self::Nothing, Self::Report),
+            ["timeline", file] => {
+                report::ExportFormat::from_file_name(file).map_or(Self::Nothing, Self::Report)
+            }
             ["configuration"] => Self::Configuration,
             ["configuration", "changes", number] => match number.parse() {
                 Ok(number) => Self::Change(number),
                 Err(_) => Self::Nothing,
             },
             ["configuration", "changes", number, word] => match number.parse() {
-                Ok(number) => Self::act(Whom::Change(number), word),
+                Ok(number) => Self::for_action(ActionTarget::Change(number), word),
                 Err(_) => Self::Nothing,
             },
             ["what-if"] => Self::WhatIf,
             ["clusters"] => Self::Clusters,
             ["answer"] => Self::Answer,
             ["trial"] => Self::Trial,
-            ["resources", id, word] => Self::act(Whom::Resource((*id).to_owned()), word),
-            ["nodes", name, word] => Self::act(Whom::Node((*name).to_owned()), word),
+            ["resources", id, word] => {
+                Self::for_action(ActionTarget::Resource((*id).to_owned()), word)
+            }
+            ["nodes", name, word] => Self::for_action(ActionTarget::Node((*name).to_owned()), word),
             _ => Self::Nothing,
         }
     }
 
-    fn act(whom: Whom, word: &str) -> Self {
-        Act::at(whom, word).map_or(Self::Nothing, Self::Act)
+    fn for_action(whom: ActionTarget, word: &str) -> Self {
+        UiAction::parse(whom, word).map_or(Self::Nothing, Self::Act)
     }
 
     /// Returns whether the view is a form with a preview.
@@ -137,60 +141,70 @@ impl View {
     }
 
     /// Returns the permission needed to submit this view's form.
-    fn needs(&self) -> Option<Deed> {
+    fn required_permission(&self) -> Option<UiPermission> {
         match self {
-            Self::Act(act) => Some(act.verb.needs()),
-            Self::Configuration => Some(Deed::Configure),
-            Self::Trial => Some(Deed::EndTrial),
+            Self::Act(act) => Some(act.verb.required_permission()),
+            Self::Configuration => Some(UiPermission::Configure),
+            Self::Trial => Some(UiPermission::EndTrial),
             _ => None,
         }
     }
 
     /// Returns how long to wait for a forecast, or `None` if the view shows none.
-    fn foresees(&self) -> Option<Duration> {
+    fn forecast_wait(&self) -> Option<Duration> {
         match self {
-            Self::Overview | Self::Answer => Some(GLANCE),
-            Self::Resource(_) => Some(GLANCE),
-            Self::WhatIf => Some(PATIENCE),
+            Self::Overview | Self::Answer => Some(OVERVIEW_FORECAST_WAIT),
+            Self::Resource(_) => Some(OVERVIEW_FORECAST_WAIT),
+            Self::WhatIf => Some(FORECAST_WAIT),
             _ => None,
         }
     }
 
     /// Renders the view, or executes the submitted form.
-    fn reply(&self, now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
+    fn handle_request(
+        &self,
+        now: &mut PageContext,
+        sent: &FormFields,
+    ) -> Result<PageResponse, Failure> {
         // The UI offers no button for this request.
         if sent.does
-            && let Some(deed) = self.needs()
-            && let Err(why) = now.has_right(deed)
+            && let Some(deed) = self.required_permission()
+            && let Err(why) = now.check_permission(deed)
         {
-            let content = unsure(now.say.no_button_led_here(), &html! { p { (why) } });
-            return Ok(Reply::Page(StatusCode::FORBIDDEN, content));
+            let content = notice_page(now.say.no_button_led_here(), &html! { p { (why) } });
+            return Ok(PageResponse::Page(StatusCode::FORBIDDEN, content));
         }
         if let Some(part) = now.part.clone() {
-            return restricted::reply(now, &part, self);
+            return restricted::render_view(now, &part, self);
         }
         match self {
-            Self::Report(form) => report::reply(now, sent, *form),
-            Self::Answer => Ok(Reply::File("application/json", clusters::own(now))),
-            Self::Act(act) => actions::reply(now, act, sent),
-            Self::Configuration => configuration::reply(now, sent),
-            Self::Timeline => timeline::content(now, sent).map(Reply::from),
-            Self::Trial => confirm::ended(now, sent),
-            Self::Nothing => Ok(Reply::Page(StatusCode::NOT_FOUND, nowhere(now.say))),
-            _ => self.content(now).map(Reply::from),
+            Self::Report(form) => report::export_incident(now, sent, *form),
+            Self::Answer => Ok(PageResponse::File(
+                "application/json",
+                clusters::own_summary_json(now),
+            )),
+            Self::Act(act) => actions::handle_request(now, act, sent),
+            Self::Configuration => configuration::handle_request(now, sent),
+            Self::Timeline => timeline::render_view(now, sent).map(PageResponse::from),
+            Self::Trial => confirm::confirm_or_revert(now, sent),
+            Self::Nothing => Ok(PageResponse::Page(
+                StatusCode::NOT_FOUND,
+                not_found_page(now.say),
+            )),
+            _ => self.render(now).map(PageResponse::from),
         }
     }
 
-    fn content(&self, now: &mut Now) -> Result<Content, Failure> {
+    fn render(&self, now: &mut PageContext) -> Result<PageContent, Failure> {
         match self {
-            Self::Overview => Ok(overview::content(now)),
-            Self::Resources => Ok(resource::all(now)),
-            Self::Resource(id) => resource::one(now, id),
-            Self::Nodes => Ok(node::all(now)),
-            Self::Node(name) => node::one(now, name),
-            Self::Change(number) => changes::one(now, *number),
-            Self::WhatIf => Ok(what_if::content(now)),
-            Self::Clusters => Ok(clusters::content(now.say, &now.clusters)),
+            Self::Overview => Ok(overview::render_view(now)),
+            Self::Resources => Ok(resource::render_list(now)),
+            Self::Resource(id) => resource::render_detail(now, id),
+            Self::Nodes => Ok(node::render_list(now)),
+            Self::Node(name) => node::render_detail(now, name),
+            Self::Change(number) => changes::render_detail(now, *number),
+            Self::WhatIf => Ok(what_if::render_view(now)),
+            Self::Clusters => Ok(clusters::render_view(now.say, &now.clusters)),
             Self::Act(_)
             | Self::Configuration
             | Self::Timeline
@@ -203,116 +217,124 @@ impl View {
 }
 
 /// State shared by all page handlers.
-struct Site {
+struct UiState {
     metrics: Arc<Mutex<Metrics>>,
-    foreseen: Foreseen,
-    clusters: Arc<Clusters>,
+    foreseen: ForecastCache,
+    clusters: Arc<ClusterMonitor>,
     socket: PathBuf,
 }
 
 /// Builds the router for the web UI.
 pub(super) fn routes(
     metrics: &Arc<Mutex<Metrics>>,
-    pages: &Arc<Pages>,
-    clusters: &Arc<Clusters>,
+    pages: &Arc<SubscriberHub>,
+    clusters: &Arc<ClusterMonitor>,
     paths: &Paths,
 ) -> Router {
-    let site = Arc::new(Site {
+    let site = Arc::new(UiState {
         metrics: Arc::clone(metrics),
-        foreseen: Foreseen::new(Arc::clone(pages)),
+        foreseen: ForecastCache::new(Arc::clone(pages)),
         clusters: Arc::clone(clusters),
         socket: paths.socket.clone(),
     });
     Router::new()
-        .route("/assets/{digest}/{name}", get(assets))
-        .route(i18n::PATH, get(i18n::choose))
-        .fallback_service(get(show).post(show).with_state(Arc::clone(&site)))
+        .route("/assets/{digest}/{name}", get(serve_asset))
+        .route(i18n::LOCALE_SWITCH_PATH, get(i18n::switch_locale))
+        .fallback_service(
+            get(handle_page)
+                .post(handle_page)
+                .with_state(Arc::clone(&site)),
+        )
         .layer(DefaultBodyLimit::max(Limits::CIB.bytes))
         .with_state(site)
 }
 
 /// Builds a router with only the static assets and the language switch.
-pub(super) fn assets_alone() -> Router {
+pub(super) fn asset_routes() -> Router {
     Router::new()
-        .route("/assets/{digest}/{name}", get(assets))
-        .route(i18n::PATH, get(i18n::choose))
+        .route("/assets/{digest}/{name}", get(serve_asset))
+        .route(i18n::LOCALE_SWITCH_PATH, get(i18n::switch_locale))
 }
 
 /// Renders the multi-cluster overview on a host that belongs to no cluster.
-pub(super) fn clusters_alone(visit: &Visit, all: &[Cluster]) -> Response {
-    let mut content = clusters::content(visit.say, all);
+pub(super) fn standalone_clusters_page(visit: &WebRequest, all: &[MonitoredCluster]) -> Response {
+    let mut content = clusters::render_view(visit.say, all);
     content.alone = true;
-    answered(StatusCode::OK, visit, None, content)
+    page_response(StatusCode::OK, visit, None, content)
 }
 
 /// Handles a page request or form submission.
-async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> Response {
+async fn handle_page(
+    State(site): State<Arc<UiState>>,
+    visit: WebRequest,
+    request: Request,
+) -> Response {
     let is_sent = request.method() == Method::POST;
     let refused = match is_sent {
-        true => visit.is_local().and_then(|()| visit.is_meant()),
-        false => visit.is_local(),
+        true => visit.require_local().and_then(|()| visit.check_csrf()),
+        false => visit.require_local(),
     };
     if let Err(refusal) = refused {
         return refusal.into_response();
     }
     // A form's path plus `/plan` is its preview.
-    let above = visit.path.strip_suffix("/plan").map(View::at);
+    let above = visit.path.strip_suffix("/plan").map(View::from_path);
     let above = above.filter(View::is_form);
     let plans = above.is_some();
-    let view = above.unwrap_or_else(|| View::at(&visit.path));
+    let view = above.unwrap_or_else(|| View::from_path(&visit.path));
     let sent = match Form::from_request(request, &()).await {
-        Ok(Form(fields)) => Sent::new(fields, is_sent && !plans),
+        Ok(Form(fields)) => FormFields::new(fields, is_sent && !plans),
         Err(refusal) => return refusal.into_response(),
     };
     let (seen, notes) = {
         let mut metrics = site.metrics.lock().await;
         let notes = match view {
-            View::Timeline | View::Report(_) => metrics.diary.notes(),
+            View::Timeline | View::Report(_) => metrics.diary.entries(),
             _ => Vec::new(),
         };
-        (metrics.seen().await, notes)
+        (metrics.snapshot().await, notes)
     };
     let seen = match seen {
         Ok(seen) => seen,
         Err(why) => {
             let status = StatusCode::SERVICE_UNAVAILABLE;
             let kept = (view == View::Configuration)
-                .then(|| resubmit::content(visit.say, &why, &sent))
+                .then(|| resubmit::render_view(visit.say, &why, &sent))
                 .flatten();
-            let content = kept.unwrap_or_else(|| gone(visit.say, &why));
-            return answered(status, &visit, None, content);
+            let content = kept.unwrap_or_else(|| daemon_down_page(visit.say, &why));
+            return page_response(status, &visit, None, content);
         }
     };
-    let verdicts = match view.foresees() {
-        Some(patience) => site.foreseen.of(&seen, patience).await,
+    let verdicts = match view.forecast_wait() {
+        Some(patience) => site.foreseen.get_or_compute(&seen, patience).await,
         None => None,
     };
     let made = tokio::task::spawn_blocking(move || {
-        let visitor = match visit.viewer(&seen) {
+        let visitor = match visit.authenticate_partial_reader(&seen) {
             Ok(visitor) => visitor,
             Err(why) => {
-                let content = denied(visit.say, &why);
-                return answered(StatusCode::FORBIDDEN, &visit, None, content);
+                let content = access_denied_page(visit.say, &why);
+                return page_response(StatusCode::FORBIDDEN, &visit, None, content);
             }
         };
         let (caller, socket) = (visitor.caller.clone(), site.socket.clone());
         let (scope, part) = (visitor.scope, visitor.part.clone());
         let reach = Arc::new(move || visitor.access(&socket));
-        let mut now = Now::new(seen, verdicts, &site.socket, caller, reach);
+        let mut now = PageContext::new(seen, verdicts, &site.socket, caller, reach);
         (now.notes, now.say) = (notes, visit.say);
         (now.scope, now.part) = (scope, part);
         if now.part.is_none() {
             now.clusters = site.clusters.all();
         }
-        let (status, content) = match view.reply(&mut now, &sent) {
-            Ok(Reply::Page(status, content)) => (status, content),
-            Ok(Reply::See(path)) => {
+        let (status, content) = match view.handle_request(&mut now, &sent) {
+            Ok(PageResponse::Page(status, content)) => (status, content),
+            Ok(PageResponse::See(path)) => {
                 return (StatusCode::SEE_OTHER, [(header::LOCATION, path)]).into_response();
             }
-            Ok(Reply::File(kind, text)) => return layout::file(kind, text),
-            Err(failure) => failed(&failure),
+            Ok(PageResponse::File(kind, text)) => return layout::file_response(kind, text),
+            Err(failure) => failure_page(&failure),
         };
-        answered(status, &visit, Some(&now), content)
+        page_response(status, &visit, Some(&now), content)
     });
     made.await.unwrap_or_else(|e| {
         tracing::error!("failed to render a page: {e}");
@@ -325,7 +347,7 @@ async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> 
 }
 
 /// Renders a failure with the same wording as `crm`.
-fn failed(failure: &Failure) -> (StatusCode, Content) {
+fn failure_page(failure: &Failure) -> (StatusCode, PageContent) {
     let status = match failure.exit {
         CrmExit::NO_SUCH | CrmExit::NO_HOST => StatusCode::NOT_FOUND,
         CrmExit::INSUFFICIENT_PRIV => StatusCode::FORBIDDEN,
@@ -333,38 +355,42 @@ fn failed(failure: &Failure) -> (StatusCode, Content) {
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     };
     let reason = html! {
-        @if let Some(help) = &failure.help { p { (crm(help)) } }
+        @if let Some(help) = &failure.help { p { (crm_message(help)) } }
     };
-    let sentence = layout::sentence(&failure.message);
-    let body = answer(components::Face::UNSURE, crm(&sentence), &reason);
-    (status, Content::new(sentence, body))
+    let sentence = layout::to_headline(&failure.message);
+    let body = render_headline(
+        components::StatusStyle::UNKNOWN,
+        crm_message(&sentence),
+        &reason,
+    );
+    (status, PageContent::new(sentence, body))
 }
 
-fn nowhere(say: Tongue) -> Content {
-    unsure(
+fn not_found_page(say: Locale) -> PageContent {
+    notice_page(
         say.no_such_page(),
         &html! { p { (say.views_are_on_top()) } },
     )
 }
 
-fn denied(say: Tongue, why: &str) -> Content {
-    unsure(say.may_not_see(), &html! { p { (crm(why)) } })
+fn access_denied_page(say: Locale, why: &str) -> PageContent {
+    notice_page(say.may_not_see(), &html! { p { (crm_message(why)) } })
 }
 
-fn unsure(sentence: &str, reason: &Markup) -> Content {
-    let body = answer(components::Face::UNSURE, sentence, reason);
-    Content::new(sentence.to_owned(), body)
+fn notice_page(sentence: &str, reason: &Markup) -> PageContent {
+    let body = render_headline(components::StatusStyle::UNKNOWN, sentence, reason);
+    PageContent::new(sentence.to_owned(), body)
 }
 
 /// Renders the alert for an unresponsive daemon, without any stale data.
-fn gone(say: Tongue, why: &str) -> Content {
+fn daemon_down_page(say: Locale, why: &str) -> PageContent {
     let reason = html! {
         p { (say.no_answer_means()) }
-        p { (crm(why)) }
-        p { (told(say.to_start_it())) }
+        p { (crm_message(why)) }
+        p { (message_with_commands(say.to_start_it())) }
     };
-    let body = answer(components::Face::LIT, say.no_answer(), &reason);
-    let mut content = Content::new(say.no_answer().to_owned(), body);
+    let body = render_headline(components::StatusStyle::ALERT, say.no_answer(), &reason);
+    let mut content = PageContent::new(say.no_answer().to_owned(), body);
     content.down = 1;
     content
 }

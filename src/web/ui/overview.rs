@@ -5,100 +5,114 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use super::components::{
-    Face, Words, advised, answer, cmd, cols, crm, log, name, node, rsc, sign, state, tile,
+    SourcedText, StatusStyle, crm_message, event_list, isolated_name, node_link, render_headline,
+    render_hint, render_icon, resource_link, shell_command, status_badge, tile, two_columns,
 };
-use super::layout::{Content, capital};
-use super::snapshot::Now;
-use super::strings::Stopped;
-use crate::i18n::Tongue;
-use systole_admin::analysis::dashboard::{Board, Mood, Row};
-use systole_admin::analysis::events::recorded;
-use systole_admin::analysis::forecast::Verdict;
-use systole_admin::analysis::problems::Trouble;
+use super::layout::{PageContent, capitalize};
+use super::snapshot::PageContext;
+use super::strings::StoppedServices;
+use crate::i18n::Locale;
+use systole_admin::analysis::dashboard::{ClusterDashboard, DashboardHealth, ResourceRow};
+use systole_admin::analysis::events::load_events;
+use systole_admin::analysis::forecast::DrillResult;
+use systole_admin::analysis::problems::ClusterProblem;
 
 /// Maximum number of services shown. The rest are on their own view, since this one is reloaded on
 /// every change.
-const SERVICES: usize = 30;
-const EVENTS: usize = 8;
+const MAX_SERVICES: usize = 30;
+const MAX_EVENTS: usize = 8;
 /// Maximum number of names in the headline.
-const NAMED: usize = 3;
+const MAX_HEADLINE_NAMES: usize = 3;
 
 /// Renders the view.
-pub(super) fn content(now: &mut Now) -> Content {
-    let events = recorded(&mut now.access);
+pub(super) fn render_view(now: &mut PageContext) -> PageContent {
+    let events = load_events(&mut now.access);
     let (say, board, quorate) = (now.say, &now.board, now.status().quorate);
-    let said = said(say, board, quorate, now.node(), now.verdicts.as_deref());
+    let said = choose_headline(
+        say,
+        board,
+        quorate,
+        now.node_name(),
+        now.verdicts.as_deref(),
+    );
     let reason = html! {
         @for line in &said.reason { p { (line) } }
         p { a href="/what-if" { (say.what_if_one_fails()) } }
     };
     let begun = !board.resources.is_empty();
     let left = html! {
-        (needs(say, &board.troubles, quorate))
-        @if begun { (services(say, board)) } @else { (first_steps(say)) }
+        (render_problems(say, &board.troubles, quorate))
+        @if begun { (render_services(say, board)) } @else { (render_getting_started(say)) }
     };
     let lately = html! {
         @match &events {
-            Ok(events) => (log(events.iter().rev().filter(|it| !it.routine).take(EVENTS), "short")),
-            Err(failure) => p { (crm(&failure.message)) },
+            Ok(events) => (event_list(events.iter().rev().filter(|it| !it.routine).take(MAX_EVENTS), "short")),
+            Err(failure) => p { (crm_message(&failure.message)) },
         }
         p { a href="/timeline" { (say.all_that_happened()) } }
     };
-    let right = html! { (nodes(say, board)) (tile("lately", say.lately(), "", &lately)) };
-    let body = html! { (answer(said.face, &said.sentence, &reason)) (cols(&left, &right)) };
-    let mut content = Content::new(said.sentence, body);
+    let right = html! { (render_nodes(say, board)) (tile("lately", say.lately(), "", &lately)) };
+    let body = html! { (render_headline(said.face, &said.sentence, &reason)) (two_columns(&left, &right)) };
+    let mut content = PageContent::new(said.sentence, body);
     content.down = said.down;
     content
 }
 
 /// The overview's headline.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Said {
-    pub(super) face: Face,
+pub(super) struct OverviewHeadline {
+    pub(super) face: StatusStyle,
     pub(super) sentence: String,
-    pub(super) reason: Vec<Words>,
+    pub(super) reason: Vec<SourcedText>,
     pub(super) down: usize,
 }
 
 /// Returns the headline for the most severe current condition.
-pub(super) fn said(
-    say: Tongue,
-    board: &Board,
+pub(super) fn choose_headline(
+    say: Locale,
+    board: &ClusterDashboard,
     quorate: bool,
     me: &str,
-    verdicts: Option<&Vec<Verdict>>,
-) -> Said {
-    let serves = |row: &&Row| !row.fences && row.mood != Mood::Meant;
-    let services: Vec<&Row> = board.resources.iter().filter(serves).collect();
-    let said = |face: Face, sentence: String, reason: Vec<Words>, down: usize| Said {
-        face,
-        sentence,
-        reason,
-        down,
+    verdicts: Option<&Vec<DrillResult>>,
+) -> OverviewHeadline {
+    let serves = |row: &&ResourceRow| !row.fences && row.mood != DashboardHealth::Meant;
+    let services: Vec<&ResourceRow> = board.resources.iter().filter(serves).collect();
+    let said = |face: StatusStyle, sentence: String, reason: Vec<SourcedText>, down: usize| {
+        OverviewHeadline {
+            face,
+            sentence,
+            reason,
+            down,
+        }
     };
     if !quorate {
         let (there, all) = board.votes;
-        let reason = Words::Own(say.votes_here(there, all, me));
+        let reason = SourcedText::Own(say.votes_here(there, all, me));
         let down = services.len().max(1);
-        return said(Face::LIT, say.cannot_decide(me), vec![reason], down);
+        return said(
+            StatusStyle::ALERT,
+            say.cannot_decide(me),
+            vec![reason],
+            down,
+        );
     }
-    let down: Vec<&Row> = services
+    let down: Vec<&ResourceRow> = services
         .iter()
         .copied()
-        .filter(|row| row.mood == Mood::Bad)
+        .filter(|row| row.mood == DashboardHealth::Bad)
         .collect();
     if !down.is_empty() {
         let ids: Vec<String> = down.iter().map(|row| row.id.clone()).collect();
         let subject = match ids.as_slice() {
             [one] => say.one_down(one),
-            some if some.len() <= NAMED => say.some_down(&say.names(some)),
+            some if some.len() <= MAX_HEADLINE_NAMES => say.some_down(&say.format_list(some)),
             many => say.many_down(many.len(), services.len()),
         };
         let sentence = match services.len() - ids.len() {
-            _ if ids.len() > NAMED => subject,
+            _ if ids.len() > MAX_HEADLINE_NAMES => subject,
             0 => subject,
-            1 => say.then(&subject, say.the_other_runs()),
-            _ => say.then(&subject, say.the_others_run()),
+            1 => say.join_sentences(&subject, say.the_other_runs()),
+            _ => say.join_sentences(&subject, say.the_others_run()),
         };
         let why = board
             .troubles
@@ -111,32 +125,40 @@ pub(super) fn said(
                 format!("{id}: {}.", it.why)
             }
         });
-        let why = why.map(Words::Crm);
-        return said(Face::LIT, sentence, why.into_iter().collect(), ids.len());
+        let why = why.map(SourcedText::Crm);
+        return said(
+            StatusStyle::ALERT,
+            sentence,
+            why.into_iter().collect(),
+            ids.len(),
+        );
     }
     let all = match services.len() {
         0 if board.resources.is_empty() => {
             let sentence = say.cluster_is_new().to_owned();
-            return said(Mood::Meant.into(), sentence, Vec::new(), 0);
+            return said(DashboardHealth::Meant.into(), sentence, Vec::new(), 0);
         }
         0 => say.none_meant().to_owned(),
         1 => say.one_runs(&services[0].id),
         many => say.all_run(many),
     };
-    let begins = services.iter().find(|row| row.mood == Mood::Warn);
-    let all = begins.map_or(all, |row| say.told_of(&row.id, &row.state));
+    let begins = services
+        .iter()
+        .find(|row| row.mood == DashboardHealth::Warn);
+    let all = begins.map_or(all, |row| say.service_warning_headline(&row.id, &row.state));
     let Some(verdicts) = verdicts else {
-        let looking = Words::Own(say.being_worked_out().to_owned());
+        let looking = SourcedText::Own(say.being_worked_out().to_owned());
         let face = if board.troubles.is_empty() {
-            Mood::Ok
+            DashboardHealth::Ok
         } else {
-            Mood::Warn
+            DashboardHealth::Warn
         };
         return said(face.into(), all, vec![looking], 0);
     };
     let hurts = verdicts.iter().map(|it| {
-        let lost: BTreeSet<&str> = it.lost().collect();
-        let is_hurt = |row: &&&Row| row.parts.iter().any(|part| lost.contains(part.as_str()));
+        let lost: BTreeSet<&str> = it.lost_resources().collect();
+        let is_hurt =
+            |row: &&&ResourceRow| row.parts.iter().any(|part| lost.contains(part.as_str()));
         let hurt = services.iter().filter(is_hurt);
         (it, hurt.map(|row| row.id.clone()).collect::<Vec<_>>())
     });
@@ -147,29 +169,29 @@ pub(super) fn said(
             (some, all) if some == all => say.one_more_machine().to_owned(),
             (some, _) => say.one_of_machines(some),
         };
-        let names = say.names(hurt);
+        let names = say.format_list(hurt);
         let stopped = match hurt.len() {
-            1 => Stopped::One(&names),
-            many if many == services.len() => Stopped::All,
-            ..=NAMED => Stopped::Some(&names),
-            many => Stopped::Many(many),
+            1 => StoppedServices::One(&names),
+            many if many == services.len() => StoppedServices::All,
+            ..=MAX_HEADLINE_NAMES => StoppedServices::Some(&names),
+            many => StoppedServices::Many(many),
         };
-        let sentence = say.then(&all, &say.if_it_fails(&machine, stopped));
-        return said(Mood::Warn.into(), sentence, Vec::new(), 0);
+        let sentence = say.join_sentences(&all, &say.if_it_fails(&machine, stopped));
+        return said(DashboardHealth::Warn.into(), sentence, Vec::new(), 0);
     }
     let away = verdicts.iter().flat_map(|it| &it.interruptions);
     let longest = away
         .filter_map(|it| Some((it.ms?, it)))
         .max_by_key(|it| it.0);
     let longest = longest.filter(|(ms, _)| *ms > 0);
-    let longest = longest.map(|(ms, it)| say.longest_outage(&it.rsc, &say.lasts(ms)));
+    let longest = longest.map(|(ms, it)| say.longest_outage(&it.rsc, &say.format_duration(ms)));
     let may_fail = say.any_may_fail();
-    let mut reason: Vec<Words> = longest.map(Words::Own).into_iter().collect();
+    let mut reason: Vec<SourcedText> = longest.map(SourcedText::Own).into_iter().collect();
     let (mood, sentence) = match (services.len(), board.troubles.as_slice()) {
-        (0, []) => (Mood::Meant, all),
-        (_, []) => (Mood::Ok, say.then(&all, may_fail)),
+        (0, []) => (DashboardHealth::Meant, all),
+        (_, []) => (DashboardHealth::Ok, say.join_sentences(&all, may_fail)),
         (_, troubles) => {
-            reason.insert(0, Words::Own(may_fail.to_owned()));
+            reason.insert(0, SourcedText::Own(may_fail.to_owned()));
             let but = match troubles {
                 [one] => match one.what.split_once(' ') {
                     Some((_, id)) => say.but_it_needs_you(id),
@@ -177,31 +199,31 @@ pub(super) fn said(
                 },
                 many => say.but_things_need_you(many.len()),
             };
-            (Mood::Warn, say.then(&all, &but))
+            (DashboardHealth::Warn, say.join_sentences(&all, &but))
         }
     };
     said(mood.into(), sentence, reason, 0)
 }
 
 /// Renders the current problems with their next steps; empty if there are none.
-fn needs(say: Tongue, troubles: &[Trouble], quorate: bool) -> Markup {
+fn render_problems(say: Locale, troubles: &[ClusterProblem], quorate: bool) -> Markup {
     // Resources that this node stopped for lack of quorum recover automatically.
-    let counts = |it: &&Trouble| quorate || !it.what.starts_with("resource ");
-    let troubles: Vec<&Trouble> = troubles.iter().filter(counts).collect();
+    let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
+    let troubles: Vec<&ClusterProblem> = troubles.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {
-        Some(("resource", id)) => rsc(id),
-        Some(("node", id)) => node(id),
+        Some(("resource", id)) => resource_link(id),
+        Some(("node", id)) => node_link(id),
         _ => html! { (say.the_cluster()) },
     };
     let list = html! {
         ul.needs {
             @for it in &troubles {
                 li.bad {
-                    (sign("bad"))
+                    (render_icon("bad"))
                     h3 { (about(&it.what)) }
                     // A full sentence starts with a name, which must not be capitalized.
-                    p { @if it.is_sentence { (crm(&format!("{}.", it.why))) } @else { (crm(&format!("{}.", capital(&it.why)))) } }
-                    p { (say.look_further()) " " span lang="en" { (advised(&it.look)) } }
+                    p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize(&it.why)))) } }
+                    p { (say.look_further()) " " span lang="en" { (render_hint(&it.look)) } }
                 }
             }
         }
@@ -212,28 +234,28 @@ fn needs(say: Tongue, troubles: &[Trouble], quorate: bool) -> Markup {
 }
 
 /// Renders the nodes on which a resource runs, with its role on each.
-pub(super) fn places(say: Tongue, row: &Row) -> Markup {
+pub(super) fn render_locations(say: Locale, row: &ResourceRow) -> Markup {
     html! {
         @for (at, (place, does)) in row.on.iter().enumerate() {
-            @if at > 0 { (say.comma()) }
-            (node(place))
-            @if let Some(does) = say.part(*does) { " " (does) }
+            @if at > 0 { (say.list_separator()) }
+            (node_link(place))
+            @if let Some(does) = say.role_label(*does) { " " (does) }
         }
     }
 }
 
-fn services(say: Tongue, board: &Board) -> Markup {
-    let mut rows: Vec<&Row> = board.resources.iter().filter(|row| !row.fences).collect();
+fn render_services(say: Locale, board: &ClusterDashboard) -> Markup {
+    let mut rows: Vec<&ResourceRow> = board.resources.iter().filter(|row| !row.fences).collect();
     rows.sort_by_key(|row| row.mood);
-    let left = rows.len().saturating_sub(SERVICES);
-    let of = |mood: Mood| rows.iter().filter(|row| row.mood == mood).count();
+    let left = rows.len().saturating_sub(MAX_SERVICES);
+    let of = |mood: DashboardHealth| rows.iter().filter(|row| row.mood == mood).count();
     let counts = [
         (
-            of(Mood::Ok) + of(Mood::Warn),
-            Tongue::count_runs as fn(Tongue, usize) -> String,
+            of(DashboardHealth::Ok) + of(DashboardHealth::Warn),
+            Locale::count_runs as fn(Locale, usize) -> String,
         ),
-        (of(Mood::Bad), Tongue::count_down),
-        (of(Mood::Meant), Tongue::count_off),
+        (of(DashboardHealth::Bad), Locale::count_down),
+        (of(DashboardHealth::Meant), Locale::count_off),
     ];
     let counts = counts.iter().filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, told)| told(say, *count)).collect();
@@ -241,16 +263,16 @@ fn services(say: Tongue, board: &Board) -> Markup {
         table {
             thead { tr { th scope="col" { (say.service()) } th scope="col" { (say.state()) } th scope="col" { (say.runs_on()) } } }
             tbody {
-                @for row in rows.iter().take(SERVICES) {
+                @for row in rows.iter().take(MAX_SERVICES) {
                     tr {
                         th scope="row" {
-                            (rsc(&row.id))
+                            (resource_link(&row.id))
                             @if !row.members.is_empty() {
-                                span.parts { @for part in &row.members { (rsc(&part.id)) " " } }
+                                span.parts { @for part in &row.members { (resource_link(&part.id)) " " } }
                             }
                         }
-                        td { (state(row.mood, say.does(&row.state))) }
-                        td { (places(say, row)) }
+                        td { (status_badge(row.mood, say.does(&row.state))) }
+                        td { (render_locations(say, row)) }
                     }
                 }
             }
@@ -260,14 +282,18 @@ fn services(say: Tongue, board: &Board) -> Markup {
     tile(
         "services",
         say.services(),
-        &counts.join(say.comma()),
+        &counts.join(say.list_separator()),
         &table,
     )
 }
 
 /// Renders each node's state and its fencing mechanism.
-pub(super) fn nodes(say: Tongue, board: &Board) -> Markup {
-    let there = board.nodes.iter().filter(|it| it.mood != Mood::Bad).count();
+pub(super) fn render_nodes(say: Locale, board: &ClusterDashboard) -> Markup {
+    let there = board
+        .nodes
+        .iter()
+        .filter(|it| it.mood != DashboardHealth::Bad)
+        .count();
     let (votes, all) = board.votes;
     let table = html! {
         table {
@@ -275,12 +301,12 @@ pub(super) fn nodes(say: Tongue, board: &Board) -> Markup {
             tbody {
                 @for it in &board.nodes {
                     tr {
-                        th scope="row" { (node(&it.name)) }
-                        td { (state(it.mood, say.fares(it.state))) }
+                        th scope="row" { (node_link(&it.name)) }
+                        td { (status_badge(it.mood, say.fares(it.state))) }
                         td {
                             @if let Some(protection) = &it.protection {
-                                (crm(&protection.text))
-                                @if let Some(proof) = &protection.proof { "; " (say.proof_of_loss(&name(proof))) }
+                                (crm_message(&protection.text))
+                                @if let Some(proof) = &protection.proof { "; " (say.proof_of_loss(&isolated_name(proof))) }
                             }
                         }
                     }
@@ -297,24 +323,24 @@ pub(super) fn nodes(say: Tongue, board: &Board) -> Markup {
     )
 }
 
-fn first_steps(say: Tongue) -> Markup {
+fn render_getting_started(say: Locale) -> Markup {
     let steps = html! {
         ol.steps {
             li.stack {
                 h3 { (say.let_in_two()) }
                 p { (say.with_three()) }
-                p { (cmd("systole token --short")) }
+                p { (shell_command("systole token --short")) }
                 p { (say.on_the_new_one()) }
-                p { (cmd("systole join TOKEN")) }
+                p { (shell_command("systole join TOKEN")) }
             }
             li.stack {
                 h3 { (say.say_what_fences()) }
                 p { (say.or_that_nothing_does()) }
-                p { (cmd("crm configure property stonith-enabled=false")) }
+                p { (shell_command("crm configure property stonith-enabled=false")) }
             }
             li.stack {
                 h3 { (say.begin_with_address()) }
-                p { (cmd("crm configure primitive vip ocf:systole:IPaddr2 params ip=192.0.2.100 op monitor interval=5s")) }
+                p { (shell_command("crm configure primitive vip ocf:systole:IPaddr2 params ip=192.0.2.100 op monitor interval=5s")) }
             }
         }
     };

@@ -5,54 +5,56 @@ use std::net::IpAddr;
 
 use maud::{Markup, html};
 
-use super::components::{cmd, name};
-use super::snapshot::Now;
-use crate::auth::Visit;
+use super::components::{isolated_name, shell_command};
+use super::snapshot::PageContext;
+use crate::auth::WebRequest;
 
 /// Maximum number of nodes linked.
-const NAMED: usize = 4;
+const MAX_LINKED_NODES: usize = 4;
 
 /// A member of the cluster.
-struct Machine<'m> {
+struct PeerNode<'m> {
     name: &'m str,
     /// The member's addresses; each network has the same index in every member's list.
     addresses: Vec<IpAddr>,
 }
 
 /// Renders links to the same view on other nodes, suited to how this browser connects.
-pub(super) fn links(visit: &Visit, now: Option<&Now>) -> Markup {
-    let status = now.filter(|now| now.part.is_none()).map(Now::status);
+pub(super) fn render_links(visit: &WebRequest, now: Option<&PageContext>) -> Markup {
+    let status = now
+        .filter(|now| now.part.is_none())
+        .map(PageContext::status);
     let (mut own, mut others) = (None, Vec::new());
     for it in status.into_iter().flat_map(|status| &status.members) {
-        let machine = Machine {
+        let machine = PeerNode {
             name: it.name.as_str(),
             addresses: it.addresses.iter().map(|at| at.ip()).collect(),
         };
         if status.is_some_and(|status| status.me == it.id) {
             own = Some(machine);
-        } else if it.role.runs_resources() && others.len() < NAMED {
+        } else if it.role.runs_resources() && others.len() < MAX_LINKED_NODES {
             others.push(machine);
         }
     }
     let (say, place) = (visit.say, &visit.place);
     let links = html! {
         @for (at, it) in others.iter().enumerate() {
-            @if at > 0 { (say.comma()) }
-            a href=(format!("https://{}{place}", host(visit.host(), own.as_ref(), it))) { (name(it.name)) }
+            @if at > 0 { (say.list_separator()) }
+            a href=(format!("https://{}{place}", peer_host(visit.host(), own.as_ref(), it))) { (isolated_name(it.name)) }
         }
     };
     html! {
         @match others.first() {
             None => p { (say.others_have_it()) },
-            Some(_) if visit.has_ticket() => p { (say.same_page_on(&links)) },
-            Some(other) => p { (say.by_another_machine(&cmd(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
+            Some(_) if visit.is_remote() => p { (say.same_page_on(&links)) },
+            Some(other) => p { (say.by_another_machine(&shell_command(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
         }
     }
 }
 
 /// Returns the host and port by which this browser reaches another member, assuming that it reaches
 /// all members the same way.
-fn host(asked: &str, own: Option<&Machine<'_>>, other: &Machine<'_>) -> String {
+fn peer_host(asked: &str, own: Option<&PeerNode<'_>>, other: &PeerNode<'_>) -> String {
     let end = asked.rfind(':').filter(|at| !asked[*at..].contains(']'));
     let (host, port) = asked.split_at(end.unwrap_or(asked.len()));
     let own_name = own.map(|own| own.name.to_lowercase());
@@ -77,7 +79,7 @@ mod tests {
 
     #[test]
     fn links_use_the_same_address_form_as_the_request() {
-        let machine = |name, addresses: [&str; 2]| Machine {
+        let machine = |name, addresses: [&str; 2]| PeerNode {
             name,
             addresses: addresses.map(|it| it.parse().expect("an address")).into(),
         };
@@ -91,7 +93,7 @@ mod tests {
             ("h10:7630", "10.0.0.2:7630"),
             ("ha.example.org:7630", "10.0.0.2:7630"),
         ] {
-            assert_eq!(host(asked, Some(&own), &other), there, "{asked}");
+            assert_eq!(peer_host(asked, Some(&own), &other), there, "{asked}");
         }
     }
 }

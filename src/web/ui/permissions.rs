@@ -4,16 +4,16 @@
 use maud::{Markup, html};
 use uuid::Uuid;
 
-use super::components::crm;
-use super::snapshot::Now;
-use crate::cib::acl::{Acl, Right};
+use super::components::crm_message;
+use super::snapshot::PageContext;
+use crate::cib::acl::{AccessLevel, Acl};
 use crate::cib::{Command, Op, Origin, Target};
 use crate::fencer::Action;
 use crate::rpc::{AdminRequest, Scope, authorise};
 
 /// An operation that requires permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum UiPermission {
     /// Changing the configuration.
     Configure,
     /// Changing the configuration with automatic rollback unless confirmed.
@@ -26,7 +26,7 @@ pub(super) enum Deed {
     Fence,
 }
 
-impl Deed {
+impl UiPermission {
     /// Returns the corresponding daemon request.
     fn request(self) -> AdminRequest {
         let (client, seq) = (Uuid::nil(), 0);
@@ -61,13 +61,13 @@ impl Deed {
     }
 }
 
-impl Now {
+impl PageContext {
     /// Checks that the current user can perform this operation now.
     ///
     /// # Errors
     /// The reason, as shown beside the disabled button.
-    pub(super) fn may(&self, deed: Deed) -> Result<(), Markup> {
-        self.has_right(deed)?;
+    pub(super) fn check_allowed(&self, deed: UiPermission) -> Result<(), Markup> {
+        self.check_permission(deed)?;
         if !self.status().quorate {
             return Err(html! { (self.say.no_majority()) });
         }
@@ -79,7 +79,7 @@ impl Now {
     ///
     /// # Errors
     /// The reason, as shown in place of the button.
-    pub(super) fn has_right(&self, deed: Deed) -> Result<(), Markup> {
+    pub(super) fn check_permission(&self, deed: UiPermission) -> Result<(), Markup> {
         if self.scope.allow(&deed.request()).is_err() {
             let why = match self.scope {
                 Scope::Write => self.say.token_fences_nothing(),
@@ -88,13 +88,18 @@ impl Now {
             return Err(html! { (why) });
         }
         let granted = authorise(&self.caller, &self.admin_group, &deed.request(), self.cib());
-        granted.map_err(|denied| crm(&format!("{denied}.")))?;
+        granted.map_err(|denied| crm_message(&format!("{denied}.")))?;
         // Any role may request a change; the ACLs decide whether it can write anything.
         let mut origin = Origin::default();
         self.caller.sign(&mut origin, self.cib());
         let root = self.cib().root();
         match Acl::of(self.cib(), &origin) {
-            Some(acl) if acl.rights(root).values().all(|it| *it != Right::Write) => {
+            Some(acl)
+                if acl
+                    .rights(root)
+                    .values()
+                    .all(|it| *it != AccessLevel::Write) =>
+            {
                 Err(html! { (self.say.no_role_lets(&self.caller.user)) })
             }
             _ => Ok(()),

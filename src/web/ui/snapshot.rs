@@ -6,29 +6,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cib::{Cib, Command};
-use crate::clusters::Cluster;
-use crate::daemon::Seen;
-use crate::event_log::Note;
-use crate::i18n::Tongue;
-use crate::rpc::{AdminAnswer, AdminRequest, Caller, ClusterStatus, Scope, call_blocking};
+use crate::clusters::MonitoredCluster;
+use crate::daemon::DaemonSnapshot;
+use crate::event_log::EventLogEntry;
+use crate::i18n::Locale;
+use crate::rpc::{AdminRequest, AdminResponse, Caller, ClusterStatus, Scope, call_blocking};
 use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::access::Access;
-use systole_admin::analysis::dashboard::Board;
-use systole_admin::analysis::forecast::Verdict;
+use systole_admin::analysis::dashboard::ClusterDashboard;
+use systole_admin::analysis::forecast::DrillResult;
 use systole_admin::failure::Failure;
 
 /// Timeout for further requests to the daemon.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A snapshot of the cluster, and the user viewing it.
-pub(super) struct Now {
+pub(super) struct PageContext {
     /// Read-only cluster access, through the same interface as `crm` uses.
-    pub(super) access: Held,
+    pub(super) access: ReadOnlyAccess,
     /// Resources and nodes.
-    pub(super) board: Board,
+    pub(super) board: ClusterDashboard,
     /// The node loss forecast, if already computed.
-    pub(super) verdicts: Option<Arc<Vec<Verdict>>>,
+    pub(super) verdicts: Option<Arc<Vec<DrillResult>>>,
     /// The current user.
     pub(super) caller: Caller,
     /// The scope of the user's token, which limits their permissions.
@@ -38,38 +38,38 @@ pub(super) struct Now {
     /// The group whose members administer the cluster.
     pub(super) admin_group: String,
     /// The UI language.
-    pub(super) say: Tongue,
+    pub(super) say: Locale,
     /// The last known state of other clusters.
-    pub(super) clusters: Vec<Cluster>,
+    pub(super) clusters: Vec<MonitoredCluster>,
     /// The observed events, for the views that show them.
-    pub(super) notes: Vec<Note>,
+    pub(super) notes: Vec<EventLogEntry>,
     /// Opens cluster access with this user's permissions. All changes go through it.
-    pub(super) reach: Reach,
+    pub(super) reach: AccessFactory,
 }
 
 /// A thread-safe factory for cluster access.
-pub(super) type Reach = Arc<dyn Fn() -> Box<dyn Access> + Send + Sync>;
+pub(super) type AccessFactory = Arc<dyn Fn() -> Box<dyn Access> + Send + Sync>;
 
-impl Now {
+impl PageContext {
     /// Computes the data that all views share.
     pub(super) fn new(
-        seen: Seen,
-        verdicts: Option<Arc<Vec<Verdict>>>,
+        seen: DaemonSnapshot,
+        verdicts: Option<Arc<Vec<DrillResult>>>,
         socket: &Path,
         caller: Caller,
-        reach: Reach,
+        reach: AccessFactory,
     ) -> Self {
         Self {
             caller,
             scope: Scope::Admin,
             part: None,
-            say: Tongue::default(),
+            say: Locale::default(),
             clusters: Vec::new(),
             notes: Vec::new(),
             reach,
             admin_group: seen.measured.admin_group,
-            board: Board::of(&seen.cib, Some(&seen.status)),
-            access: Held {
+            board: ClusterDashboard::build(&seen.cib, Some(&seen.status)),
+            access: ReadOnlyAccess {
                 cib: seen.cib,
                 status: seen.status,
                 socket: socket.to_owned(),
@@ -90,7 +90,7 @@ impl Now {
     }
 
     /// Returns cluster access with the current user's permissions.
-    pub(super) fn theirs(&self) -> Box<dyn Access> {
+    pub(super) fn user_access(&self) -> Box<dyn Access> {
         (self.reach)()
     }
 
@@ -100,7 +100,7 @@ impl Now {
     }
 
     /// Returns this node's name.
-    pub(super) fn node(&self) -> &str {
+    pub(super) fn node_name(&self) -> &str {
         let status = self.status();
         let me = status.members.iter().find(|it| it.id == status.me);
         me.map_or(self.say.this_machine(), |it| it.name.as_str())
@@ -108,13 +108,13 @@ impl Now {
 }
 
 /// Read-only cluster access backed by the snapshot.
-pub(super) struct Held {
+pub(super) struct ReadOnlyAccess {
     cib: Cib,
     status: ClusterStatus,
     socket: PathBuf,
 }
 
-impl Access for Held {
+impl Access for ReadOnlyAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.cib.clone())
     }
@@ -124,13 +124,13 @@ impl Access for Held {
         Err(failure.cure("use crm in a shell"))
     }
 
-    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {
         if request == AdminRequest::Status {
-            return Ok(AdminAnswer::Status(Box::new(self.status.clone())));
+            return Ok(AdminResponse::Status(Box::new(self.status.clone())));
         }
-        let answer = call_blocking(&self.socket, &request, PATIENCE);
+        let answer = call_blocking(&self.socket, &request, REQUEST_TIMEOUT);
         match answer.map_err(|e| Failure::new(e.exit(), e.to_string()))? {
-            AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
+            AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
             answer => Ok(answer),
         }
     }

@@ -5,18 +5,20 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 
-use super::components::{advised, decoded, encoded, node, told};
-use super::overview::said;
-use super::snapshot::Now;
-use super::{View, failed};
+use super::components::{
+    message_with_commands, node_link, percent_decode, percent_encode, render_hint,
+};
+use super::overview::choose_headline;
+use super::snapshot::PageContext;
+use super::{View, failure_page};
 use crate::cib::Cib;
-use crate::daemon::Seen;
-use crate::i18n::Tongue;
-use crate::rpc::{Caller, ClusterStatus, Measured, Pass};
+use crate::daemon::DaemonSnapshot;
+use crate::i18n::Locale;
+use crate::rpc::{Caller, ClusterStatus, MetricsResponse, UserCredential};
 use crate::xml::Limits;
-use systole_admin::access::on_behalf;
-use systole_admin::analysis::dashboard::Board;
-use systole_admin::analysis::forecast::each_loss;
+use systole_admin::access::connect_impersonating;
+use systole_admin::analysis::dashboard::ClusterDashboard;
+use systole_admin::analysis::forecast::drill_each_node;
 
 /// A hostile name, with markup and a bidirectional override.
 const ODD: &str = "<b>\"'&amp;\u{202e}gnp";
@@ -54,7 +56,7 @@ fn cib(history: &str) -> Cib {
     Cib::parse(&text, &Limits::STORED).expect("the test's XML is right")
 }
 
-fn now(history: &str, quorate: bool) -> Now {
+fn now(history: &str, quorate: bool) -> PageContext {
     let (cib, status) = (
         cib(history),
         ClusterStatus {
@@ -63,9 +65,9 @@ fn now(history: &str, quorate: bool) -> Now {
             ..ClusterStatus::default()
         },
     );
-    let verdicts = each_loss(&cib, None).expect("it can be played");
-    let measured = Measured::default();
-    let seen = Seen {
+    let verdicts = drill_each_node(&cib, None).expect("it can be played");
+    let measured = MetricsResponse::default();
+    let seen = DaemonSnapshot {
         status,
         measured,
         cib,
@@ -73,8 +75,8 @@ fn now(history: &str, quorate: bool) -> Now {
     // No daemon listens on this socket.
     let socket = Path::new("/nonexistent/socket");
     let caller = Caller::known(0, None, "haclient");
-    let reach = Arc::new(|| on_behalf(socket.to_owned(), Pass::User(0)));
-    Now::new(seen, Some(Arc::new(verdicts)), socket, caller, reach)
+    let reach = Arc::new(|| connect_impersonating(socket.to_owned(), UserCredential::User(0)));
+    PageContext::new(seen, Some(Arc::new(verdicts)), socket, caller, reach)
 }
 
 #[test]
@@ -95,8 +97,8 @@ fn headline_reports_the_most_severe_condition() {
         ),
     ] {
         let now = now(&history, quorate);
-        let said = said(
-            Tongue::En,
+        let said = choose_headline(
+            Locale::En,
             &now.board,
             quorate,
             "h1",
@@ -109,8 +111,8 @@ fn headline_reports_the_most_severe_condition() {
         );
         assert_eq!(said.face.lit, down > 0);
     }
-    let empty = Board::of(&Cib::empty(), None);
-    let said = said(Tongue::En, &empty, true, "h1", None);
+    let empty = ClusterDashboard::build(&Cib::empty(), None);
+    let said = choose_headline(Locale::En, &empty, true, "h1", None);
     assert_eq!(
         said.sentence,
         "This cluster is new: no resources are configured yet."
@@ -121,7 +123,7 @@ fn headline_reports_the_most_severe_condition() {
 fn views_render_and_escape_user_text() {
     for view in [View::Overview, View::Resources, View::Nodes, View::WhatIf] {
         let mut now = now(&op("web", "start", 1), true);
-        let content = view.content(&mut now).expect("a view");
+        let content = view.render(&mut now).expect("a view");
         let html = content.body.into_string();
         assert!(html.contains("<h1"), "{view:?}: {html}");
         assert!(
@@ -130,7 +132,7 @@ fn views_render_and_escape_user_text() {
         );
         assert!(!html.contains("opensesame"), "{view:?}");
     }
-    let html = node(ODD).into_string();
+    let html = node_link(ODD).into_string();
     let link = "/nodes/%3Cb%3E%22%27%26amp%3B%E2%80%AEgnp";
     assert!(html.contains(link) && html.contains("&lt;b&gt;"), "{html}");
 }
@@ -138,10 +140,10 @@ fn views_render_and_escape_user_text() {
 #[test]
 fn unknown_resource_gives_the_same_error_as_crm() {
     let mut now = now("", true);
-    let Err(failure) = View::Resource("wbe".into()).content(&mut now) else {
+    let Err(failure) = View::Resource("wbe".into()).render(&mut now) else {
         panic!("there is no such resource");
     };
-    let (status, content) = failed(&failure);
+    let (status, content) = failure_page(&failure);
     assert_eq!(status, StatusCode::NOT_FOUND);
     let html = content.body.into_string();
     assert!(
@@ -154,13 +156,14 @@ fn unknown_resource_gives_the_same_error_as_crm() {
 #[test]
 fn commands_are_rendered_as_code() {
     let html =
-        told("It failed. `crm resource cleanup web` ends that; a ` alone is one.").into_string();
+        message_with_commands("It failed. `crm resource cleanup web` ends that; a ` alone is one.")
+            .into_string();
     assert!(
         html.contains("<code class=\"cmd\">crm resource cleanup web</code> ends that"),
         "{html}"
     );
     assert!(html.ends_with("` alone is one."), "{html}");
-    let html = advised("crm explain web, then crm resource cleanup web").into_string();
+    let html = render_hint("crm explain web, then crm resource cleanup web").into_string();
     let both = "<code class=\"cmd\">crm explain web</code>, then <code class=\"cmd\">crm resource cleanup web</code>";
     assert_eq!(html, both);
 }
@@ -168,9 +171,13 @@ fn commands_are_rendered_as_code() {
 #[test]
 fn every_name_round_trips_through_a_url() {
     for name in [ODD, "a/b", ".", "..", "%41", "plan", "\u{e4}\u{1f600}"] {
-        let path = format!("/resources/{}", encoded(name));
-        assert_eq!(View::at(&path), View::Resource(name.to_owned()), "{path}");
-        assert_eq!(decoded(&encoded(name)).as_deref(), Some(name));
+        let path = format!("/resources/{}", percent_encode(name));
+        assert_eq!(
+            View::from_path(&path),
+            View::Resource(name.to_owned()),
+            "{path}"
+        );
+        assert_eq!(percent_decode(&percent_encode(name)).as_deref(), Some(name));
     }
     for path in [
         "/resources/%zz",
@@ -178,6 +185,6 @@ fn every_name_round_trips_through_a_url() {
         "/resources/a%4",
         "/more",
     ] {
-        assert_eq!(View::at(path), View::Nothing, "{path}");
+        assert_eq!(View::from_path(path), View::Nothing, "{path}");
     }
 }

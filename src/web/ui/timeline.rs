@@ -5,30 +5,33 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::components::{Words, answer, crm, encoded, lines, name, state, time_ms};
-use super::forms::Sent;
-use super::incident::{Incident, Moment, Sort, incidents};
-use super::layout::Content;
+use super::components::{
+    SourcedText, commands_tile, crm_message, isolated_name, percent_encode, render_headline,
+    render_time_ms, status_badge,
+};
+use super::forms::FormFields;
+use super::incident::{Incident, TimelineEvent, TimelineEventKind, group_incidents};
+use super::layout::PageContent;
 use super::report;
-use super::snapshot::Now;
-use crate::event_log::What;
-use crate::i18n::Tongue;
+use super::snapshot::PageContext;
+use crate::event_log::EventLogKind;
+use crate::i18n::Locale;
 use crate::rpc::AdminRequest;
 use crate::terms::DateTime;
-use systole_admin::analysis::dashboard::{Board, Mood};
-use systole_admin::analysis::events::{Operations, done_by_agents};
+use systole_admin::analysis::dashboard::{ClusterDashboard, DashboardHealth};
+use systole_admin::analysis::events::{OperationEvents, collect_operations};
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::entries;
-use systole_admin::show::Fencing;
+use systole_admin::ops::config_history::fetch_entries;
+use systole_admin::show::FencingHistoryView;
 
 /// Number of configuration changes requested.
-const CHANGES: usize = 500;
+const MAX_CHANGES: usize = 500;
 /// Maximum number of incidents shown; `crm history log` has more.
-const INCIDENTS: usize = 40;
+const MAX_INCIDENTS: usize = 40;
 /// Maximum number of events shown per incident.
-const MOMENTS: usize = 40;
+const MAX_EVENTS_PER_INCIDENT: usize = 40;
 /// Resolution of the time axis, in steps.
-const AXIS: i64 = 1_000;
+const AXIS_STEPS: i64 = 1_000;
 
 /// The timeline filter.
 struct Filter<'s> {
@@ -53,22 +56,25 @@ impl Filter<'_> {
             && self
                 .by
                 .is_none_or(|by| moments.any(|it| it.by.as_deref() == Some(by)))
-            && self.since_ms.is_none_or(|since| it.until_ms() >= since)
-            && self.until_ms.is_none_or(|until| it.begins_ms() <= until)
+            && self.since_ms.is_none_or(|since| it.end_ms() >= since)
+            && self.until_ms.is_none_or(|until| it.start_ms() <= until)
     }
 }
 
 /// Renders the view.
-pub(super) fn content(now: &mut Now, sent: &Sent) -> Result<Content, Failure> {
+pub(super) fn render_view(
+    now: &mut PageContext,
+    sent: &FormFields,
+) -> Result<PageContent, Failure> {
     let say = now.say;
-    let all = incidents(moments(now)?);
+    let all = group_incidents(collect_events(now)?);
     let since = |name: &str| {
         let text = sent.get(name)?;
         let time = DateTime::parse(&text.replace('T', " "), DateTime::from_epoch(0));
         time.ok().map(|it| it.epoch_s() * 1000)
     };
     let mut about: Vec<String> = sent.get("about").map(str::to_owned).into_iter().collect();
-    let parts = about.first().and_then(|id| now.board.row(id));
+    let parts = about.first().and_then(|id| now.board.find_row(id));
     let parts: Vec<String> = parts.into_iter().flat_map(|it| it.parts.clone()).collect();
     about.extend(parts);
     let filter = Filter {
@@ -90,61 +96,82 @@ pub(super) fn content(now: &mut Now, sent: &Sent) -> Result<Content, Failure> {
         (say.why_decided(), "crm explain --transition"),
     ];
     let body = html! {
-        (answer(mood.into(), &sentence, &reason))
-        (form(say, &now.board, sent, &people))
-        @for it in shown.iter().take(INCIDENTS) { (told_of(say, it)) }
-        @if shown.len() > INCIDENTS { section.tile { p { (say.more_before(shown.len() - INCIDENTS)) } } }
-        (lines(say, "more", say.to_know_more(), &more))
+        (render_headline(mood.into(), &sentence, &reason))
+        (render_filter_form(say, &now.board, sent, &people))
+        @for it in shown.iter().take(MAX_INCIDENTS) { (render_incident(say, it)) }
+        @if shown.len() > MAX_INCIDENTS { section.tile { p { (say.more_before(shown.len() - MAX_INCIDENTS)) } } }
+        (commands_tile(say, "more", say.to_know_more(), &more))
     };
-    Ok(Content::new(title, body))
+    Ok(PageContent::new(title, body))
 }
 
 /// Returns the events that this process observed, plus those that the cluster has recorded.
-pub(super) fn moments(now: &mut Now) -> Result<Vec<Moment>, Failure> {
+pub(super) fn collect_events(now: &mut PageContext) -> Result<Vec<TimelineEvent>, Failure> {
     let say = now.say;
-    let changes = entries(&mut now.access, AdminRequest::Log { last: CHANGES })?;
-    let fencing = Fencing::of(Some(now.status()));
-    let mut operations = Operations::new();
-    done_by_agents(now.cib().root(), &mut operations);
+    let changes = fetch_entries(&mut now.access, AdminRequest::Log { last: MAX_CHANGES })?;
+    let fencing = FencingHistoryView::of(Some(now.status()));
+    let mut operations = OperationEvents::new();
+    collect_operations(now.cib().root(), &mut operations);
     for note in &now.notes {
-        if let What::Done(key, _) = &note.what {
+        if let EventLogKind::Done(key, _) = &note.what {
             operations.remove(key);
         }
     }
     let known = operations.values().filter(|event| !event.routine);
-    let all = now.notes.iter().map(|it| Moment::seen(say, it));
-    let all = all.chain(changes.iter().map(|it| Moment::change(say, it)));
-    let all = all.chain(fencing.records().iter().filter_map(Moment::fencing));
-    Ok(all.chain(known.map(Moment::done)).collect())
+    let all = now
+        .notes
+        .iter()
+        .map(|it| TimelineEvent::from_log_entry(say, it));
+    let all = all.chain(changes.iter().map(|it| TimelineEvent::from_change(say, it)));
+    let all = all.chain(
+        fencing
+            .records()
+            .iter()
+            .filter_map(TimelineEvent::from_fencing),
+    );
+    Ok(all
+        .chain(known.map(TimelineEvent::from_operation))
+        .collect())
 }
 
 /// Returns the severity, page title and headline.
-fn headline(say: Tongue, shown: &[&Incident]) -> (Mood, String, Markup) {
-    let Some(worst) = shown.iter().find(|it| it.failed()) else {
+fn headline(say: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Markup) {
+    let Some(worst) = shown.iter().find(|it| it.has_failure()) else {
         let (mood, told) = match shown {
-            [] => (Mood::Meant, say.nothing_fits()),
-            _ => (Mood::Ok, say.nothing_failed()),
+            [] => (DashboardHealth::Meant, say.nothing_fits()),
+            _ => (DashboardHealth::Ok, say.nothing_failed()),
         };
         return (mood, told.to_owned(), html! { (told) });
     };
     let title = worst.title(say);
     let longest = worst.outages().max_by_key(|(_, ms)| *ms);
     let sentence = match longest {
-        Some((service, ms)) => say.and_was_away(&html! { (title) }, service, &readable(say, ms)),
+        Some((service, ms)) => {
+            say.and_was_away(&html! { (title) }, service, &format_duration(say, ms))
+        }
         None => html! { (title) "." },
     };
-    (Mood::Warn, title.text().replace('\n', " "), sentence)
+    (
+        DashboardHealth::Warn,
+        title.text().replace('\n', " "),
+        sentence,
+    )
 }
 
-fn readable(say: Tongue, ms: i64) -> String {
-    say.lasts(ms.max(0).unsigned_abs())
+fn format_duration(say: Locale, ms: i64) -> String {
+    say.format_duration(ms.max(0).unsigned_abs())
 }
 
-fn form(say: Tongue, board: &Board, sent: &Sent, people: &BTreeSet<&str>) -> Markup {
+fn render_filter_form(
+    say: Locale,
+    board: &ClusterDashboard,
+    sent: &FormFields,
+    people: &BTreeSet<&str>,
+) -> Markup {
     let rows = board.resources.iter();
     let rows = rows.flat_map(|row| std::iter::once(row).chain(&row.members));
     let value = |name| sent.get(name).unwrap_or_default();
-    let cluster = Tongue::En.the_cluster_itself();
+    let cluster = Locale::En.the_cluster_itself();
     html! {
         form.tile.row #filter method="get" action="/timeline" aria-label=(say.filter()) {
             label { (say.about()) " " input name="about" list="known" size="14" placeholder=(say.all()) value=(value("about")); }
@@ -171,8 +198,8 @@ fn form(say: Tongue, board: &Board, sent: &Sent, people: &BTreeSet<&str>) -> Mar
     }
 }
 
-fn told_of(say: Tongue, it: &Incident) -> Markup {
-    let (from, until) = (it.begins_ms(), it.until_ms());
+fn render_incident(say: Locale, it: &Incident) -> Markup {
+    let (from, until) = (it.start_ms(), it.end_ms());
     // A time axis would mislead if times are known only to the second.
     let exact = it.moments.iter().filter(|it| !it.rough).count() > 1;
     let lasts = until - from;
@@ -180,19 +207,19 @@ fn told_of(say: Tongue, it: &Incident) -> Markup {
     let id = format!("at-{from}");
     let link = format!(
         "/timeline?since={}&until={}",
-        encoded(second(from.div_euclid(1000)).trim_end_matches('Z')),
-        encoded(second(until.div_euclid(1000) + 1).trim_end_matches('Z'))
+        percent_encode(second(from.div_euclid(1000)).trim_end_matches('Z')),
+        percent_encode(second(until.div_euclid(1000) + 1).trim_end_matches('Z'))
     );
     let title = match it.title(say) {
-        Words::Own(text) => name(text.lines().next().unwrap_or_default()),
-        Words::Crm(text) => {
-            html! { span lang="en" { (name(text.lines().next().unwrap_or_default())) } }
+        SourcedText::Own(text) => isolated_name(text.lines().next().unwrap_or_default()),
+        SourcedText::Crm(text) => {
+            html! { span lang="en" { (isolated_name(text.lines().next().unwrap_or_default())) } }
         }
     };
     let change = it.moments.iter().find_map(|it| it.change);
     html! {
         section.tile #(id) aria-labelledby=(format!("{id}-h")) {
-            h2 #(format!("{id}-h")) { (title) " " small { (time_ms(from, "day")) } }
+            h2 #(format!("{id}-h")) { (title) " " small { (render_time_ms(from, "day")) } }
             @if it.moments.len() > 1 {
                 table {
                     thead {
@@ -200,54 +227,54 @@ fn told_of(say: Tongue, it: &Incident) -> Markup {
                             th scope="col" { (say.when()) }
                             th.less scope="col" { (say.kind()) }
                             th scope="col" { (say.what()) }
-                            @if exact { th.less.axis scope="col" { (say.course(&readable(say, lasts))) } }
+                            @if exact { th.less.axis scope="col" { (say.course(&format_duration(say, lasts))) } }
                             th.num scope="col" { (say.took()) }
                         }
                     }
                     tbody {
-                        @for moment in it.moments.iter().take(MOMENTS) { (row(say, moment, exact.then_some((from, lasts)))) }
+                        @for moment in it.moments.iter().take(MAX_EVENTS_PER_INCIDENT) { (render_row(say, moment, exact.then_some((from, lasts)))) }
                     }
                 }
-                @if it.moments.len() > MOMENTS { p { (say.and_more(it.moments.len() - MOMENTS)) } }
+                @if it.moments.len() > MAX_EVENTS_PER_INCIDENT { p { (say.and_more(it.moments.len() - MAX_EVENTS_PER_INCIDENT)) } }
             }
             p.row {
                 a href=(link) { (say.link_to_this()) }
-                @for (form, address) in report::addresses(say, it) { " " a href=(address) { (form) } }
+                @for (form, address) in report::export_links(say, it) { " " a href=(address) { (form) } }
                 @if let Some(number) = change { " " a href=(format!("/configuration/changes/{number}")) { (say.what_change_was(number)) } }
             }
         }
     }
 }
 
-fn row(say: Tongue, it: &Moment, axis: Option<(i64, i64)>) -> Markup {
+fn render_row(say: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> Markup {
     let took = it.until_ms - it.from_ms;
     html! {
         tr {
-            td { (time_ms(it.from_ms, if it.rough { "clock" } else { "ms" })) }
+            td { (render_time_ms(it.from_ms, if it.rough { "clock" } else { "ms" })) }
             td.less { (say.sort(it.sort)) }
             td {
                 @match it.sort {
-                    Sort::Decision => { @for line in it.text.text().lines() { p { (crm(line)) } } }
-                    Sort::Outage => strong { (it.text) },
-                    _ if it.failed => (state(Mood::Bad, &it.text)),
+                    TimelineEventKind::Decision => { @for line in it.text.text().lines() { p { (crm_message(line)) } } }
+                    TimelineEventKind::Outage => strong { (it.text) },
+                    _ if it.failed => (status_badge(DashboardHealth::Bad, &it.text)),
                     _ => (it.text),
                 }
             }
-            @if let Some((from, lasts)) = axis { td.less { @if !it.rough && it.sort != Sort::Decision { (bar(it, from, lasts)) } } }
-            td.num { @if took > 0 { (readable(say, took)) } }
+            @if let Some((from, lasts)) = axis { td.less { @if !it.rough && it.sort != TimelineEventKind::Decision { (render_bar(it, from, lasts)) } } }
+            td.num { @if took > 0 { (format_duration(say, took)) } }
         }
     }
 }
 
 /// Renders an event as a bar on the incident's time axis.
-fn bar(it: &Moment, from: i64, lasts: i64) -> Markup {
-    let at = |ms: i64| (ms - from) * AXIS / lasts.max(1);
-    let width = (at(it.until_ms) - at(it.from_ms)).max(AXIS / 100);
-    let start = at(it.from_ms).min(AXIS - width);
-    let class = (it.sort == Sort::Outage).then_some("out");
+fn render_bar(it: &TimelineEvent, from: i64, lasts: i64) -> Markup {
+    let at = |ms: i64| (ms - from) * AXIS_STEPS / lasts.max(1);
+    let width = (at(it.until_ms) - at(it.from_ms)).max(AXIS_STEPS / 100);
+    let start = at(it.from_ms).min(AXIS_STEPS - width);
+    let class = (it.sort == TimelineEventKind::Outage).then_some("out");
     html! {
-        svg.course viewBox=(format!("0 0 {AXIS} 10")) preserveAspectRatio="none" aria-hidden="true" {
-            path.axis d=(format!("M0 4.5h{AXIS}v1H0z")) {}
+        svg.course viewBox=(format!("0 0 {AXIS_STEPS} 10")) preserveAspectRatio="none" aria-hidden="true" {
+            path.axis d=(format!("M0 4.5h{AXIS_STEPS}v1H0z")) {}
             rect class=[class] x=(start) y="1" width=(width) height="8" {}
         }
     }

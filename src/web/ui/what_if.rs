@@ -2,36 +2,45 @@
 
 use maud::{Markup, html};
 
-use super::components::{answer, crm, lines, rsc, state, tile};
-use super::layout::Content;
-use super::snapshot::Now;
-use crate::i18n::Tongue;
-use systole_admin::analysis::dashboard::Mood;
-use systole_admin::analysis::forecast::{Fate, Verdict};
+use super::components::{
+    commands_tile, crm_message, render_headline, resource_link, status_badge, tile,
+};
+use super::layout::PageContent;
+use super::snapshot::PageContext;
+use crate::i18n::Locale;
+use systole_admin::analysis::dashboard::DashboardHealth;
+use systole_admin::analysis::forecast::{DrillOutcome, DrillResult};
 
 /// Renders the view.
-pub(super) fn content(now: &Now) -> Content {
+pub(super) fn render_view(now: &PageContext) -> PageContent {
     let say = now.say;
     let shell = [
         (say.same_as_text(), "crm drill --all-single-failures"),
         (say.several_at_once(), "crm drill --site SITE"),
         (say.for_real(), "crm drill --node NODE --really"),
     ];
-    let shell = lines(say, "shell", say.try_it_yourself(), &shell);
+    let shell = commands_tile(say, "shell", say.try_it_yourself(), &shell);
     let Some(verdicts) = &now.verdicts else {
         let sentence = say.takes_longer();
-        let body = html! { (answer(Mood::Unsure.into(), sentence, &html! {})) (shell) };
-        return Content::new(sentence.to_owned(), body);
+        let body = html! { (render_headline(DashboardHealth::Unsure.into(), sentence, &html! {})) (shell) };
+        return PageContent::new(sentence.to_owned(), body);
     };
-    let fatal = verdicts.iter().filter(|it| it.lost().next().is_some());
+    let fatal = verdicts
+        .iter()
+        .filter(|it| it.lost_resources().next().is_some());
     let fatal: Vec<String> = fatal.map(|it| it.failure.name.clone()).collect();
     let runs = verdicts.iter().any(|it| !it.fates.is_empty());
     let (mood, sentence) = match fatal.len() {
-        _ if !runs => (Mood::Meant, say.nothing_to_lose().to_owned()),
-        0 => (Mood::Ok, say.any_may_fail().to_owned()),
-        all if all == verdicts.len() && all > 1 => (Mood::Warn, say.any_loss_hurts().to_owned()),
-        1 => (Mood::Warn, say.one_loss_hurts(&fatal[0])),
-        _ => (Mood::Warn, say.some_losses_hurt(&say.names(&fatal))),
+        _ if !runs => (DashboardHealth::Meant, say.nothing_to_lose().to_owned()),
+        0 => (DashboardHealth::Ok, say.any_may_fail().to_owned()),
+        all if all == verdicts.len() && all > 1 => {
+            (DashboardHealth::Warn, say.any_loss_hurts().to_owned())
+        }
+        1 => (DashboardHealth::Warn, say.one_loss_hurts(&fatal[0])),
+        _ => (
+            DashboardHealth::Warn,
+            say.some_losses_hurt(&say.format_list(&fatal)),
+        ),
     };
     let mut names: Vec<&str> = Vec::new();
     for (rsc, _) in verdicts.iter().flat_map(|it| &it.fates) {
@@ -39,7 +48,7 @@ pub(super) fn content(now: &Now) -> Content {
             names.push(rsc);
         }
     }
-    let cell = |verdict: &Verdict, rsc: &str| {
+    let cell = |verdict: &DrillResult, rsc: &str| {
         let fate = verdict
             .fates
             .iter()
@@ -48,9 +57,9 @@ pub(super) fn content(now: &Now) -> Content {
         html! {
             @match fate {
                 None => {}
-                Some(Fate::Stays) => span.dim { (becomes(say, &Fate::Stays)) },
-                Some(fate) if fate.is_lost() => (state(Mood::Bad, becomes(say, fate))),
-                Some(fate) => { (becomes(say, fate)) (away(say, verdict, rsc)) }
+                Some(DrillOutcome::Stays) => span.dim { (render_outcome(say, &DrillOutcome::Stays)) },
+                Some(fate) if fate.is_lost() => (status_badge(DashboardHealth::Bad, render_outcome(say, fate))),
+                Some(fate) => { (render_outcome(say, fate)) (render_downtime(say, verdict, rsc)) }
             }
         }
     };
@@ -60,7 +69,7 @@ pub(super) fn content(now: &Now) -> Content {
                 thead { tr { th scope="col" { (say.service()) } @for it in verdicts.iter() { th scope="col" { (say.fails(&it.failure.name)) } } } }
                 tbody {
                     @for id in &names {
-                        tr { th scope="row" { (rsc(id)) } @for it in verdicts.iter() { td { (cell(it, id)) } } }
+                        tr { th scope="row" { (resource_link(id)) } @for it in verdicts.iter() { td { (cell(it, id)) } } }
                     }
                 }
             }
@@ -68,29 +77,33 @@ pub(super) fn content(now: &Now) -> Content {
     };
     let reason = html! { p { (say.worked_out_on_copy()) } };
     let body = html! {
-        (answer(mood.into(), &sentence, &reason))
+        (render_headline(mood.into(), &sentence, &reason))
         @if runs { (tile("losses", say.each_loss(), "", &table)) }
         (shell)
     };
-    Content::new(sentence, body)
+    PageContent::new(sentence, body)
 }
 
 /// Describes the predicted outcome for a resource.
-pub(super) fn becomes(say: Tongue, fate: &Fate) -> Markup {
+pub(super) fn render_outcome(say: Locale, fate: &DrillOutcome) -> Markup {
     let told = match fate {
-        Fate::Stays => say.survives().to_owned(),
-        Fate::Fewer { on, before } => say.survives_on(&say.names(on), on.len(), *before),
-        Fate::Moves { from, to } => say.moves_from_to(&say.names(from), &say.names(to)),
-        Fate::Promotes { on } => say.is_promoted_on(&say.names(on)),
-        Fate::Unpromoted { on } => say.lost_unpromoted(&say.names(on)),
-        Fate::Lost { why } => return say.lost_because(&crm(why)),
+        DrillOutcome::Stays => say.survives().to_owned(),
+        DrillOutcome::Fewer { on, before } => {
+            say.survives_on(&say.format_list(on), on.len(), *before)
+        }
+        DrillOutcome::Moves { from, to } => {
+            say.moves_from_to(&say.format_list(from), &say.format_list(to))
+        }
+        DrillOutcome::Promotes { on } => say.is_promoted_on(&say.format_list(on)),
+        DrillOutcome::Unpromoted { on } => say.lost_unpromoted(&say.format_list(on)),
+        DrillOutcome::Lost { why } => return say.lost_because(&crm_message(why)),
     };
     html! { (told) }
 }
 
 /// Renders the predicted downtime, as a suffix to the outcome.
-pub(super) fn away(say: Tongue, verdict: &Verdict, rsc: &str) -> Markup {
+pub(super) fn render_downtime(say: Locale, verdict: &DrillResult, rsc: &str) -> Markup {
     let found = verdict.interruptions.iter().find(|it| it.rsc == rsc);
-    let told = found.and_then(|it| say.away(it));
-    html! { @if let Some(told) = told { (say.comma()) (told) } }
+    let told = found.and_then(|it| say.predicted_downtime(it));
+    html! { @if let Some(told) = told { (say.list_separator()) (told) } }
 }

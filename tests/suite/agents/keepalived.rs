@@ -92,13 +92,13 @@ fn routes_follow_their_resource() {
 }
 
 /// Runs an alert agent with an event in its environment.
-async fn alert(lab: &Lab, agent: &str, env: &[(&str, &str)]) -> process::Ended {
+async fn alert(lab: &Lab, agent: &str, env: &[(&str, &str)]) -> process::ProcessOutput {
     let program = lab.place.own_agents.join("alert").join(agent);
     let path = format!(
         "{}:/usr/sbin:/usr/bin:/sbin:/bin",
         lab.place.tools.display()
     );
-    let mut spec = process::Spec::new(program)
+    let mut spec = process::ProcessSpec::new(program)
         .env("PATH", path)
         .env("CRM_alert_node", "n1")
         .env("CRM_alert_kind", "resource")
@@ -132,8 +132,8 @@ async fn fifo_gets_a_line_for_each_state_change() {
     let with = |more: &[(&'static str, &'static str)]| [&env[..], more].concat();
     // The FIFO has no reader yet, and the agent must not block.
     let ended = alert(&lab, "alert_notify", &env).await;
-    assert_eq!(ended.how, How::Exited(0), "{ended:?}");
-    let spec = process::Spec::new(lab.place.own_agents.join("alert/alert_notify"))
+    assert_eq!(ended.how, ProcessExit::Exited(0), "{ended:?}");
+    let spec = process::ProcessSpec::new(lab.place.own_agents.join("alert/alert_notify"))
         .arg("--reader")
         .arg(&fifo)
         .arg(&reader)
@@ -167,7 +167,7 @@ async fn fifo_gets_a_line_for_each_state_change() {
         &[("CRM_alert_task", "stop"), ("on_stop", "/bin/true")],
     ] {
         let ended = alert(&lab, "alert_notify", &with(more)).await;
-        assert_eq!(ended.how, How::Exited(0), "{ended:?}");
+        assert_eq!(ended.how, ProcessExit::Exited(0), "{ended:?}");
     }
     let wanted = "INSTANCE \"VI_1\" FAULT 150\nINSTANCE \"VI_1\" STOP 150\n";
     until("both lines are read", async || read().ends_with(wanted)).await;
@@ -187,7 +187,7 @@ async fn fifo_gets_a_line_for_each_state_change() {
         &[("resources", "vip"), ("fifo", &file)],
     )
     .await;
-    assert_eq!(ended.how, How::Exited(1));
+    assert_eq!(ended.how, ProcessExit::Exited(1));
     assert!(
         ended.stderr.text().contains("is not a named pipe"),
         "{ended:?}"
@@ -264,7 +264,7 @@ async fn mail_is_sent_over_smtp_in_keepalived_format() {
         (&[("CRM_alert_kind", "fencing")], "[cluster] fencing of n1"),
     ] {
         let ended = alert(&lab, "alert_mail", &[&env[..], more].concat()).await;
-        assert_eq!(ended.how, How::Exited(0), "{ended:?}");
+        assert_eq!(ended.how, ProcessExit::Exited(0), "{ended:?}");
         let mail = mails.recv_timeout(PATIENCE).expect("a mail comes");
         for line in [
             "HELO lb1.example.com",
@@ -280,8 +280,14 @@ async fn mail_is_sent_over_smtp_in_keepalived_format() {
     }
     // Successful events of resources that are not in `email_about` are not mailed.
     let other = [&env[..], &[("CRM_alert_rsc", "other")]].concat();
-    assert_eq!(alert(&lab, "alert_mail", &other).await.how, How::Exited(0));
+    assert_eq!(
+        alert(&lab, "alert_mail", &other).await.how,
+        ProcessExit::Exited(0)
+    );
     assert!(mails.try_recv().is_err());
     let odd = [&env[..], &[("email_server", "a b")]].concat();
-    assert_eq!(alert(&lab, "alert_mail", &odd).await.how, How::Exited(6));
+    assert_eq!(
+        alert(&lab, "alert_mail", &odd).await.how,
+        ProcessExit::Exited(6)
+    );
 }

@@ -18,9 +18,9 @@ use super::round_trip::{assert_preserved, round_trip};
 fn released_rpc_messages_survive_a_round_trip() {
     assert_preserved(include_str!("rpc_messages.txt"), |kind, json| match kind {
         "PeerRequest" => round_trip::<PeerRequest>(json),
-        "PeerResponse" => round_trip::<rpc::PeerAnswer>(json),
+        "PeerResponse" => round_trip::<rpc::PeerResponse>(json),
         "AdminRequest" => round_trip::<AdminRequest>(json),
-        "AdminResponse" => round_trip::<rpc::AdminAnswer>(json),
+        "AdminResponse" => round_trip::<rpc::AdminResponse>(json),
         "ChangeNotice" => round_trip::<rpc::ChangeNotice>(json),
         "ToRemote" => round_trip::<rpc::ToRemote>(json),
         "FromRemote" => round_trip::<rpc::FromRemote>(json),
@@ -28,22 +28,22 @@ fn released_rpc_messages_survive_a_round_trip() {
         "PeerCall" => peer_call(json),
         "AdminCall" => admin_call(json),
         "Impersonation" => impersonation(json),
-        "PeerCall/certificates" => response::<PeerRequest, rpc::CertificateQuestion>(json),
-        "PeerCall/checkup" => response::<PeerRequest, rpc::CheckupRequest>(json),
-        "PeerCall/guests-note" => response::<PeerRequest, rpc::NoteAsk>(json),
-        "PeerCall/inputs" => response::<PeerRequest, rpc::InputsAsk>(json),
-        "PeerCall/report-part" => response::<PeerRequest, rpc::PartAsk>(json),
+        "PeerCall/certificates" => response::<PeerRequest, rpc::PeerCertificateRequest>(json),
+        "PeerCall/checkup" => response::<PeerRequest, rpc::HealthReportRequest>(json),
+        "PeerCall/guests-note" => response::<PeerRequest, rpc::RedeemLoginCode>(json),
+        "PeerCall/inputs" => response::<PeerRequest, rpc::NodeInputsRequest>(json),
+        "PeerCall/report-part" => response::<PeerRequest, rpc::NodeReportPartRequest>(json),
         "PeerCall/said" => response::<PeerRequest, Vec<String>>(json),
-        "PeerCall/secrets" => response::<PeerRequest, rpc::SecretAsk>(json),
+        "PeerCall/secrets" => response::<PeerRequest, rpc::SecretRequest>(json),
         "AdminCall/attributes" => response::<AdminRequest, attributes::Request>(json),
-        "AdminCall/checkup" => response::<AdminRequest, rpc::CheckupRequest>(json),
-        "AdminCall/fencer" => response::<AdminRequest, fencer::Question>(json),
-        "AdminCall/guests" => response::<AdminRequest, rpc::GuestAsk>(json),
+        "AdminCall/checkup" => response::<AdminRequest, rpc::HealthReportRequest>(json),
+        "AdminCall/fencer" => response::<AdminRequest, fencer::FencerToolRequest>(json),
+        "AdminCall/guests" => response::<AdminRequest, rpc::WebAuthRequest>(json),
         "AdminCall/inputs" => response::<AdminRequest, rpc::InputsRequest>(json),
         "AdminCall/metrics" => response::<AdminRequest, ()>(json),
-        "AdminCall/report-part" => response::<AdminRequest, rpc::PartRequest>(json),
+        "AdminCall/report-part" => response::<AdminRequest, rpc::ReportPartRequest>(json),
         "AdminCall/said" => response::<AdminRequest, Vec<String>>(json),
-        "AdminCall/secrets" => response::<AdminRequest, rpc::SecretAsk>(json),
+        "AdminCall/secrets" => response::<AdminRequest, rpc::SecretRequest>(json),
         _ => panic!("unknown kind {kind}"),
     });
 }
@@ -73,6 +73,6 @@ fn impersonation(json: &str) -> Result<Value, String> {
     let Ok(AdminRequest::Call(_, body)) = serde_json::from_str(json) else {
         return Err("not a named call".into());
     };
-    let call: rpc::Behalf = serde_json::from_value(body).map_err(|e| e.to_string())?;
+    let call: rpc::ImpersonatedRequest = serde_json::from_value(body).map_err(|e| e.to_string())?;
     serde_json::to_value(AdminRequest::from(call)).map_err(|e| e.to_string())
 }

@@ -1,13 +1,13 @@
 //! Checks based on the CIB alone: disabled safety features, leftover constraints and single points
 //! of failure.
 
-use super::{Finding, Patient, Severity};
+use super::{DoctorInput, Finding, Severity};
 use crate::{
-    analysis::{forecast, quorum::Votes, validate},
+    analysis::{forecast, quorum::VoterAvailability, validate},
     cib::config::moves::Move,
     policy::{
         DateVerdict,
-        facts::{Kind, NodeKind, options::QuorumPolicy},
+        facts::{NodeKind, ResourceKind, options::QuorumPolicy},
         judge_date,
     },
     show,
@@ -16,19 +16,19 @@ use crate::{
 };
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
-    let mut found = safety(patient);
-    found.extend(left_behind(patient));
-    found.extend(misspelt(patient));
-    found.extend(monitors(patient));
-    found.extend(failures(patient));
-    found.extend(failover(patient));
-    found.extend(single_failures(patient));
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_safety(patient);
+    found.extend(check_leftover_constraints(patient));
+    found.extend(check_spelling(patient));
+    found.extend(check_monitors(patient));
+    found.extend(check_failures(patient));
+    found.extend(check_failover_history(patient));
+    found.extend(check_single_node_failures(patient));
     found
 }
 
 /// Returns the names of the cluster nodes, excluding remote and guest nodes.
-pub(super) fn nodes(patient: &Patient<'_>) -> Vec<String> {
+pub(super) fn cluster_node_names(patient: &DoctorInput<'_>) -> Vec<String> {
     let facts = patient.facts;
     let own = facts
         .node_order
@@ -38,10 +38,10 @@ pub(super) fn nodes(patient: &Patient<'_>) -> Vec<String> {
         .collect()
 }
 
-fn safety(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let options = &patient.facts.options;
     let mut found = Vec::new();
-    let several = nodes(patient).len() > 1;
+    let several = cluster_node_names(patient).len() > 1;
     let protections = show::protections(patient.cib, patient.facts);
     let by_watchdogs = protections.iter().all(|it| it.by == "watchdog");
     if several && !options.fencing_enabled && !by_watchdogs {
@@ -54,7 +54,7 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
                  and shared data is not protected.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         });
-        found.extend(survivors(patient));
+        found.extend(check_unkillable_resources(patient));
     } else if several && !patient.facts.fence_device_known {
         found.push(Finding {
             severity: Severity::Danger,
@@ -66,7 +66,8 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
         });
     } else if several && options.fencing_enabled {
         let bare = protections.iter().filter(|it| it.by == "nothing");
-        let bare = bare.filter(|it| super::sbd::in_vain(patient, &it.node).is_none());
+        let bare =
+            bare.filter(|it| super::sbd::unmonitored_sbd_device(patient, &it.node).is_none());
         found.extend(bare.map(|it| Finding {
             severity: Severity::Danger,
             kind: "not-fenced",
@@ -158,12 +159,12 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
 
 /// Reports resources that cannot be killed. An isolated node kills what it cannot stop in time;
 /// these would keep running alongside the recovered instance.
-fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_unkillable_resources(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let outlives = primitives.filter(|rsc| {
-        let agent = super::agent(rsc).unwrap_or_default();
+        let agent = super::agent_file_name(rsc).unwrap_or_default();
         let kind = agent.rsplit(':').next().unwrap_or_default();
-        crate::node::stop_rules::NEVER_CONTAINED.contains(&kind) && !rsc.flags.removed
+        crate::node::stop_rules::NEVER_CONTAINED_AGENTS.contains(&kind) && !rsc.flags.removed
     });
     outlives
         .map(|rsc| Finding {
@@ -179,7 +180,7 @@ fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports expired constraints and permanent ones left by `move` or `ban`.
-fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_leftover_constraints(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let root = patient.cib.root();
     let moves = Move::all(root, patient.now_s);
     let mut found: Vec<Finding> = moves
@@ -204,7 +205,7 @@ fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
     let constraints = root.descend(&["configuration", "constraints"]);
     for constraint in constraints.into_iter().flat_map(Element::children) {
         let Some(id) = constraint.id() else { continue };
-        if is_over(constraint, now) {
+        if is_rule_expired(constraint, now) {
             let ours = moves.iter().find(|it| it.id == id);
             found.push(Finding {
                 severity: Severity::Note,
@@ -224,7 +225,7 @@ fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
 
 /// Whether the rule has expired permanently. A `date_spec` recurs, and an `or` rule stays live
 /// while any condition does.
-fn is_over(part: &Element, now: DateTime) -> bool {
+fn is_rule_expired(part: &Element, now: DateTime) -> bool {
     const PARTS: [&str; 5] = [
         "rule",
         "expression",
@@ -233,7 +234,7 @@ fn is_over(part: &Element, now: DateTime) -> bool {
         "op_expression",
     ];
     let inner = part.children().filter(|it| PARTS.contains(&it.tag()));
-    let over: Vec<bool> = inner.map(|it| is_over(it, now)).collect();
+    let over: Vec<bool> = inner.map(|it| is_rule_expired(it, now)).collect();
     match part.tag() {
         "date_expression" => {
             let returns = part.get("operation") == Some("date_spec");
@@ -245,9 +246,9 @@ fn is_over(part: &Element, now: DateTime) -> bool {
 }
 
 /// Reports misspelt names, which the cluster ignores.
-fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_spelling(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let configuration = patient.cib.configuration().into_iter();
-    let names = configuration.flat_map(|it| validate::misspelt(it, &|_| true));
+    let names = configuration.flat_map(|it| validate::find_misspellings(it, &|_| true));
     names
         .map(|it| Finding {
             severity: Severity::Warning,
@@ -261,7 +262,7 @@ fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports resources without a recurring monitor.
-fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_monitors(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let mut seen = Vec::new();
     let mut found = Vec::new();
     for rsc in patient.facts.rscs.iter() {
@@ -293,7 +294,7 @@ fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports failures that have not been cleaned up.
-fn failures(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let mut found: Vec<Finding> = Vec::new();
     for failed in &facts.failed_ops {
@@ -317,9 +318,9 @@ fn failures(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports resources whose recorded history shows them running on only one node.
-fn failover(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_failover_history(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let facts = patient.facts;
-    let all = nodes(patient);
+    let all = cluster_node_names(patient);
     if all.len() < 2 {
         return Vec::new();
     }
@@ -331,7 +332,7 @@ fn failover(patient: &Patient<'_>) -> Vec<Finding> {
             && !it.flags.fence_device
             && !matches!(
                 facts.rscs[facts.top_of(rsc)].kind,
-                Kind::Clone(_) | Kind::Bundle(_)
+                ResourceKind::Clone(_) | ResourceKind::Bundle(_)
             );
         let [node] = it.active.as_slice() else {
             continue;
@@ -369,10 +370,10 @@ fn failover(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports services that would be lost if a single node failed.
-fn single_failures(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_single_node_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let facts = patient.facts;
-    let votes = Votes::of(patient.cluster, facts);
-    let all = nodes(patient);
+    let votes = VoterAvailability::from_status(patient.cluster, facts);
+    let all = cluster_node_names(patient);
     if all.len() < 2 {
         return Vec::new();
     }
@@ -380,15 +381,15 @@ fn single_failures(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in all {
         let lost = vec![node.clone()];
-        let failure = forecast::Failure {
-            quorate: votes.quorate(&lost),
+        let failure = forecast::FailureScenario {
+            quorate: votes.quorate_without(&lost),
             name: node.clone(),
             nodes: lost,
         };
-        let Ok(verdict) = forecast::drill(patient.cib.root(), &failure, &input) else {
+        let Ok(verdict) = forecast::simulate_failure(patient.cib.root(), &failure, &input) else {
             continue;
         };
-        let lost: Vec<&str> = verdict.lost().collect();
+        let lost: Vec<&str> = verdict.lost_resources().collect();
         if !lost.is_empty() {
             found.push(Finding {
                 severity: Severity::Danger,

@@ -3,20 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Patient, Severity};
+use super::{DoctorInput, Finding, Severity};
 use crate::{
-    balance::config::{self, Check, Probe},
+    balance::config::{self, Check, CheckKind},
     policy::{RscIdx, facts::Facts},
-    show::virtual_server::{ago, is_speaker, is_virtual_server, pictures, stories},
+    show::virtual_server::{
+        ago, is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
+    },
     terms::span,
     vrrp::status::Story,
 };
 
 /// Seconds without adverts after which a speaker may be the only router left.
-const ALONE_S: i64 = 86_400;
+const NO_ADVERTS_THRESHOLD_S: i64 = 86_400;
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let mut found = Vec::new();
     let mut seen = Vec::new();
@@ -27,12 +29,12 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
             continue;
         }
         if is_virtual_server(it) {
-            found.extend(slow(facts, rsc));
-            found.extend(unfit(facts, it.xml_id.as_str()));
+            found.extend(check_slow_health_checks(facts, rsc));
+            found.extend(check_unsupported_nodes(facts, it.xml_id.as_str()));
         } else if is_speaker(it) {
             let id = it.xml_id.as_str();
-            let all = stories(facts, id).into_iter();
-            found.extend(all.flat_map(|(_, story)| speaker(id, &story, patient.now_s)));
+            let all = speaker_statuses(facts, id).into_iter();
+            found.extend(all.flat_map(|(_, story)| check_speaker(id, &story, patient.now_s)));
         } else {
             continue;
         }
@@ -42,16 +44,16 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports health checks whose timeout exceeds their interval.
-fn slow(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
+fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let params = facts.params(rsc, None);
     let service = config::read(params.get("address")?, params.get("config")?).ok()?;
     let checks = service.servers.iter().flat_map(|real| &real.checks);
-    let slow = checks.filter(|check| waits_ms(check) > check.times.pause_ms);
-    let worst = slow.max_by_key(|check| waits_ms(check))?;
-    let (waits, pause) = (waits_ms(worst), worst.times.pause_ms);
+    let slow = checks.filter(|check| check_timeout_ms(check) > check.times.pause_ms);
+    let worst = slow.max_by_key(|check| check_timeout_ms(check))?;
+    let (waits, pause) = (check_timeout_ms(worst), worst.times.pause_ms);
     let word = match worst.probe {
-        Probe::Program(_) => "misc_timeout",
+        CheckKind::Program(_) => "misc_timeout",
         _ => "connect_timeout",
     };
     Some(Finding {
@@ -69,25 +71,25 @@ fn slow(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
     })
 }
 
-fn waits_ms(check: &Check) -> u64 {
+fn check_timeout_ms(check: &Check) -> u64 {
     match &check.probe {
-        Probe::Tcp(target)
-        | Probe::Http(target, _)
-        | Probe::Smtp(target, _)
-        | Probe::Dns(target, _)
-        | Probe::Udp(target, _)
-        | Probe::Ping(target) => target.timeout_ms,
-        Probe::Program(script) => script.timeout_ms,
-        Probe::File(_) => 0,
+        CheckKind::Tcp(target)
+        | CheckKind::Http(target, _)
+        | CheckKind::Smtp(target, _)
+        | CheckKind::Dns(target, _)
+        | CheckKind::Udp(target, _)
+        | CheckKind::Ping(target) => target.timeout_ms,
+        CheckKind::Program(script) => script.timeout_ms,
+        CheckKind::File(_) => 0,
     }
 }
 
 /// Reports nodes that cannot apply the configuration as written, grouped by problem.
-fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
+fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut off: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut lacks: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (node, picture) in pictures(facts, id) {
+    for (node, picture) in virtual_server_statuses(facts, id) {
         let name = facts.nodes[node].name.to_string();
         found.extend(picture.rival.iter().map(|mac| Finding {
             severity: Severity::Danger,
@@ -131,7 +133,7 @@ fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
 }
 
 /// Reports problems with the adverts that a VRRP speaker receives or misses.
-fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
+fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
         kind,
@@ -178,7 +180,7 @@ fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
         ));
     }
     let quiet_s = story.quiet_since_s.map_or(0, |since_s| now_s - since_s);
-    if quiet_s >= ALONE_S {
+    if quiet_s >= NO_ADVERTS_THRESHOLD_S {
         found.push(finding(
             Severity::Note,
             "no-outsiders",

@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::{
     cib::Cib,
     policy::facts::{Facts, Rsc},
-    rpc::{CheckupRequest, ClusterStatus, NodeReport},
+    rpc::{ClusterStatus, HealthReportRequest, NodeHealthReport},
 };
 
 /// Severity of a finding.
@@ -51,7 +51,7 @@ pub struct Finding {
 }
 
 /// Input to the checks.
-pub struct Patient<'a> {
+pub struct DoctorInput<'a> {
     /// The CIB to check.
     pub cib: &'a Cib,
     /// The policy engine's view of that CIB.
@@ -59,13 +59,13 @@ pub struct Patient<'a> {
     /// Cluster status; `None` when working on a file.
     pub cluster: Option<&'a ClusterStatus>,
     /// Node reports; empty when working on a file.
-    pub nodes: &'a [NodeReport],
+    pub nodes: &'a [NodeHealthReport],
     /// Current time, in seconds since the epoch.
     pub now_s: i64,
 }
 
 /// Runs all checks and returns the findings, most severe first.
-pub fn examine(patient: &Patient<'_>) -> Vec<Finding> {
+pub fn examine(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = config::findings(patient);
     found.extend(watchdog::findings(patient));
     found.extend(stop_budgets::findings(patient));
@@ -77,13 +77,13 @@ pub fn examine(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Builds the request sent to each node, listing the agents and host names to check.
-pub fn request(facts: &Facts, cluster: &ClusterStatus) -> CheckupRequest {
+pub fn checkup_request(facts: &Facts, cluster: &ClusterStatus) -> HealthReportRequest {
     let agents = facts.rscs.iter().filter(|rsc| rsc.is_primitive());
-    let mut agents: Vec<String> = agents.filter_map(agent).collect();
+    let mut agents: Vec<String> = agents.filter_map(agent_file_name).collect();
     agents.sort();
     agents.dedup();
     let names = cluster.members.iter().map(|it| it.name.to_string());
-    CheckupRequest {
+    HealthReportRequest {
         agents,
         names: names.collect(),
         cib: true,
@@ -91,7 +91,7 @@ pub fn request(facts: &Facts, cluster: &ClusterStatus) -> CheckupRequest {
 }
 
 /// Returns the name of a primitive's agent, if the agent is a file.
-fn agent(rsc: &Rsc) -> Option<String> {
+fn agent_file_name(rsc: &Rsc) -> Option<String> {
     let it = &rsc.agent;
     match (&*it.class, &it.provider) {
         ("ocf", Some(provider)) => Some(format!("ocf:{provider}:{}", it.kind)),

@@ -3,42 +3,42 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Patient, Severity};
+use super::{DoctorInput, Finding, Severity};
 use crate::{
-    rpc::{DISK_FULL_MIB, DISK_HANGS_MS, NodeReport, PathState, PathStatus},
+    rpc::{DISK_FULL_MIB, DISK_HANGS_MS, NodeHealthReport, PathState, PathStatus},
     terms::{DateTime, span},
 };
 
 /// Maximum tolerated clock skew, in milliseconds.
-const SKEW_MS: i64 = 500;
+const MAX_CLOCK_SKEW_MS: i64 = 500;
 /// Clock skew above which date rules and lifetimes are noticeably wrong.
-const BAD_SKEW_MS: i64 = 10_000;
+const SEVERE_CLOCK_SKEW_MS: i64 = 10_000;
 /// Certificates that expire within this many seconds are reported.
-const SOON_S: i64 = 30 * 86_400;
+const CERT_EXPIRY_WARNING_S: i64 = 30 * 86_400;
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
-    let mut found = votes(patient);
-    found.extend(paths(patient));
-    let heard: Vec<&NodeReport> = patient
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_votes(patient);
+    found.extend(check_paths(patient));
+    let heard: Vec<&NodeHealthReport> = patient
         .nodes
         .iter()
         .filter(|it| it.silent.is_none())
         .collect();
     for node in &heard {
-        found.extend(lost_paths(patient, node));
+        found.extend(check_lost_paths(patient, node));
     }
     for node in patient.nodes {
-        found.extend(alone(patient, node));
+        found.extend(check_node_report(patient, node));
     }
-    found.extend(names(&heard));
-    found.extend(agents(&heard));
-    found.extend(different(&heard));
+    found.extend(check_host_names(&heard));
+    found.extend(check_agents(&heard));
+    found.extend(check_node_differences(&heard));
     found
 }
 
 /// Reports host names that nodes cannot resolve. Nodes that miss the same names share one finding.
-fn names(heard: &[&NodeReport]) -> Vec<Finding> {
+fn check_host_names(heard: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut missing: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in heard.iter().filter(|node| !node.unresolved.is_empty()) {
         let names = node.unresolved.join(", ");
@@ -60,7 +60,7 @@ fn names(heard: &[&NodeReport]) -> Vec<Finding> {
     missing.into_iter().map(finding).collect()
 }
 
-fn votes(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_votes(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let Some(cluster) = patient.cluster else {
         return Vec::new();
     };
@@ -101,7 +101,7 @@ fn votes(patient: &Patient<'_>) -> Vec<Finding> {
     }]
 }
 
-fn paths(patient: &Patient<'_>) -> Vec<Finding> {
+fn check_paths(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let Some(cluster) = patient.cluster else {
         return Vec::new();
     };
@@ -144,7 +144,7 @@ fn paths(patient: &Patient<'_>) -> Vec<Finding> {
 }
 
 /// Reports paths that are down while the peer is reachable by another path.
-fn lost_paths(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
+fn check_lost_paths(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
     let members = patient.cluster.iter().flat_map(|cluster| &cluster.members);
     let names: BTreeMap<_, _> = members.map(|member| (member.id, &member.name)).collect();
     let mut found = Vec::new();
@@ -175,7 +175,7 @@ fn lost_paths(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
 }
 
 /// Checks the report of a single node.
-fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
+fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
     let name = &node.name;
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
@@ -198,8 +198,8 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     let ahead = node.ahead_ms.abs();
     // The measured offset is uncertain by half the round-trip time.
     let certain = ahead - i64::try_from(node.round_trip_ms / 2).unwrap_or(0);
-    if certain > SKEW_MS {
-        let (severity, how) = if certain > BAD_SKEW_MS {
+    if certain > MAX_CLOCK_SKEW_MS {
+        let (severity, how) = if certain > SEVERE_CLOCK_SKEW_MS {
             (Severity::Danger, "far ")
         } else {
             (Severity::Warning, "")
@@ -259,7 +259,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     }
     if let Some(end) = node
         .certificate_until_s
-        .filter(|end| *end - patient.now_s < SOON_S)
+        .filter(|end| *end - patient.now_s < CERT_EXPIRY_WARNING_S)
     {
         let over = end <= patient.now_s;
         found.push(finding(
@@ -284,7 +284,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
 }
 
 /// Reports agents that are missing on some nodes or differ between nodes.
-fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
+fn check_agents(heard: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in heard {
         for (agent, digest) in &node.agents {
@@ -330,7 +330,7 @@ fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
 
 /// Reports diverged CIBs. All nodes apply the same writes, so a difference indicates a bug or disk
 /// corruption.
-fn diverged(heard: &[&NodeReport]) -> Option<Finding> {
+fn check_cib_divergence(heard: &[&NodeHealthReport]) -> Option<Finding> {
     let mut digests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in heard {
         if let Some((_, digest)) = &node.cib {
@@ -355,8 +355,8 @@ fn diverged(heard: &[&NodeReport]) -> Option<Finding> {
 }
 
 /// Reports properties that should be equal on all nodes but differ.
-fn different(heard: &[&NodeReport]) -> Vec<Finding> {
-    let mut found = Vec::from_iter(diverged(heard));
+fn check_node_differences(heard: &[&NodeHealthReport]) -> Vec<Finding> {
+    let mut found = Vec::from_iter(check_cib_divergence(heard));
     let mut mtus: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let mut versions: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in heard {

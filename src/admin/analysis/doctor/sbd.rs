@@ -1,17 +1,17 @@
 //! Checks that nodes fenced through SBD actually monitor their slot.
 
-use super::{Finding, Patient, Severity};
-use crate::{coordinator, fencer, rpc::NodeReport, show};
+use super::{DoctorInput, Finding, Severity};
+use crate::{coordinator, fencer, rpc::NodeHealthReport, show};
 
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
-    let mut found = unread(patient);
-    found.extend(patient.nodes.iter().filter_map(left_behind));
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_unmonitored_slots(patient);
+    found.extend(patient.nodes.iter().filter_map(check_legacy_sbd_disks));
     found
 }
 
 /// Returns the SBD fence device for `node` if the node does not monitor its slot. Fencing with that
 /// device would be rejected.
-pub(super) fn in_vain(patient: &Patient<'_>, node: &str) -> Option<String> {
+pub(super) fn unmonitored_sbd_device(patient: &DoctorInput<'_>, node: &str) -> Option<String> {
     let states = patient.cib.status().into_iter();
     let mut states = states.flat_map(|status| status.children_named("node_state"));
     let state = states.find(|state| state.get("uname") == Some(node));
@@ -23,15 +23,17 @@ pub(super) fn in_vain(patient: &Patient<'_>, node: &str) -> Option<String> {
     (!obeys).then_some(device.id)
 }
 
-fn unread(patient: &Patient<'_>) -> Vec<Finding> {
-    let nodes = super::config::nodes(patient).into_iter();
-    nodes.filter_map(|node| unread_by(patient, node)).collect()
+fn check_unmonitored_slots(patient: &DoctorInput<'_>) -> Vec<Finding> {
+    let nodes = super::config::cluster_node_names(patient).into_iter();
+    nodes
+        .filter_map(|node| check_node_slot(patient, node))
+        .collect()
 }
 
-fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
+fn check_node_slot(patient: &DoctorInput<'_>, node: String) -> Option<Finding> {
     let report = patient.nodes.iter().find(|report| report.name == node);
     let why = report.and_then(|report| report.disks_unread.clone());
-    let Some(device) = in_vain(patient, &node) else {
+    let Some(device) = unmonitored_sbd_device(patient, &node) else {
         return why.map(|why| Finding {
             severity: Severity::Warning,
             kind: "disk-not-read",
@@ -63,7 +65,7 @@ fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
 }
 
 /// Reports disks that are configured only for Debian's `sbd`.
-fn left_behind(report: &NodeReport) -> Option<Finding> {
+fn check_legacy_sbd_disks(report: &NodeHealthReport) -> Option<Finding> {
     let lines = report.sbd_defaults.as_ref()?;
     let node = &report.name;
     Some(Finding {

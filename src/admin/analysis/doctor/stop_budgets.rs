@@ -1,20 +1,20 @@
 //! Reports services whose failover is delayed by a long stop budget.
 
-use super::{Finding, Patient, Severity};
-use crate::analysis::takeover::{self, Wait};
+use super::{DoctorInput, Finding, Severity};
+use crate::analysis::takeover::{self, TakeoverDelay};
 use crate::terms::span::readable;
 
 /// Approximate failover delay with a watchdog that has a typical timeout.
-const WITH_WATCHDOG_MS: u64 = 15_000;
+const WATCHDOG_FAILOVER_MS: u64 = 15_000;
 
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
-    let nodes = super::config::nodes(patient);
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
+    let nodes = super::config::cluster_node_names(patient);
     if nodes.len() < 2 {
         return Vec::new();
     }
-    let waits = takeover::waits(patient.cib, patient.facts, patient.cluster, &nodes);
-    let slow = |(resource, wait): (String, Wait)| match wait {
-        Wait::Budget(ms) if ms > WITH_WATCHDOG_MS => Some(Finding {
+    let waits = takeover::takeover_delays(patient.cib, patient.facts, patient.cluster, &nodes);
+    let slow = |(resource, wait): (String, TakeoverDelay)| match wait {
+        TakeoverDelay::Budget(ms) if ms > WATCHDOG_FAILOVER_MS => Some(Finding {
             severity: Severity::Note,
             kind: "slow-failover",
             what: format!("{resource} fails over only after {}", readable(ms)),

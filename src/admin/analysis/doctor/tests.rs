@@ -31,9 +31,9 @@ fn cib(options: &str, resources: &str, constraints: &str) -> Cib {
     Cib::new(parse(&text, &Limits::CIB).expect("well-formed"))
 }
 
-fn look(cib: &Cib, cluster: Option<&ClusterStatus>, nodes: &[NodeReport]) -> Vec<Finding> {
+fn look(cib: &Cib, cluster: Option<&ClusterStatus>, nodes: &[NodeHealthReport]) -> Vec<Finding> {
     let facts = facts_of(cib);
-    examine(&Patient {
+    examine(&DoctorInput {
         cib,
         facts: &facts,
         cluster,
@@ -52,13 +52,13 @@ fn member(id: u32) -> Member {
     }
 }
 
-fn report(name: &str) -> NodeReport {
-    NodeReport {
+fn report(name: &str) -> NodeHealthReport {
+    NodeHealthReport {
         name: name.into(),
         version: "1".into(),
         certificate_until_s: Some(2_000_000_000),
         guard: true,
-        ..NodeReport::default()
+        ..NodeHealthReport::default()
     }
 }
 
@@ -185,10 +185,10 @@ fn reports_node_problems_and_differences_between_nodes() {
     assert!(clock.what.contains("far behind: 1m"), "{}", clock.what);
 
     n2.agents.insert("ocf:heartbeat:pgsql".into(), None);
-    let silent = NodeReport {
+    let silent = NodeHealthReport {
         name: "n3".into(),
         silent: Some("gone".into()),
-        ..NodeReport::default()
+        ..NodeHealthReport::default()
     };
     let found = look(&quiet, None, &[with(Some("1"), 9000), n2, silent]);
     assert!(has(&found, "agent-missing", "ocf:heartbeat:pgsql"));

@@ -1,11 +1,11 @@
 //! Checks the watchdog of the node on which `crm doctor` runs.
 
-use super::{Finding, Patient, Severity};
+use super::{DoctorInput, Finding, Severity};
 use crate::fencer::SBD_AGENT;
 use crate::show::{self, LocalWatchdog};
 use crate::terms::span;
 
-pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let Some(watchdog) = patient.cluster.and_then(LocalWatchdog::of) else {
         return Vec::new();
     };
@@ -20,13 +20,13 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
             watchdog.node
         ),
     });
-    let mut found = short_timeouts(patient, watchdog.msgwait_ms());
+    let mut found = check_sbd_timeouts(patient, watchdog.msgwait_ms());
     found.extend(unprotected);
     found
 }
 
 /// Reports SBD devices whose agent times out before `msgwait` has passed.
-fn short_timeouts(patient: &Patient<'_>, msgwait_ms: u64) -> Vec<Finding> {
+fn check_sbd_timeouts(patient: &DoctorInput<'_>, msgwait_ms: u64) -> Vec<Finding> {
     let facts = patient.facts;
     let devices = show::fence_devices(facts).into_iter();
     let devices = devices.filter(|device| device.agent == SBD_AGENT && msgwait_ms > 0);

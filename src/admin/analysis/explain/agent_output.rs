@@ -1,20 +1,24 @@
 //! Output of a resource's failed agent runs, fetched from the nodes that ran them.
 
-use super::{Asked, types::AgentFailure};
+use super::{ExplainContext, types::AgentFailure};
 use crate::{
-    access::{Access, question},
-    executor::Words,
+    access::{Access, send_request},
+    executor::FailureOutput,
     policy::RscIdx,
     show::json_fields::{TimeFields, TimeFormat},
     terms::DateTime,
 };
 
 /// Maximum number of lines shown per run; the node's log has more.
-const LINES: usize = 10;
+const MAX_LINES_PER_RUN: usize = 10;
 
 /// Returns the agent output for the current failures of a resource and its members. Empty for
 /// unauthorized users and for CIB files.
-pub fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<Words> {
+pub fn fetch_failure_output(
+    access: &mut dyn Access,
+    asked: &ExplainContext,
+    top: RscIdx,
+) -> Vec<FailureOutput> {
     let facts = &asked.outcome.facts;
     let inside = facts.descend(top);
     let mut failed = Vec::new();
@@ -36,7 +40,7 @@ pub fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<Words> {
         .collect();
     names.sort();
     names.dedup();
-    let mut words = question(access, names).unwrap_or_default();
+    let mut words = send_request(access, names).unwrap_or_default();
     words.retain(|it| {
         failed
             .iter()
@@ -46,7 +50,7 @@ pub fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<Words> {
 }
 
 /// Formats the output as text.
-pub fn as_text(words: &[Words]) -> String {
+pub fn as_text(words: &[FailureOutput]) -> String {
     let mut out = String::new();
     for it in words {
         let at = DateTime::from_epoch(it.at_s);
@@ -54,7 +58,7 @@ pub fn as_text(words: &[Words]) -> String {
             "\n{} failed on {} at {at}: {}. Its agent printed:\n",
             it.op, it.node, it.how
         ));
-        let left_out = it.lines.len().saturating_sub(LINES);
+        let left_out = it.lines.len().saturating_sub(MAX_LINES_PER_RUN);
         if left_out > 0 {
             out.push_str(&format!(
                 "  ({left_out} more lines are in the log of {})\n",
@@ -69,7 +73,7 @@ pub fn as_text(words: &[Words]) -> String {
 }
 
 /// Returns the output of one run in structured form.
-pub(super) fn agent_failure(output: &Words, format: TimeFormat) -> AgentFailure {
+pub(super) fn agent_failure(output: &FailureOutput, format: TimeFormat) -> AgentFailure {
     AgentFailure {
         operation: output.op.clone(),
         node: output.node.clone(),
@@ -85,7 +89,7 @@ mod tests {
 
     #[test]
     fn shows_last_output_lines_with_node_and_time() {
-        let words = Words {
+        let words = FailureOutput {
             node: "h2".into(),
             rsc: "db".into(),
             op: "db_start_0".into(),

@@ -2,19 +2,19 @@
 //! dry run confirms it.
 
 use super::{
-    Asked, cause_text, node_scores,
-    planned_outcome::{self, Care},
-    suggested_action::Deed,
+    ExplainContext, cause_text, node_scores,
+    planned_outcome::{self, ManagementState},
+    suggested_action::SuggestedAction,
 };
 use crate::{
-    ops::object::{self, Set},
+    ops::object::{self, AttributeSetKind},
     policy::{NodeIdx, Outcome, RscIdx, causes::Cause},
     terms::{Role, Score, text},
     xml::Element,
 };
 
 /// Returns the id to use in commands. Constraints apply to the whole group or clone.
-pub(super) fn target(outcome: &Outcome, rsc: RscIdx) -> &str {
+pub(super) fn command_target_id(outcome: &Outcome, rsc: RscIdx) -> &str {
     let bundle = outcome.facts.bundle_of(rsc);
     let top = bundle.unwrap_or_else(|| outcome.facts.top_of(rsc));
     outcome.facts.rscs[top].xml_id.as_str()
@@ -22,8 +22,8 @@ pub(super) fn target(outcome: &Outcome, rsc: RscIdx) -> &str {
 
 /// Returns the resource that a move or ban constraint was created for: a member or the top-level
 /// resource.
-pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
-    let family = node_scores::family(outcome, rsc);
+pub(super) fn move_constraint_resource(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
+    let family = node_scores::self_and_ancestors(outcome, rsc);
     let mut ids = family
         .iter()
         .map(|it| outcome.facts.rscs[*it].xml_id.as_str());
@@ -31,11 +31,16 @@ pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String
         constraint == format!("cli-prefer-{id}")
             || constraint.starts_with(&format!("cli-ban-{id}-on-"))
     });
-    own.unwrap_or_else(|| target(outcome, rsc)).to_owned()
+    own.unwrap_or_else(|| command_target_id(outcome, rsc))
+        .to_owned()
 }
 
 /// Returns commands that would each remove an obstacle.
-pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> Vec<Deed> {
+pub(super) fn candidate_actions(
+    asked: &ExplainContext,
+    rsc: RscIdx,
+    node: Option<NodeIdx>,
+) -> Vec<SuggestedAction> {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
     // The components of a bundle are implicit and have no configuration of their own.
@@ -44,62 +49,72 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         None => facts.rscs[rsc].xml_id.to_string(),
     };
     let own = written(rsc);
-    let mut found: Vec<Deed> = Vec::new();
-    let mut add = |command: Deed| {
+    let mut found: Vec<SuggestedAction> = Vec::new();
+    let mut add = |command: SuggestedAction| {
         if !found.contains(&command) {
             found.push(command);
         }
     };
-    let family = node_scores::family(outcome, rsc);
+    let family = node_scores::self_and_ancestors(outcome, rsc);
     for member in family.iter().rev() {
         let it = &facts.rscs[*member];
         if it.target_role == Some(Role::Stopped) {
-            add(Deed::Start(it.xml_id.to_string()));
+            add(SuggestedAction::Start(it.xml_id.to_string()));
         }
     }
     if facts.options.stop_all_resources {
-        add(Deed::Put("property stop-all-resources=false".to_owned()));
+        add(SuggestedAction::Put(
+            "property stop-all-resources=false".to_owned(),
+        ));
     }
     if facts.options.maintenance_mode {
-        add(Deed::Put("property maintenance-mode=false".to_owned()));
+        add(SuggestedAction::Put(
+            "property maintenance-mode=false".to_owned(),
+        ));
     }
-    let care = planned_outcome::of(outcome, rsc).care;
-    if care == Care::LeftAlone {
+    let care = planned_outcome::planned_outcome_of(outcome, rsc).care;
+    if care == ManagementState::LeftAlone {
         for member in family.iter().rev() {
             let meta = |name| facts.rscs[*member].meta.get(name);
             if meta("is-managed").is_some_and(|it| !text::is_true(Some(it))) {
-                add(Deed::Manage(facts.rscs[*member].xml_id.to_string()));
+                add(SuggestedAction::Manage(
+                    facts.rscs[*member].xml_id.to_string(),
+                ));
             }
             if text::is_true(meta("maintenance")) {
-                add(Deed::EndMaintenance(facts.rscs[*member].xml_id.to_string()));
+                add(SuggestedAction::EndMaintenance(
+                    facts.rscs[*member].xml_id.to_string(),
+                ));
             }
         }
-        add(Deed::Manage(target(outcome, rsc).to_owned()));
+        add(SuggestedAction::Manage(
+            command_target_id(outcome, rsc).to_owned(),
+        ));
     }
     let is_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
     if facts.rscs[rsc].active.len() > 1 && !is_clone {
         let (name, value) = ("multiple-active", "stop_start".to_owned());
         let rsc = own.clone();
-        add(Deed::Meta { rsc, name, value });
+        add(SuggestedAction::Meta { rsc, name, value });
     }
     let failed = facts.failed_ops.iter().any(|op| op.rsc == rsc);
     if failed {
-        add(Deed::CleanUp(own.clone()));
-        add(Deed::Refresh(own.clone()));
+        add(SuggestedAction::CleanUp(own.clone()));
+        add(SuggestedAction::Refresh(own.clone()));
     }
-    for node in unpromoted(outcome, rsc) {
-        add(Deed::Promote {
-            rsc: target(outcome, rsc).to_owned(),
+    for node in unpromoted_instance_nodes(outcome, rsc) {
+        add(SuggestedAction::Promote {
+            rsc: command_target_id(outcome, rsc).to_owned(),
             node,
         });
     }
-    for constraint in &tickets(asked, &family) {
+    for constraint in &required_tickets(asked, &family) {
         let state = facts.tickets.get(constraint.as_str());
         if !state.is_some_and(|state| state.granted) {
-            add(Deed::Grant(constraint.clone()));
+            add(SuggestedAction::Grant(constraint.clone()));
         }
         if state.is_some_and(|state| state.standby) {
-            add(Deed::Activate(constraint.clone()));
+            add(SuggestedAction::Activate(constraint.clone()));
         }
     }
     let opens = |node: &NodeIdx| facts.nodes[*node].available() && !facts.is_guest(*node);
@@ -108,12 +123,17 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         Some(node) => vec![node],
         None => {
             let first = facts.node_order.iter().copied().find(opens);
-            company(outcome, rsc).into_iter().chain(first).collect()
+            colocation_partner_nodes(outcome, rsc)
+                .into_iter()
+                .chain(first)
+                .collect()
         }
     };
     for open in open {
-        let (rsc, to) = (target(outcome, rsc), &facts.nodes[open].name);
-        add(Deed::Put(format!("location {rsc}-on-{to} {rsc} 0: {to}")));
+        let (rsc, to) = (command_target_id(outcome, rsc), &facts.nodes[open].name);
+        add(SuggestedAction::Put(format!(
+            "location {rsc}-on-{to} {rsc} 0: {to}"
+        )));
     }
     if let Some(node) = node
         && let Some(clone) = family.iter().find_map(|it| facts.rscs[*it].clone_facts())
@@ -121,9 +141,9 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         && facts.nodes[node].available()
     {
         let value = (clone.max + 1).to_string();
-        let rsc = target(outcome, rsc).to_owned();
+        let rsc = command_target_id(outcome, rsc).to_owned();
         let name = "clone-max";
-        add(Deed::Meta { rsc, name, value });
+        add(SuggestedAction::Meta { rsc, name, value });
     }
     // A minimal stickiness keeps a healthy resource from moving away.
     if let Some(node) = node
@@ -131,8 +151,8 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         && facts.rscs[rsc].meta.get("resource-stickiness").is_none()
     {
         let (name, value) = ("resource-stickiness", "1".to_owned());
-        let rsc = target(outcome, rsc).to_owned();
-        add(Deed::Meta { rsc, name, value });
+        let rsc = command_target_id(outcome, rsc).to_owned();
+        add(SuggestedAction::Meta { rsc, name, value });
     }
     let nodes: Vec<NodeIdx> = match node {
         Some(node) => vec![node],
@@ -141,13 +161,15 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
     for node in nodes {
         let fact = &facts.nodes[node];
         if fact.standby && !fact.standby_on_fail && !fact.pending {
-            add(Deed::Online(fact.name.to_string()));
+            add(SuggestedAction::Online(fact.name.to_string()));
         }
         if fact.maintenance && !facts.options.maintenance_mode {
-            add(Deed::Ready(fact.name.to_string()));
+            add(SuggestedAction::Ready(fact.name.to_string()));
         }
         if fact.online {
-            healthy(asked, node).into_iter().for_each(&mut add);
+            restore_health_actions(asked, node)
+                .into_iter()
+                .for_each(&mut add);
         }
     }
     let contributions = outcome.causes.scores.iter().filter(|found| {
@@ -159,9 +181,13 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
     for contribution in contributions.filter(|found| found.score.is_minus_infinite()) {
         match &contribution.cause {
             Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
-                add(Deed::Clear(wished(outcome, rsc, constraint)));
+                add(SuggestedAction::Clear(move_constraint_resource(
+                    outcome, rsc, constraint,
+                )));
             }
-            Cause::Location { constraint, .. } => add(Deed::Delete(constraint.to_string())),
+            Cause::Location { constraint, .. } => {
+                add(SuggestedAction::Delete(constraint.to_string()))
+            }
             Cause::Meta { rsc, name } if matches!(*name, "clone-max" | "clone-node-max") => {
                 let limits = facts.rscs[*rsc].clone_facts();
                 let limit = limits.map_or(1, |it| match *name {
@@ -177,22 +203,23 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
                         .any(|leaf| !facts.rscs[*leaf].active.is_empty())
                 });
                 let now = u32::try_from(instances.len()).unwrap_or(u32::MAX);
-                add(Deed::Meta {
+                add(SuggestedAction::Meta {
                     rsc: facts.rscs[*rsc].xml_id.to_string(),
                     name,
                     value: now.max(limit + 1).to_string(),
                 });
             }
             Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
-                add(Deed::CleanUp(written(*rsc)));
+                add(SuggestedAction::CleanUp(written(*rsc)));
             }
             Cause::Capacity { what, need, left } => {
                 if let Some(node) = contribution.node.filter(opens) {
                     let node = facts.nodes[node].name.to_string();
-                    let known = object::node(asked.cib.root(), &node);
-                    let given = known.and_then(|it| object::get(it, Set::Utilization, what));
+                    let known = object::find_node_element(asked.cib.root(), &node);
+                    let given = known
+                        .and_then(|it| object::get_nvpair(it, AttributeSetKind::Utilization, what));
                     let given = given.and_then(text::integer).unwrap_or(0);
-                    add(Deed::Capacity {
+                    add(SuggestedAction::Capacity {
                         node,
                         name: what.to_string(),
                         value: given + need - left,
@@ -204,12 +231,12 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
             } if !constraint.starts_with('#') => {
                 // Moving both resources is less invasive than deleting their colocation.
                 if let Some(node) = node {
-                    add(Deed::Move {
-                        rsc: target(outcome, *with).to_owned(),
+                    add(SuggestedAction::Move {
+                        rsc: command_target_id(outcome, *with).to_owned(),
                         node: facts.nodes[node].name.to_string(),
                     });
                 }
-                add(Deed::Delete(constraint.to_string()));
+                add(SuggestedAction::Delete(constraint.to_string()));
             }
             _ => {}
         }
@@ -220,14 +247,16 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         if let Cause::Location { constraint, .. } = &found.cause
             && constraint.starts_with("cli-prefer-")
         {
-            add(Deed::Clear(wished(outcome, rsc, constraint)));
+            add(SuggestedAction::Clear(move_constraint_resource(
+                outcome, rsc, constraint,
+            )));
         }
     }
     found
 }
 
 /// Returns the planned node of a resource that this one is colocated with.
-fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
+fn colocation_partner_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     let all = outcome.causes.scores.iter().filter(|it| it.rsc == rsc);
     let with = all.filter_map(|it| match it.cause {
         Cause::Colocation {
@@ -237,7 +266,7 @@ fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     });
     let leaves = with.flat_map(|with| outcome.facts.leaves(with));
     let mut found: Vec<NodeIdx> = leaves
-        .filter_map(|leaf| cause_text::placed(outcome, leaf))
+        .filter_map(|leaf| cause_text::assigned_node(outcome, leaf))
         .collect();
     found.dedup();
     found.truncate(1);
@@ -245,7 +274,7 @@ fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
 }
 
 /// Returns the nodes that run an instance of a promotable clone, if no instance will be promoted.
-fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
+fn unpromoted_instance_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
     let facts = &outcome.facts;
     let top = facts.top_of(rsc);
     let leaves = facts.leaves(top);
@@ -254,7 +283,7 @@ fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
         return Vec::new();
     }
     let on = |leaf: &RscIdx| {
-        let node = cause_text::placed(outcome, *leaf)?;
+        let node = cause_text::assigned_node(outcome, *leaf)?;
         let runs = facts.rscs[*leaf].active.contains(&node);
         runs.then(|| facts.nodes[node].name.to_string())
     };
@@ -262,15 +291,18 @@ fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
 }
 
 /// Returns commands that restore a node's health by deleting each negative health attribute.
-pub(super) fn healthy(asked: &Asked, node: NodeIdx) -> Vec<Deed> {
+pub(super) fn restore_health_actions(
+    asked: &ExplainContext,
+    node: NodeIdx,
+) -> Vec<SuggestedAction> {
     let facts = &asked.outcome.facts;
     let fact = &facts.nodes[node];
     let all = fact.attributes.with_prefix("#health");
     let bad = all.filter(|(_, value)| facts.score(value).is_some_and(|it| it < Score::ZERO));
-    let forget = |name: &str| Deed::Healthy {
+    let forget = |name: &str| SuggestedAction::Healthy {
         node: fact.name.to_string(),
         name: name.to_owned(),
-        transient: object::transient(asked.cib.root(), &fact.id, name).is_some(),
+        transient: object::get_transient(asked.cib.root(), &fact.id, name).is_some(),
     };
     match fact.health < Score::ZERO {
         true => bad.map(|(name, _)| forget(name)).collect(),
@@ -279,7 +311,7 @@ pub(super) fn healthy(asked: &Asked, node: NodeIdx) -> Vec<Deed> {
 }
 
 /// Returns the tickets that any resource in `family` depends on.
-fn tickets(asked: &Asked, family: &[RscIdx]) -> Vec<String> {
+fn required_tickets(asked: &ExplainContext, family: &[RscIdx]) -> Vec<String> {
     let facts = &asked.outcome.facts;
     let own = |id: &str| {
         let mut family = family.iter();

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Marks a failure that recurs until the operator installs something on the node.
-pub(super) const NOT_INSTALLED: &str = "is not installed there";
+pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
 
 /// Returns a resource's agent.
 pub(super) fn agent(outcome: &Outcome, rsc: RscIdx) -> AgentName {
@@ -32,18 +32,18 @@ pub(super) fn name(outcome: &Outcome, node: NodeIdx) -> &str {
 }
 
 /// Returns a resource's display name. Implicit bundle components use the bundle's id.
-pub(super) fn known(outcome: &Outcome, rsc: RscIdx) -> &str {
+pub(super) fn display_name(outcome: &Outcome, rsc: RscIdx) -> &str {
     id(outcome, outcome.facts.bundle_of(rsc).unwrap_or(rsc))
 }
 
 /// Returns the node on which a primitive is placed.
-pub(super) fn placed(outcome: &Outcome, rsc: RscIdx) -> Option<NodeIdx> {
+pub(super) fn assigned_node(outcome: &Outcome, rsc: RscIdx) -> Option<NodeIdx> {
     let found = outcome.placed.iter().find(|(placed, _)| *placed == rsc);
     found.and_then(|(_, node)| *node)
 }
 
 /// Joins names with commas and a final `and`.
-pub(super) fn listed(names: &[&str]) -> String {
+pub(super) fn join_with_and(names: &[&str]) -> String {
     match names {
         [] => String::new(),
         [one] => (*one).to_owned(),
@@ -52,10 +52,10 @@ pub(super) fn listed(names: &[&str]) -> String {
 }
 
 /// Returns the suffix for a dependency that could not be placed, or an empty string.
-pub(super) fn nowhere(outcome: &Outcome, with: RscIdx) -> &'static str {
+pub(super) fn unplaced_suffix(outcome: &Outcome, with: RscIdx) -> &'static str {
     let mut open = vec![with];
     while let Some(rsc) = open.pop() {
-        if placed(outcome, rsc).is_some() {
+        if assigned_node(outcome, rsc).is_some() {
             return "";
         }
         open.extend(&outcome.facts.rscs[rsc].children);
@@ -64,8 +64,12 @@ pub(super) fn nowhere(outcome: &Outcome, with: RscIdx) -> &'static str {
 }
 
 /// Describes a score contribution from the point of view of `rsc`.
-pub(super) fn contribution(outcome: &Outcome, found: &Contribution, rsc: RscIdx) -> String {
-    let mut text = cause(outcome, &found.cause);
+pub(super) fn describe_contribution(
+    outcome: &Outcome,
+    found: &Contribution,
+    rsc: RscIdx,
+) -> String {
+    let mut text = describe_cause(outcome, &found.cause);
     if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
         text.push_str(&format!(" (of {})", id(outcome, found.rsc)));
     }
@@ -73,7 +77,7 @@ pub(super) fn contribution(outcome: &Outcome, found: &Contribution, rsc: RscIdx)
 }
 
 /// Describes a cause.
-pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
+pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
     let id = |rsc: &RscIdx| id(outcome, *rsc);
     let node = |node: &NodeIdx| name(outcome, *node);
     match cause {
@@ -88,7 +92,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
         Cause::Colocation {
             constraint, with, ..
         } if constraint.starts_with('#') => {
-            let nowhere = nowhere(outcome, *with);
+            let nowhere = unplaced_suffix(outcome, *with);
             format!("it is implicitly colocated with {}{nowhere}", id(with))
         }
         Cause::Colocation {
@@ -96,24 +100,27 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             with,
             apart: true,
         } => {
-            let with = known(outcome, *with);
+            let with = display_name(outcome, *with);
             format!("colocation {constraint} keeps it apart from {with}")
         }
         Cause::Colocation {
             constraint, with, ..
         } => {
-            let nowhere = nowhere(outcome, *with);
-            let with = known(outcome, *with);
+            let nowhere = unplaced_suffix(outcome, *with);
+            let with = display_name(outcome, *with);
             format!("colocation {constraint} with {with}{nowhere}")
         }
         Cause::PromotedWith { constraint, with } => {
-            format!("colocation {constraint} with {}", known(outcome, *with))
+            format!(
+                "colocation {constraint} with {}",
+                display_name(outcome, *with)
+            )
         }
         Cause::Ordering { constraint } => format!("order {constraint}"),
         Cause::Partner { constraint, with } => {
             format!(
                 "it needs {} on the same node (order {constraint})",
-                known(outcome, *with)
+                display_name(outcome, *with)
             )
         }
         Cause::Ticket { ticket, constraint } => {
@@ -132,7 +139,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             format!("there is no quorum ({name}={policy})")
         }
         Cause::Option(name) => format!("cluster option {name}"),
-        Cause::Meta { rsc, name } => limit(outcome, *rsc, name),
+        Cause::Meta { rsc, name } => describe_limit(outcome, *rsc, name),
         Cause::Stickiness => "it prefers to stay (resource-stickiness)".to_owned(),
         Cause::Unmanaged => "it is unmanaged".to_owned(),
         Cause::Removed => "it is no longer configured".to_owned(),
@@ -151,7 +158,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             } else {
                 String::new()
             };
-            let mut result = result(&agent(outcome, *rsc), *rc, *status);
+            let mut result = describe_result(&agent(outcome, *rsc), *rc, *status);
             if let Some(reason) = exit_reason(outcome, *rsc, *on, task, *interval_ms) {
                 result.push_str(&format!(", {reason}"));
             }
@@ -167,14 +174,14 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             threshold,
             last_failure_s,
         } => {
-            let whose = id(&who_failed(outcome, *rsc));
-            threshold_reached(whose, *count, *threshold, *last_failure_s)
+            let whose = id(&failed_resource(outcome, *rsc));
+            describe_threshold_reached(whose, *count, *threshold, *last_failure_s)
         }
-        Cause::Placed { rsc, from, to } => placement(outcome, *rsc, *from, *to),
+        Cause::Placed { rsc, from, to } => describe_placement(outcome, *rsc, *from, *to),
         Cause::Role { rsc, from, to } => {
             format!("{} changes role from {from} to {to}", id(rsc))
         }
-        Cause::Recovery { rsc } => recovery(outcome, *rsc),
+        Cause::Recovery { rsc } => describe_recovery(outcome, *rsc),
         Cause::Restart { rsc } => format!("{} must be restarted", id(rsc)),
         Cause::Interrupted => "a live migration was interrupted".to_owned(),
         Cause::Unknown => "not yet known whether it is active there".to_owned(),
@@ -202,7 +209,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
 
 /// Returns the resource that actually failed. Connection failures count against the guest, which
 /// may itself be healthy.
-fn who_failed(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
+fn failed_resource(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let query = FailQuery {
         effective: true,
@@ -221,8 +228,8 @@ fn who_failed(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
 }
 
 /// Describes the limit set by a meta attribute.
-fn limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
-    let whose = known(outcome, rsc);
+fn describe_limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
+    let whose = display_name(outcome, rsc);
     let it = &outcome.facts.rscs[rsc];
     let value = match (name, it.clone_facts(), it.bundle()) {
         ("clone-max", Some(clone), _) => Some(clone.max),
@@ -263,24 +270,26 @@ fn exit_reason<'a>(
 
 /// Returns a cause's kind, source id and description.
 pub(super) fn describe(outcome: &Outcome, found: &Cause) -> CauseDescription {
-    let (kind, from) = kind(outcome, found);
+    let (kind, from) = cause_kind(outcome, found);
     CauseDescription {
         kind,
         from,
-        cause: cause(outcome, found),
+        cause: describe_cause(outcome, found),
     }
 }
 
 /// Describes a failure in terms the operator can act on, rather than as a "hard error".
-fn result(agent: &AgentName, rc: i32, status: i32) -> String {
+fn describe_result(agent: &AgentName, rc: i32, status: i32) -> String {
     let status = ExecStatus::from_code(status).filter(|status| status.code() > 0);
     if status == Some(ExecStatus::NotInstalled) || OcfExit(rc) == OcfExit::NOT_INSTALLED {
-        if let Some(instead) = glue_plugins::instead(&agent.kind).filter(|_| agent.is_fencing()) {
+        if let Some(instead) =
+            glue_plugins::replacement_for(&agent.kind).filter(|_| agent.is_fencing())
+        {
             return format!(
                 "{agent} is a cluster-glue plugin, which is not supported; use instead: {instead}"
             );
         }
-        return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED}");
+        return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED_MARKER}");
     }
     match status {
         Some(status) if !matches!(status, ExecStatus::HardError | ExecStatus::FatalError) => {
@@ -290,7 +299,7 @@ fn result(agent: &AgentName, rc: i32, status: i32) -> String {
     }
 }
 
-fn kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>) {
+fn cause_kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>) {
     let rsc = |rsc: &RscIdx| Some(id(outcome, *rsc).to_owned());
     let node = |node: &NodeIdx| Some(name(outcome, *node).to_owned());
     match cause {
@@ -336,7 +345,7 @@ fn kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>) {
 }
 
 /// Describes a cause together with its score.
-pub(super) fn gives(cause: &str, score: Score) -> String {
+pub(super) fn describe_with_score(cause: &str, score: Score) -> String {
     if let Some(stays) = cause.strip_suffix("(resource-stickiness)") {
         format!("{stays}(resource-stickiness={score})")
     } else if cause.contains(" keeps it apart ") {
@@ -348,12 +357,17 @@ pub(super) fn gives(cause: &str, score: Score) -> String {
     }
 }
 
-fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i64) -> String {
+fn describe_threshold_reached(
+    id: &str,
+    count: Score,
+    threshold: Score,
+    last_failure_s: i64,
+) -> String {
     if count.is_infinite() {
         // A failed start is not retried on the same node, unless `start-failure-is-fatal` is false.
         return format!(
             "the fail count of {id} there is INFINITY{}",
-            last_at(last_failure_s)
+            last_failure_suffix(last_failure_s)
         );
     }
     let times = if count == Score::new(1) {
@@ -361,23 +375,28 @@ fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i
     } else {
         format!("{count} times")
     };
-    let last = last_at(last_failure_s);
+    let last = last_failure_suffix(last_failure_s);
     format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
 }
 
 /// Separates the text that nodes can share from the node-specific failure time.
-pub(super) const LAST_AT: &str = ", last at ";
+pub(super) const LAST_FAILURE_SEPARATOR: &str = ", last at ";
 
-fn last_at(time_s: i64) -> String {
+fn last_failure_suffix(time_s: i64) -> String {
     if time_s > 0 {
-        format!("{LAST_AT}{}", DateTime::from_epoch(time_s))
+        format!("{LAST_FAILURE_SEPARATOR}{}", DateTime::from_epoch(time_s))
     } else {
         String::new()
     }
 }
 
 /// Describes a placement and its main reason.
-fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<NodeIdx>) -> String {
+fn describe_placement(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    from: Option<NodeIdx>,
+    to: Option<NodeIdx>,
+) -> String {
     let id = id(outcome, rsc);
     let Some(to) = to else {
         return format!("{id} is not placed on any node");
@@ -390,34 +409,38 @@ fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<N
         ),
         None => format!("{id} is placed on {to_name}"),
     };
-    if let Some((score, why)) = best(outcome, rsc, to) {
+    if let Some((score, why)) = largest_contribution(outcome, rsc, to) {
         text.push_str(&format!(" ({why}: {score})"));
     }
     text
 }
 
 /// Describes the failure behind a recovery, in detail if known.
-fn recovery(outcome: &Outcome, rsc: RscIdx) -> String {
+fn describe_recovery(outcome: &Outcome, rsc: RscIdx) -> String {
     let handled = outcome.facts.handled.iter().rev();
     let mut of_this = handled.filter(|(whose, _, _)| *whose == rsc);
     match of_this.next() {
-        Some((_, _, how)) => cause(outcome, how),
+        Some((_, _, how)) => describe_cause(outcome, how),
         None => format!("{} failed", id(outcome, rsc)),
     }
 }
 
 /// Returns the largest positive contribution to a node's score.
-pub(super) fn best(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<(Score, String)> {
+pub(super) fn largest_contribution(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    node: NodeIdx,
+) -> Option<(Score, String)> {
     let found = outcome.causes.of_score(rsc, node);
     let best = found
         .filter(|found| found.score > Score::ZERO)
         .filter(|found| !matches!(found.cause, Cause::PromotedWith { .. }))
         .max_by_key(|found| found.score)?;
-    Some((best.score, contribution(outcome, best, rsc)))
+    Some((best.score, describe_contribution(outcome, best, rsc)))
 }
 
 /// Describes a planned action, for example `start of db on h2`.
-pub(super) fn action(outcome: &Outcome, number: ActionId) -> String {
+pub(super) fn describe_action(outcome: &Outcome, number: ActionId) -> String {
     let Some(whom) = outcome.whom(number) else {
         return format!("action {number}");
     };
@@ -447,7 +470,7 @@ pub(super) fn action(outcome: &Outcome, number: ActionId) -> String {
 }
 
 /// Formats a role as a suffix if it is promoted or unpromoted.
-pub(super) fn role(role: Role) -> String {
+pub(super) fn role_suffix(role: Role) -> String {
     match role {
         Role::Promoted | Role::Unpromoted => format!(" ({role})"),
         _ => String::new(),

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Replaces resource set ids in causes with the id of the enclosing constraint.
-pub(super) fn name(causes: &mut Causes, root: &Element) {
+pub(super) fn resolve_constraint_ids(causes: &mut Causes, root: &Element) {
     let constraints = root.descend(&["configuration", "constraints"]);
     let constraints = constraints.into_iter().flat_map(Element::children);
     let sets: BTreeMap<&str, &str> = constraints
@@ -20,7 +20,7 @@ pub(super) fn name(causes: &mut Causes, root: &Element) {
             sets.filter_map(move |set| Some((set.id()?, id)))
         })
         .collect();
-    let mut rules = Rules {
+    let mut rules = RuleRenderer {
         configuration: root.child("configuration"),
         document: None,
         known: BTreeMap::new(),
@@ -57,13 +57,13 @@ pub(super) fn name(causes: &mut Causes, root: &Element) {
 }
 
 /// Renders location rules in crm syntax. The document is built only when a cause needs it.
-struct Rules<'a> {
+struct RuleRenderer<'a> {
     configuration: Option<&'a Element>,
     document: Option<Document>,
     known: BTreeMap<Arc<str>, Option<Arc<str>>>,
 }
 
-impl Rules<'_> {
+impl RuleRenderer<'_> {
     /// Returns the expressions of a rule.
     fn text(&mut self, constraint: &str, rule: &Arc<str>) -> Option<Arc<str>> {
         if let Some(known) = self.known.get(rule) {
@@ -79,7 +79,7 @@ impl Rules<'_> {
             .and_then(|location| {
                 let mut rules = location.children_named("rule");
                 let at = rules.position(|it| it.id() == Some(&**rule))?;
-                expressions(&document.text(constraint)?, at)
+                extract_expressions(&document.text(constraint)?, at)
             });
         let text: Option<Arc<str>> = text.map(Into::into);
         self.known.insert(rule.clone(), text.clone());
@@ -88,7 +88,7 @@ impl Rules<'_> {
 }
 
 /// Extracts a rule's expressions from a statement, without its role and score.
-fn expressions(statement: &str, at: usize) -> Option<String> {
+fn extract_expressions(statement: &str, at: usize) -> Option<String> {
     let words: Vec<&str> = statement.split_whitespace().collect();
     let mut clauses = words.split(|word| *word == "rule").skip(1);
     let clause = clauses.nth(at)?;
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn describes_rule_by_its_expressions() {
         let statement = "location l web \\\n    rule $role=Promoted 10: a eq 1 and b eq 2 \\\n    rule #uname eq h1";
-        let said = |at| expressions(statement, at);
+        let said = |at| extract_expressions(statement, at);
         assert_eq!(said(0).as_deref(), Some("a eq 1 and b eq 2"));
         assert_eq!(said(1).as_deref(), Some("#uname eq h1"));
         assert_eq!(said(2), None);

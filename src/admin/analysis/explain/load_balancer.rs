@@ -1,21 +1,28 @@
 //! Explanations specific to virtual servers and VRRP speakers: the state of the real servers, and
 //! why an external router is master. // spec keepalived §9.6
 
-use super::{Asked, cause_text};
+use super::{ExplainContext, cause_text};
 use crate::{
     policy::{
         NodeIdx, Outcome, RscIdx,
         causes::{Cause, Contribution},
         facts::Facts,
     },
-    show::virtual_server::{ago, is_speaker, is_virtual_server, of_picture, pictures, stories},
+    show::virtual_server::{
+        ago, format_virtual_server_status, is_speaker, is_virtual_server, speaker_statuses,
+        virtual_server_statuses,
+    },
     terms::{Score, text::boolean},
     vrrp::status::Story,
 };
 
 /// Returns sentences about the virtual servers and speakers in a resource, and about rules that
 /// depend on them.
-pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
+pub(super) fn describe_load_balancers(
+    asked: &ExplainContext,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+) -> Vec<String> {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
     let mut ids: Vec<&str> = Vec::new();
@@ -35,29 +42,29 @@ pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<Str
             .filter(|node| only.is_none_or(|only| only == *node))
             .collect();
         if is_virtual_server(it) {
-            told.extend(servers(facts, id, &here));
+            told.extend(describe_real_servers(facts, id, &here));
         } else if is_speaker(it) {
-            let all = stories(facts, id).into_iter();
+            let all = speaker_statuses(facts, id).into_iter();
             let all = all.filter(|(node, _)| here.contains(node));
-            told.extend(all.flat_map(|(_, story)| speaker(facts, leaf, &story)));
+            told.extend(all.flat_map(|(_, story)| describe_speaker(facts, leaf, &story)));
         }
     }
-    told.extend(held(outcome, top, only));
+    told.extend(describe_placement_rules(outcome, top, only));
     told
 }
 
 /// Describes each node's view of its real servers.
-fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
+fn describe_real_servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
     let mut told = Vec::new();
     let mut off: Vec<(String, Vec<&str>)> = Vec::new();
-    for (node, picture) in pictures(facts, id) {
+    for (node, picture) in virtual_server_statuses(facts, id) {
         if !here.contains(&node) {
             continue;
         }
         let name = facts.nodes[node].name.as_str();
         told.push(format!(
             "{name} sees {}.",
-            of_picture(&picture, facts.now_s)
+            format_virtual_server_status(&picture, facts.now_s)
         ));
         let Some(switch) = picture.off else { continue };
         match off.iter_mut().find(|(known, _)| *known == switch) {
@@ -66,7 +73,7 @@ fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
         }
     }
     told.extend(off.into_iter().map(|(switch, names)| {
-        let names = cause_text::listed(&names);
+        let names = cause_text::join_with_and(&names);
         format!(
             "Traffic cannot reach the real servers through {names}: run `sysctl -w {switch}=1` \
              there."
@@ -76,14 +83,14 @@ fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
 }
 
 /// Describes a speaker's state and its duration, why it is not master, and how to change that.
-fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
+fn describe_speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
         |(name, value): &(String, String)| format!("`crm resource param {id} set {name} {value}`");
     let since = ago(facts.now_s - story.since_s);
     let mut told = vec![format!("For {since}: {}.", story.text)];
     if let (Some(from), Some(theirs)) = (story.master, story.master_priority) {
-        let (why, cure) = obeyed(facts, rsc, story.priority, theirs);
+        let (why, cure) = why_not_preempted(facts, rsc, story.priority, theirs);
         let cure = cure.map(|cure| format!(" {} takes the addresses over.", set(&cure)));
         told.push(format!(
             "{from} is master: {why}.{}",
@@ -104,7 +111,12 @@ fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
 
 /// Returns why a master with this priority is not preempted, and the parameter that would change
 /// that.
-fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(String, String)>) {
+fn why_not_preempted(
+    facts: &Facts,
+    rsc: RscIdx,
+    ours: u8,
+    theirs: u8,
+) -> (String, Option<(String, String)>) {
     let on = facts.rscs[rsc].active.first().copied();
     let params = facts.params(rsc, on);
     let preempts = params.get("preempt").and_then(boolean).unwrap_or(true);
@@ -142,7 +154,7 @@ fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(
 
 /// Describes location rules on virtual server or VRRP attributes that affect the resource's
 /// placement.
-fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
+fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     let facts = &outcome.facts;
     let is_about = |it: &&Contribution| {
         it.rsc == top || facts.is_above(top, it.rsc) || facts.is_above(it.rsc, top)
@@ -159,7 +171,7 @@ fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
         for node in facts.node_order.iter().copied() {
             let state = rule
                 .split_whitespace()
-                .find_map(|word| state(facts, node, word));
+                .find_map(|word| describe_attribute_state(facts, node, word));
             let Some(state) = state.filter(|_| only.is_none_or(|only| only == node)) else {
                 continue;
             };
@@ -184,14 +196,17 @@ fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
 }
 
 /// Describes the state behind an attribute that a rule tests.
-fn state(facts: &Facts, node: NodeIdx, attribute: &str) -> Option<String> {
+fn describe_attribute_state(facts: &Facts, node: NodeIdx, attribute: &str) -> Option<String> {
     if let Some(id) = attribute.strip_prefix("lb-") {
-        let mut all = pictures(facts, id).into_iter();
+        let mut all = virtual_server_statuses(facts, id).into_iter();
         let (_, picture) = all.find(|(of, _)| *of == node)?;
-        return Some(format!("{id} has {}", of_picture(&picture, facts.now_s)));
+        return Some(format!(
+            "{id} has {}",
+            format_virtual_server_status(&picture, facts.now_s)
+        ));
     }
     let id = attribute.strip_prefix("vrrp-")?;
-    let mut all = stories(facts, id).into_iter();
+    let mut all = speaker_statuses(facts, id).into_iter();
     let (_, story) = all.find(|(of, _)| *of == node)?;
     Some(format!("{id} is {}", story.text))
 }
@@ -206,7 +221,7 @@ mod tests {
 
     /// Builds a two-node cluster with a cloned virtual server, a speaker and an address.
     /// `attributes` are set on the second node.
-    fn asked(params: &str, attributes: &[(&str, &str)]) -> Asked {
+    fn asked(params: &str, attributes: &[(&str, &str)]) -> ExplainContext {
         let attributes = attributes.iter().enumerate().map(|(at, (name, value))| {
             let value = value.replace('"', "&quot;");
             format!("<nvpair id='a{at}' name='{name}' value='{value}'/>")
@@ -235,7 +250,7 @@ mod tests {
              <lrm id='2'><lrm_resources>{history}</lrm_resources></lrm></node_state></status></cib>"
         );
         let cib = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
-        Asked::of(cib, Some(true), false)
+        ExplainContext::from_cib(cib, Some(true), false)
     }
 
     /// Returns the tail of a `node_state` element whose virtual server is healthy.
@@ -248,8 +263,9 @@ mod tests {
         )
     }
 
-    fn say(asked: &Asked, id: &str) -> String {
-        told(asked, asked.resource(id).expect("it is there"), None).join("\n")
+    fn say(asked: &ExplainContext, id: &str) -> String {
+        describe_load_balancers(asked, asked.find_resource(id).expect("it is there"), None)
+            .join("\n")
     }
 
     #[test]
@@ -270,7 +286,7 @@ mod tests {
         let text = text.replace("score=\"-1000\"", "score=\"1000\"");
         let text = text.replacen("join=\"member\" expected=\"member\"/>", &sees(), 1);
         let drawn = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
-        let drawn = say(&Asked::of(drawn, Some(true), false), "vip");
+        let drawn = say(&ExplainContext::from_cib(drawn, Some(true), false), "vip");
         assert!(
             drawn.contains("sees (lb-lb eq 1) adds 1000 on n1: lb has 0 of 0"),
             "{drawn}"

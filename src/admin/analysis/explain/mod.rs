@@ -25,19 +25,19 @@ mod time;
 pub mod transition;
 pub mod types;
 
-use super::fencing_attempts::Shots;
+use super::fencing_attempts::FencingAttempts;
 use crate::{
     access::Access,
     cib::Cib,
     clock,
     failure::Failure,
-    ops::{cluster::cluster_status, node::no_node},
+    ops::{cluster::cluster_status, node::unknown_node_error},
     policy::{Input, NodeIdx, Outcome, RscIdx, emit::SummaryLine, schedule},
-    show::Fencing,
+    show::FencingHistoryView,
 };
 
 /// Input to an explanation: a CIB, the evaluation time and the policy engine's result.
-pub struct Asked {
+pub struct ExplainContext {
     /// The CIB to explain.
     pub cib: Cib,
     /// Evaluation time and quorum.
@@ -45,12 +45,12 @@ pub struct Asked {
     /// The policy engine's result, with causes.
     pub outcome: Outcome,
     /// Lost nodes that are not yet fenced, with their fencing attempts.
-    pub(crate) shots: Vec<Shots>,
+    pub(crate) shots: Vec<FencingAttempts>,
 }
 
-impl Asked {
+impl ExplainContext {
     /// A saved CIB is evaluated at its `execution-date`. // rules/input §2
-    pub fn of(cib: Cib, quorum: Option<bool>, sanitized: bool) -> Self {
+    pub fn from_cib(cib: Cib, quorum: Option<bool>, sanitized: bool) -> Self {
         let saved_s = cib.root().get("execution-date");
         let now_s = saved_s.and_then(|text| text.parse().ok());
         let input = Input {
@@ -58,14 +58,14 @@ impl Asked {
             sanitized,
             ..clock::input_at(now_s.unwrap_or_else(clock::wall_s))
         };
-        Asked::at(cib, input)
+        ExplainContext::with_input(cib, input)
     }
 
     /// Evaluates a CIB with explicit policy engine input.
-    pub fn at(cib: Cib, input: Input) -> Self {
+    pub fn with_input(cib: Cib, input: Input) -> Self {
         let mut outcome = schedule(cib.root(), &input);
-        constraint_names::name(&mut outcome.causes, cib.root());
-        Asked {
+        constraint_names::resolve_constraint_ids(&mut outcome.causes, cib.root());
+        ExplainContext {
             cib,
             input,
             outcome,
@@ -74,19 +74,22 @@ impl Asked {
     }
 
     /// Evaluates the current state of the cluster or CIB file.
-    pub fn present(access: &mut dyn Access) -> Result<Self, Failure> {
+    pub fn load_current(access: &mut dyn Access) -> Result<Self, Failure> {
         let cib = access.deciding()?;
         if !access.live() {
-            return Ok(Self::of(cib, None, false));
+            return Ok(Self::from_cib(cib, None, false));
         }
         let status = cluster_status(access)?;
-        let mut asked = Self::of(cib, Some(status.quorate), false);
-        asked.shots = Shots::all(&asked.outcome.facts, &Fencing::of(Some(&status)));
+        let mut asked = Self::from_cib(cib, Some(status.quorate), false);
+        asked.shots = FencingAttempts::for_lost_nodes(
+            &asked.outcome.facts,
+            &FencingHistoryView::of(Some(&status)),
+        );
         Ok(asked)
     }
 
     /// Finds a resource by id. The configured id of a cloned resource resolves to the whole clone.
-    pub fn resource(&self, name: &str) -> Option<RscIdx> {
+    pub fn find_resource(&self, name: &str) -> Option<RscIdx> {
         let facts = &self.outcome.facts;
         let inside = || {
             let mut all = facts.rscs.enumerate();
@@ -97,24 +100,24 @@ impl Asked {
     }
 
     /// Finds a node by name.
-    pub fn node(&self, name: &str) -> Result<NodeIdx, Failure> {
+    pub fn find_node(&self, name: &str) -> Result<NodeIdx, Failure> {
         self.outcome
             .facts
             .node_by_name(name)
-            .ok_or_else(|| no_node(self.cib.root(), name))
+            .ok_or_else(|| unknown_node_error(self.cib.root(), name))
     }
 }
 
 /// Returns the opening sentences of the explanation for these parts of a resource, worst first:
 /// state, planned action and cause. `crm explain`, the problem list of `crm status` and the log all
 /// use these sentences.
-pub(crate) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    summary::about(outcome, top, parts)
+pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
+    summary::opening_sentences(outcome, top, parts)
 }
 
 /// Returns such sentences for up to `most` resources that the transition changes, followed by a
 /// count of the rest.
-pub fn news(outcome: &Outcome, most: usize) -> Vec<String> {
+pub fn summarize_changes(outcome: &Outcome, most: usize) -> Vec<String> {
     let facts = &outcome.facts;
     let mut found: Vec<(RscIdx, Vec<RscIdx>)> = Vec::new();
     for line in &outcome.summary {
@@ -129,7 +132,7 @@ pub fn news(outcome: &Outcome, most: usize) -> Vec<String> {
     }
     let told = found.iter().take(most);
     let mut told: Vec<String> = told
-        .flat_map(|(top, parts)| about(outcome, *top, parts))
+        .flat_map(|(top, parts)| summarize_resource(outcome, *top, parts))
         .collect();
     let left = found.len().saturating_sub(most);
     if left > 0 {
@@ -141,11 +144,11 @@ pub fn news(outcome: &Outcome, most: usize) -> Vec<String> {
 }
 
 /// Explains in one sentence why a primitive, or every instance of a cloned one, is not running.
-pub(crate) fn why_nowhere(outcome: &Outcome, xml_id: &str) -> String {
+pub(crate) fn why_not_running(outcome: &Outcome, xml_id: &str) -> String {
     let mut all = outcome.facts.rscs.enumerate();
     let found = all.find(|(_, rsc)| rsc.is_primitive() && rsc.xml_id.as_str() == xml_id);
     match found {
-        Some((rsc, _)) => resource::why_nowhere(outcome, rsc),
+        Some((rsc, _)) => resource::why_not_running(outcome, rsc),
         None => "it is not configured".to_owned(),
     }
 }

@@ -1,8 +1,8 @@
 //! Explains a node's state and which resources it can run.
 
 use super::{
-    Asked, Shots, candidates, cause_text,
-    planned_outcome::{self, Does},
+    ExplainContext, FencingAttempts, candidates, cause_text,
+    planned_outcome::{self, PlannedActionKind},
     resource, root_cause, transition,
     types::{NodeExplanation, ResourceOnNode},
 };
@@ -10,14 +10,14 @@ use crate::{
     graph::Task,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{ActionCause, Cause, Effect},
+        causes::{ActionCause, Cause, CauseEffect},
     },
     terms::text,
     xml::Element,
 };
 
 /// Status of one primitive on the node.
-struct Line {
+struct ResourceLine {
     rsc: String,
     runs: bool,
     planned: bool,
@@ -27,27 +27,27 @@ struct Line {
     spare: bool,
 }
 
-/// Maximum number of resource groups shown. `IDS` limits the ids named per group.
-const GROUPS: usize = 12;
-const IDS: usize = 6;
+/// Maximum number of resource groups shown. `MAX_IDS_PER_GROUP` limits the ids named per group.
+const MAX_GROUPS: usize = 12;
+const MAX_IDS_PER_GROUP: usize = 6;
 
 /// Explains a node as text and in structured form. With `scores` the text has one line per
 /// resource; otherwise resources with the same status share a line.
-pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
+pub fn explain(asked: &ExplainContext, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
     let outcome = &asked.outcome;
-    let (mut said, state) = state(asked, node);
-    let lines: Vec<Line> = outcome
+    let (mut said, state) = describe_node_state(asked, node);
+    let lines: Vec<ResourceLine> = outcome
         .facts
         .rscs
         .indexes()
         .filter(|rsc| outcome.facts.rscs[*rsc].is_primitive())
-        .map(|rsc| line(outcome, rsc, node))
+        .map(|rsc| explain_primitive(outcome, rsc, node))
         .collect();
     // Planned actions follow the first sentence, which gives the state.
-    said.splice(1..1, orders(outcome, node));
+    said.splice(1..1, describe_node_actions(outcome, node));
     let text = match scores {
-        true => text(&said, &lines),
-        false => short(&said, &lines),
+        true => format_full(&said, &lines),
+        false => format_short(&said, &lines),
     };
     let resources = lines.into_iter().map(|line| ResourceOnNode {
         resource: line.rsc,
@@ -70,7 +70,7 @@ pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, NodeExpla
 }
 
 /// Returns the node's state as sentences and as a keyword.
-fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
+fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &'static str) {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
     let it = &facts.nodes[node];
@@ -97,10 +97,13 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
             });
         }
         let mut shots = asked.shots.iter().filter(|shots| shots.node == name);
-        said.extend(shots.next().and_then(Shots::told));
+        said.extend(shots.next().and_then(FencingAttempts::describe));
         "unclean"
     } else if !it.online {
-        said.push(format!("{name} is offline: {}.", whereabouts(asked, node)));
+        said.push(format!(
+            "{name} is offline: {}.",
+            describe_offline_evidence(asked, node)
+        ));
         "offline"
     } else if it.pending {
         said.push(format!(
@@ -152,7 +155,7 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     for (.., how) in here {
         said.push(format!(
             "Recorded failure: {}.",
-            cause_text::cause(outcome, how)
+            cause_text::describe_cause(outcome, how)
         ));
     }
     if it.health != crate::terms::Score::ZERO {
@@ -167,7 +170,7 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
             facts.options.health_strategy.name(),
             attributes.join(", ")
         ));
-        for deed in candidates::healthy(asked, node) {
+        for deed in candidates::restore_health_actions(asked, node) {
             said.push(format!("`crm {deed}` resolves this."));
         }
     }
@@ -178,13 +181,13 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
         .collect();
     said.push(match running.as_slice() {
         [] => "It runs no resources.".to_owned(),
-        names => format!("It runs {}.", cause_text::listed(names)),
+        names => format!("It runs {}.", cause_text::join_with_and(names)),
     });
     (said, state)
 }
 
 /// Describes the evidence that a node is offline.
-fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
+fn describe_offline_evidence(asked: &ExplainContext, node: NodeIdx) -> String {
     let facts = &asked.outcome.facts;
     let id = &*facts.nodes[node].id;
     let states = asked.cib.status().into_iter().flat_map(Element::children);
@@ -222,11 +225,11 @@ fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
 }
 
 /// Describes the node's planned actions in sentences.
-fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
+fn describe_node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
     let mut said = Vec::new();
     for action in node_actions(outcome, node) {
-        let what = cause_text::action(outcome, action.action);
-        let why = transition::reasons(outcome, action, Effect::Required);
+        let what = cause_text::describe_action(outcome, action.action);
+        let why = transition::action_reasons(outcome, action, CauseEffect::Required);
         let specific: Vec<String> = why
             .iter()
             .filter(|why| why.as_str() != "node is unclean")
@@ -239,11 +242,11 @@ fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
 }
 
 /// Explains why a primitive can or cannot run on the node.
-fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
+fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceLine {
     let it = &outcome.facts.rscs[rsc];
     let scores = resource::final_scores(outcome, rsc);
     let score = scores.get(&node).copied();
-    let planned = cause_text::placed(outcome, rsc) == Some(node);
+    let planned = cause_text::assigned_node(outcome, rsc) == Some(node);
     let bans = outcome
         .causes
         .of_score(rsc, node)
@@ -251,21 +254,23 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
     let available = outcome.facts.nodes[node].available();
     let why = match (planned, bans, score) {
         (true, ..) => {
-            let fate = planned_outcome::of(outcome, rsc);
+            let fate = planned_outcome::planned_outcome_of(outcome, rsc);
             let what = match fate.does {
                 _ if fate.blocked => "its planned action is blocked",
-                Does::Stop => "will be stopped",
+                PlannedActionKind::Stop => "will be stopped",
                 _ if !it.active.contains(&node) => "will be started here",
-                Does::Recover | Does::Restart | Does::Repromote => "will be restarted",
-                Does::Promote => "will be promoted",
-                Does::Demote => "will be demoted",
+                PlannedActionKind::Recover
+                | PlannedActionKind::Restart
+                | PlannedActionKind::Repromote => "will be restarted",
+                PlannedActionKind::Promote => "will be promoted",
+                PlannedActionKind::Demote => "will be demoted",
                 _ => "stays",
             };
-            let best = cause_text::best(outcome, rsc, node);
+            let best = cause_text::largest_contribution(outcome, rsc, node);
             let why = if matches!(what, "stays" | "will be started here") {
-                best.map(|(score, why)| cause_text::gives(&why, score))
+                best.map(|(score, why)| cause_text::describe_with_score(&why, score))
             } else {
-                root_cause::of(outcome, rsc, rsc).map(|root| root.why)
+                root_cause::find_root_cause(outcome, rsc, rsc).map(|root| root.why)
             };
             match why {
                 Some(why) => format!("{what}: {why}"),
@@ -278,7 +283,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         (_, Some(found), _) => {
             format!(
                 "may not run here: {}",
-                cause_text::contribution(outcome, found, rsc)
+                cause_text::describe_contribution(outcome, found, rsc)
             )
         }
         (_, None, Some(score)) if score.is_minus_infinite() && available => {
@@ -286,7 +291,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         }
         (_, None, None) => "may not run here: no constraint allows it".to_owned(),
         _ if !available => "blocked by the state of this node".to_owned(),
-        _ => match cause_text::placed(outcome, rsc) {
+        _ => match cause_text::assigned_node(outcome, rsc) {
             Some(other) => format!(
                 "may run here, but {} has an equal or higher score",
                 cause_text::name(outcome, other)
@@ -294,18 +299,18 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
             None => "may run here, but is not placed on any node".to_owned(),
         },
     };
-    Line {
+    ResourceLine {
         rsc: it.id.to_string(),
         runs: it.active.contains(&node),
         planned,
         score: score.map(|score| score.to_string()),
         why,
-        spare: !planned && !it.active.contains(&node) && is_elsewhere(outcome, rsc, node),
+        spare: !planned && !it.active.contains(&node) && has_sibling_on_node(outcome, rsc, node),
     }
 }
 
 /// Whether another instance of the same clone is on the node, or will be.
-fn is_elsewhere(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
+fn has_sibling_on_node(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
     let rscs = &outcome.facts.rscs;
     let mut here = outcome.placed.iter().filter(|(other, on)| {
         *other != rsc && (*on == Some(node) || rscs[*other].active.contains(&node))
@@ -325,7 +330,7 @@ fn is_target_role(cause: &Cause) -> bool {
 }
 
 /// Formats the short form: resources grouped by status, running ones first.
-fn short(said: &[String], lines: &[Line]) -> String {
+fn format_short(said: &[String], lines: &[ResourceLine]) -> String {
     let mut groups: Vec<(bool, &str, Vec<&str>)> = Vec::new();
     for line in lines.iter().filter(|line| !line.spare) {
         let alike = |it: &&mut (bool, &str, Vec<&str>)| it.0 == line.runs && it.1 == line.why;
@@ -336,21 +341,26 @@ fn short(said: &[String], lines: &[Line]) -> String {
     }
     groups.sort_by_key(|it| !it.0);
     let mut out = format!("{}\n", said.join(" "));
-    for (runs, why, ids) in groups.iter().take(GROUPS) {
+    for (runs, why, ids) in groups.iter().take(MAX_GROUPS) {
         let now = if *runs { "runs, " } else { "" };
-        let mut named = ids.iter().take(IDS).copied().collect::<Vec<_>>().join(", ");
-        if ids.len() > IDS {
-            named.push_str(&format!(" and {} more", ids.len() - IDS));
+        let mut named = ids
+            .iter()
+            .take(MAX_IDS_PER_GROUP)
+            .copied()
+            .collect::<Vec<_>>()
+            .join(", ");
+        if ids.len() > MAX_IDS_PER_GROUP {
+            named.push_str(&format!(" and {} more", ids.len() - MAX_IDS_PER_GROUP));
         }
         out.push_str(&format!("  {named}: {now}{why}\n"));
     }
-    if groups.len() > GROUPS {
+    if groups.len() > MAX_GROUPS {
         out.push_str("  Use --scores to list all resources.\n");
     }
     out
 }
 
-fn text(said: &[String], lines: &[Line]) -> String {
+fn format_full(said: &[String], lines: &[ResourceLine]) -> String {
     let mut out = format!("{}\n", said.join(" "));
     if lines.is_empty() {
         return out;

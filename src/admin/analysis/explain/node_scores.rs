@@ -6,16 +6,16 @@ use crate::{
     ops::glue_plugins,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{Cause, Contribution, Effect, NO_PLACE},
+        causes::{Cause, CauseEffect, Contribution, NO_PLACE},
     },
     terms::{AgentName, Score},
 };
 
 /// Score, contributions and obstacle of one node.
-pub(super) struct OfNode {
+pub(super) struct NodeEvaluation {
     pub(super) name: String,
     pub(super) score: Option<Score>,
-    pub(super) hindrance: Option<Hindrance>,
+    pub(super) hindrance: Option<NodeObstacle>,
     pub(super) contributions: Vec<(Score, String, CauseDescription)>,
     /// Why the resource cannot run here, and the command that fixes it.
     pub(super) obstacle: Option<(String, Option<String>)>,
@@ -25,14 +25,14 @@ pub(super) struct OfNode {
 
 /// A node state that prevents all resources from running.
 #[derive(Clone, Copy)]
-pub(super) struct Hindrance {
+pub(super) struct NodeObstacle {
     pub(super) why: &'static str,
     pub(super) cure: Option<&'static str>,
 }
 
-pub(super) fn hindrance(outcome: &Outcome, node: NodeIdx) -> Option<Hindrance> {
+pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObstacle> {
     let fact = &outcome.facts.nodes[node];
-    let because = |why, cure| Some(Hindrance { why, cure });
+    let because = |why, cure| Some(NodeObstacle { why, cure });
     if fact.unclean {
         because("its state is unknown: it must be fenced first", None)
     } else if outcome.plan.now.nodes[node].unclean {
@@ -68,15 +68,15 @@ pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
     })?;
     let mut causes = fencing.causes.iter();
     let telling = causes.find_map(|(effect, cause)| match cause {
-        _ if *effect != Effect::Required => None,
+        _ if *effect != CauseEffect::Required => None,
         Cause::NodeState(_) | Cause::Implied(_) => None,
-        cause => Some(cause_text::cause(outcome, cause)),
+        cause => Some(cause_text::describe_cause(outcome, cause)),
     });
     telling.or_else(|| fencing.reason.as_deref().map(str::to_owned))
 }
 
 /// Returns a resource followed by its ancestors.
-pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
+pub(super) fn self_and_ancestors(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
     let mut family = vec![rsc];
     while let Some(parent) =
         outcome.facts.rscs[*family.last().expect("the list is not empty")].parent
@@ -89,7 +89,7 @@ pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
 /// Returns the contributions to a resource's score on a node, including those of its group or
 /// clone.
 pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
-    let family = family(outcome, rsc);
+    let family = self_and_ancestors(outcome, rsc);
     let mut counted: Vec<&Contribution> = Vec::new();
     for found in &outcome.causes.scores {
         if !family.contains(&found.rsc)
@@ -126,11 +126,11 @@ pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contri
 }
 
 /// Returns the command that removes a ban.
-fn cure_of(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
+fn ban_remedy(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
     let facts = &outcome.facts;
     match cause {
         Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
-            let whose = candidates::wished(outcome, rsc, constraint);
+            let whose = candidates::move_constraint_resource(outcome, rsc, constraint);
             Some(format!("resource clear {whose}"))
         }
         // A retry cannot succeed.
@@ -143,18 +143,18 @@ fn cure_of(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
 }
 
 fn is_plugin(agent: &AgentName) -> bool {
-    agent.is_fencing() && glue_plugins::instead(&agent.kind).is_some()
+    agent.is_fencing() && glue_plugins::replacement_for(&agent.kind).is_some()
 }
 
-pub(super) fn of_node(
+pub(super) fn evaluate_node(
     outcome: &Outcome,
     rsc: RscIdx,
     node: NodeIdx,
     score: Option<Score>,
-) -> OfNode {
+) -> NodeEvaluation {
     let found = contributions(outcome, rsc, node);
     let name = cause_text::name(outcome, node).to_owned();
-    let hindrance = hindrance(outcome, node);
+    let hindrance = node_obstacle(outcome, node);
     let fenced = hindrance.and_then(|_| why_fenced(outcome, node));
     // Ignore a ban that is not reflected in the final score. Capacity is the exception: it is
     // checked after scores are final.
@@ -169,28 +169,28 @@ pub(super) fn of_node(
             Some((fenced.unwrap_or_else(|| it.why.to_owned()), cure))
         }
         (None, Some(found)) => Some((
-            cause_text::contribution(outcome, found, rsc),
-            cure_of(outcome, rsc, &found.cause),
+            cause_text::describe_contribution(outcome, found, rsc),
+            ban_remedy(outcome, rsc, &found.cause),
         )),
         (None, None) => None,
     };
     let mut lines: Vec<(Score, String, CauseDescription)> = Vec::new();
     let base = outcome.causes.nodes.iter();
     for (_, score, cause) in base.filter(|(on, ..)| *on == node && hindrance.is_none()) {
-        let told = cause_text::cause(outcome, cause);
+        let told = cause_text::describe_cause(outcome, cause);
         lines.push((*score, told, cause_text::describe(outcome, cause)));
     }
     for found in found {
         let line = (
             found.score,
-            cause_text::contribution(outcome, found, rsc),
+            cause_text::describe_contribution(outcome, found, rsc),
             cause_text::describe(outcome, &found.cause),
         );
         if !lines.contains(&line) {
             lines.push(line);
         }
     }
-    OfNode {
+    NodeEvaluation {
         name,
         score,
         hindrance,
@@ -205,8 +205,8 @@ pub(super) fn of_node(
 }
 
 /// Formats the obstacles, grouping nodes with the same reason.
-pub(super) fn obstacles(nodes: &[OfNode]) -> String {
-    let mut groups: Vec<(&str, String, Vec<&OfNode>)> = Vec::new();
+pub(super) fn format_obstacles(nodes: &[NodeEvaluation]) -> String {
+    let mut groups: Vec<(&str, String, Vec<&NodeEvaluation>)> = Vec::new();
     for node in nodes {
         let Some((why, cure)) = &node.obstacle else {
             continue;
@@ -215,13 +215,16 @@ pub(super) fn obstacles(nodes: &[OfNode]) -> String {
             .as_ref()
             .map(|cure| format!(" (`crm {cure}` resolves this)"));
         let cure = cure.unwrap_or_default();
-        let why = why.split(cause_text::LAST_AT).next().unwrap_or(why);
+        let why = why
+            .split(cause_text::LAST_FAILURE_SEPARATOR)
+            .next()
+            .unwrap_or(why);
         match groups.iter_mut().find(|it| it.0 == why && it.1 == cure) {
             Some((.., alike)) => alike.push(node),
             None => groups.push((why, cure, vec![node])),
         }
     }
-    let told = |(why, cure, alike): &(&str, String, Vec<&OfNode>)| {
+    let told = |(why, cure, alike): &(&str, String, Vec<&NodeEvaluation>)| {
         let names: Vec<&str> = alike.iter().map(|node| node.name.as_str()).collect();
         // Include the failure time only for a single node.
         let alone = alike[0].obstacle.as_ref().filter(|_| alike.len() == 1);

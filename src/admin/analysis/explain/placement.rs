@@ -3,10 +3,10 @@
 
 use super::{
     cause_text,
-    node_scores::{self, OfNode},
-    planned_outcome::{self, Care, Does},
+    node_scores::{self, NodeEvaluation},
+    planned_outcome::{self, ManagementState, PlannedActionKind},
     resource::final_scores,
-    root_cause::Search,
+    root_cause::RootCauseSearch,
 };
 use crate::{
     policy::{
@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Text used when all nodes have the same score.
-const NONE_PREFERRED: &str = "scores are equal";
+const EQUAL_SCORES_TEXT: &str = "scores are equal";
 /// Maximum number of colocated resources to search.
-const REACH: usize = 60;
+const MAX_COLOCATED_SEARCH: usize = 60;
 
-impl Search<'_> {
+impl RootCauseSearch<'_> {
     /// Explains why no node can run the resource.
-    pub(super) fn no_place(&mut self, rsc: RscIdx) -> Option<String> {
+    pub(super) fn why_unplaced(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         // A ban that applies to all nodes is the cause.
         let mut known = outcome.causes.scores.iter();
@@ -35,15 +35,17 @@ impl Search<'_> {
                 && it.cause != Cause::Implied(NO_PLACE)
         }) {
             let partner = match &ban.cause {
-                Cause::Partner { constraint, with } => self.partner(rsc, *with, constraint),
+                Cause::Partner { constraint, with } => {
+                    self.why_partner_missing(rsc, *with, constraint)
+                }
                 _ => None,
             };
-            return partner.or_else(|| Some(cause_text::cause(outcome, &ban.cause)));
+            return partner.or_else(|| Some(cause_text::describe_cause(outcome, &ban.cause)));
         }
         // For a clone instance, explain why it leaves its node. That the other nodes already have
         // an instance is expected.
         let facts = &outcome.facts;
-        let mut family = node_scores::family(outcome, rsc).into_iter();
+        let mut family = node_scores::self_and_ancestors(outcome, rsc).into_iter();
         let one_of_many = facts.bundle_of(rsc).is_some()
             || family.any(|member| facts.rscs[member].clone_facts().is_some());
         let asked = self.chain.len() == 1;
@@ -51,11 +53,11 @@ impl Search<'_> {
             .active
             .first()
             .filter(|_| one_of_many && asked)
-            && let Some(why) = self.gone(rsc, Some(*from), None)
+            && let Some(why) = self.why_leaves_node(rsc, Some(*from), None)
         {
             return Some(why);
         }
-        let open: Vec<NodeIdx> = self.open_nodes();
+        let open: Vec<NodeIdx> = self.usable_nodes();
         let bans = |node: NodeIdx| node_scores::bans(outcome, rsc, node);
         // A dependency that runs nowhere is a cause common to all nodes.
         let mut with: Vec<(RscIdx, &str)> = Vec::new();
@@ -71,14 +73,16 @@ impl Search<'_> {
             }
         }
         for (other, constraint) in &with {
-            if self.is_away(*other)
-                && let Some(why) = self.on(*other, Some(constraint), |it| it.absent_whole(*other))
+            if self.is_fully_stopped(*other)
+                && let Some(why) = self.descend(*other, Some(constraint), |it| {
+                    it.why_collective_absent(*other)
+                })
             {
                 return Some(why);
             }
         }
         for (other, constraint) in &with {
-            let why = self.on(*other, Some(constraint), |it| it.not_promoted(*other));
+            let why = self.descend(*other, Some(constraint), |it| it.why_not_promoted(*other));
             if why.is_some() {
                 return why;
             }
@@ -88,7 +92,7 @@ impl Search<'_> {
             let leaves = outcome.facts.leaves(*other);
             let at = leaves
                 .iter()
-                .find_map(|leaf| cause_text::placed(outcome, *leaf));
+                .find_map(|leaf| cause_text::assigned_node(outcome, *leaf));
             let Some(at) = at else { continue };
             let own = bans(at).into_iter().find(|it| !is_colocation(&it.cause));
             if let Some(own) = own {
@@ -99,18 +103,18 @@ impl Search<'_> {
                 }
                 return Some(format!(
                     "{}; {} must run on {node} with {other}",
-                    cause_text::contribution(outcome, own, rsc),
+                    cause_text::describe_contribution(outcome, own, rsc),
                     cause_text::id(outcome, rsc),
                 ));
             }
         }
         let scores = final_scores(outcome, rsc);
-        let all: Vec<OfNode> = outcome
+        let all: Vec<NodeEvaluation> = outcome
             .facts
             .node_order
             .iter()
-            .filter(|node| matters(outcome, **node))
-            .map(|node| node_scores::of_node(outcome, rsc, *node, scores.get(node).copied()))
+            .filter(|node| is_relevant_node(outcome, **node))
+            .map(|node| node_scores::evaluate_node(outcome, rsc, *node, scores.get(node).copied()))
             .map(|mut node| {
                 // The fix is shown once, and only after a dry run.
                 match &mut node.obstacle {
@@ -125,13 +129,13 @@ impl Search<'_> {
             })
             .collect();
         // Omit nodes that already run an instance of the clone.
-        let mut missing: Vec<OfNode> = all;
+        let mut missing: Vec<NodeEvaluation> = all;
         if one_of_many && missing.iter().any(|node| !node.has_one) {
             missing.retain(|node| !node.has_one);
         }
-        let told = node_scores::obstacles(&missing);
+        let told = node_scores::format_obstacles(&missing);
         if told.is_empty()
-            && let Some(why) = self.never_begun(rsc)
+            && let Some(why) = self.why_start_unrunnable(rsc)
         {
             return Some(why);
         }
@@ -145,7 +149,12 @@ impl Search<'_> {
     }
 
     /// Explains why the partner of an interleaved instance is missing from its node.
-    fn partner(&mut self, rsc: RscIdx, with: RscIdx, constraint: &str) -> Option<String> {
+    fn why_partner_missing(
+        &mut self,
+        rsc: RscIdx,
+        with: RscIdx,
+        constraint: &str,
+    ) -> Option<String> {
         let outcome = self.outcome;
         let rscs = &outcome.facts.rscs;
         let is_near = |leaf: &RscIdx| {
@@ -153,23 +162,26 @@ impl Search<'_> {
             active.any(|node| rscs[*leaf].active.contains(node))
         };
         let mut leaves = outcome.facts.leaves(with).into_iter();
-        let near = leaves.find(|leaf| is_near(leaf) && !planned_outcome::arrives(outcome, *leaf));
-        self.on(with, Some(constraint), |search| {
-            let why = near.and_then(|it| search.absent(it, planned_outcome::of(outcome, it)));
-            why.or_else(|| search.absent_whole(with))
+        let near = leaves
+            .find(|leaf| is_near(leaf) && !planned_outcome::reaches_planned_node(outcome, *leaf));
+        self.descend(with, Some(constraint), |search| {
+            let why = near.and_then(|it| {
+                search.why_absent(it, planned_outcome::planned_outcome_of(outcome, it))
+            });
+            why.or_else(|| search.why_collective_absent(with))
         })
     }
 
     /// Returns the nodes that are able to run resources.
-    fn open_nodes(&self) -> Vec<NodeIdx> {
+    fn usable_nodes(&self) -> Vec<NodeIdx> {
         let all = self.outcome.facts.node_order.iter().copied();
-        all.filter(|node| matters(self.outcome, *node))
-            .filter(|node| node_scores::hindrance(self.outcome, *node).is_none())
+        all.filter(|node| is_relevant_node(self.outcome, *node))
+            .filter(|node| node_scores::node_obstacle(self.outcome, *node).is_none())
             .collect()
     }
 
     /// Explains why the resource leaves a node.
-    pub(super) fn gone(
+    pub(super) fn why_leaves_node(
         &mut self,
         rsc: RscIdx,
         from: Option<NodeIdx>,
@@ -183,46 +195,47 @@ impl Search<'_> {
                 return (!told).then(|| format!("{} is lost", fact.name));
             }
             if let Some(host) = self.outcome.facts.host_container(from)
-                && planned_outcome::of(self.outcome, host).does != Does::Nothing
-                && let Some(why) = self.on(host, None, |search| search.changed(host))
+                && planned_outcome::planned_outcome_of(self.outcome, host).does
+                    != PlannedActionKind::Nothing
+                && let Some(why) = self.descend(host, None, |search| search.why_changed(host))
             {
                 return Some(why);
             }
             if let Some(why) = node_scores::why_fenced(self.outcome, from) {
                 return Some(format!("{} must be fenced: {why}", fact.name));
             }
-            if let Some(found) = node_scores::hindrance(self.outcome, from) {
+            if let Some(found) = node_scores::node_obstacle(self.outcome, from) {
                 return Some(match found.why.strip_prefix("it ") {
                     Some(why) => format!("{} {why}", fact.name),
                     None => format!("{} must be fenced", fact.name),
                 });
             }
-            if let Some(why) = self.banned(rsc, from) {
+            if let Some(why) = self.why_banned(rsc, from) {
                 return Some(why);
             }
         }
         let mut handled = self.outcome.facts.handled.iter().rev();
         if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
-            return Some(cause_text::cause(self.outcome, how));
+            return Some(cause_text::describe_cause(self.outcome, how));
         }
         // A finite negative score keeps it off the node while other nodes score higher.
         let contributions = from.map(|from| node_scores::contributions(self.outcome, rsc, from));
         let mut against = contributions.unwrap_or_default();
         against.retain(|it| it.score < Score::ZERO);
         let worst = against.into_iter().min_by_key(|it| it.score);
-        self.preferred(rsc, to?).or_else(|| {
+        self.why_preferred(rsc, to?).or_else(|| {
             let worst = worst?;
-            let cause = cause_text::contribution(self.outcome, worst, rsc);
-            Some(cause_text::gives(&cause, worst.score))
+            let cause = cause_text::describe_contribution(self.outcome, worst, rsc);
+            Some(cause_text::describe_with_score(&cause, worst.score))
         })
     }
 
     /// Explains why the resource is banned from a node.
-    fn banned(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    fn why_banned(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = node_scores::bans(outcome, rsc, node);
         if let Some(own) = found.iter().find(|it| !is_colocation(&it.cause)) {
-            return Some(cause_text::contribution(outcome, own, rsc));
+            return Some(cause_text::describe_contribution(outcome, own, rsc));
         }
         for ban in &found {
             let Cause::Colocation {
@@ -235,15 +248,15 @@ impl Search<'_> {
             };
             let leaves = outcome.facts.leaves(*with);
             let mut there = leaves.iter();
-            if there.any(|leaf| cause_text::placed(outcome, *leaf) == Some(node)) {
-                let with = cause_text::known(outcome, *with);
+            if there.any(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node)) {
+                let with = cause_text::display_name(outcome, *with);
                 return Some(format!("colocation {constraint}: {with} is placed there"));
             }
         }
         if found.is_empty() {
             return None;
         }
-        if let Some(why) = self.banned_together(rsc, node) {
+        if let Some(why) = self.why_banned_by_colocation(rsc, node) {
             return Some(why);
         }
         for ban in found {
@@ -259,32 +272,37 @@ impl Search<'_> {
             let is_promoted =
                 |leaf: &&RscIdx| outcome.plan.now.rscs[**leaf].next_role == Role::Promoted;
             if let Some(promoted) = leaves.iter().find(is_promoted)
-                && let Some(other) = cause_text::placed(outcome, *promoted).filter(|it| *it != node)
+                && let Some(other) =
+                    cause_text::assigned_node(outcome, *promoted).filter(|it| *it != node)
             {
                 // Explain why the promoted instance is demoted.
                 let mut here = leaves.iter();
-                let here = here.find(|leaf| cause_text::placed(outcome, **leaf) == Some(node));
+                let here =
+                    here.find(|leaf| cause_text::assigned_node(outcome, **leaf) == Some(node));
                 let demoted = here.filter(|it| outcome.facts.rscs[**it].role == Role::Promoted);
-                let why = demoted
-                    .and_then(|it| self.on(*with, Some(constraint), |search| search.role(*it)));
+                let why = demoted.and_then(|it| {
+                    self.descend(*with, Some(constraint), |search| {
+                        search.why_role_changed(*it)
+                    })
+                });
                 return Some(why.unwrap_or_else(|| {
                     let (with, other) = (
-                        cause_text::known(outcome, *with),
+                        cause_text::display_name(outcome, *with),
                         cause_text::name(outcome, other),
                     );
                     format!("colocation {constraint}: {with} will be promoted on {other}")
                 }));
             }
             let was_here = |leaf: &&RscIdx| outcome.facts.rscs[**leaf].active.contains(&node);
-            let why = self.on(*with, Some(constraint), |search| {
+            let why = self.descend(*with, Some(constraint), |search| {
                 leaves.iter().filter(was_here).find_map(|leaf| {
-                    let fate = planned_outcome::of(outcome, *leaf);
-                    let stays =
-                        planned_outcome::arrives(outcome, *leaf) && fate.care == Care::Managed;
+                    let fate = planned_outcome::planned_outcome_of(outcome, *leaf);
+                    let stays = planned_outcome::reaches_planned_node(outcome, *leaf)
+                        && fate.care == ManagementState::Managed;
                     match stays {
                         true if fate.to == Some(node) => None,
-                        true => search.fate(*leaf),
-                        false => search.absent(*leaf, fate),
+                        true => search.explain_outcome(*leaf),
+                        false => search.why_absent(*leaf, fate),
                     }
                 })
             });
@@ -293,10 +311,10 @@ impl Search<'_> {
             }
             let mut elsewhere = leaves
                 .iter()
-                .filter_map(|it| cause_text::placed(outcome, *it));
+                .filter_map(|it| cause_text::assigned_node(outcome, *it));
             if let Some(other) = elsewhere.find(|other| *other != node) {
                 let (with, other) = (
-                    cause_text::known(outcome, *with),
+                    cause_text::display_name(outcome, *with),
                     cause_text::name(outcome, other),
                 );
                 return Some(format!(
@@ -309,12 +327,12 @@ impl Search<'_> {
 
     /// Finds the nearest colocated resource that is itself banned from the node. The direction in
     /// which a ban propagates depends on placement order, so colocations are followed both ways.
-    fn banned_together(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    fn why_banned_by_colocation(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         // Each entry holds the resource, the index of its predecessor and the linking constraint.
         let mut known: Vec<(RscIdx, usize, &str)> = vec![(rsc, 0, "")];
         let mut at = 0;
-        while at < known.len() && known.len() < REACH {
+        while at < known.len() && known.len() < MAX_COLOCATED_SEARCH {
             let here = known[at].0;
             let own = node_scores::bans(outcome, here, node);
             let own = own.into_iter().find(|it| !is_colocation(&it.cause));
@@ -327,9 +345,9 @@ impl Search<'_> {
                 }
                 for (to, constraint) in steps.into_iter().rev() {
                     self.chain.push(to);
-                    self.step(to, Some(constraint));
+                    self.record_step(to, Some(constraint));
                 }
-                return Some(cause_text::contribution(outcome, own, here));
+                return Some(cause_text::describe_contribution(outcome, own, here));
             }
             for it in outcome.causes.scores.iter() {
                 let Cause::Colocation {
@@ -363,18 +381,18 @@ impl Search<'_> {
     }
 
     /// Returns the strongest reason for choosing a node.
-    pub(super) fn preferred(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    pub(super) fn why_preferred(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = node_scores::contributions(outcome, rsc, node);
         let found = found.into_iter().filter(|it| it.score > Score::ZERO);
         let found = found.filter(|it| match it.cause {
-            Cause::Colocation { with, .. } => cause_text::nowhere(outcome, with).is_empty(),
+            Cause::Colocation { with, .. } => cause_text::unplaced_suffix(outcome, with).is_empty(),
             _ => true,
         });
         let best: Option<&Contribution> =
             found.max_by_key(|it| (it.score, !is_colocation(&it.cause)));
         let Some(best) = best else {
-            return self.nothing_preferred(rsc, node);
+            return self.explain_tie(rsc, node);
         };
         if let Cause::Colocation {
             constraint, with, ..
@@ -383,9 +401,9 @@ impl Search<'_> {
             let leaves = outcome.facts.leaves(*with);
             let mut here = leaves
                 .into_iter()
-                .filter(|leaf| cause_text::placed(outcome, *leaf) == Some(node));
+                .filter(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node));
             if let Some(leaf) = here.next() {
-                return Some(self.company(*with, leaf, constraint, node));
+                return Some(self.explain_colocation(*with, leaf, constraint, node));
             }
         }
         let cause = match best.cause {
@@ -395,14 +413,20 @@ impl Search<'_> {
                     cause_text::id(outcome, rsc)
                 )
             }
-            _ => cause_text::contribution(outcome, best, rsc),
+            _ => cause_text::describe_contribution(outcome, best, rsc),
         };
-        Some(cause_text::gives(&cause, best.score))
+        Some(cause_text::describe_with_score(&cause, best.score))
     }
 
     /// Explains placement by a colocation. If the other resource already runs on the node, that is
     /// the cause; otherwise the search continues with its placement.
-    fn company(&mut self, with: RscIdx, leaf: RscIdx, constraint: &str, node: NodeIdx) -> String {
+    fn explain_colocation(
+        &mut self,
+        with: RscIdx,
+        leaf: RscIdx,
+        constraint: &str,
+        node: NodeIdx,
+    ) -> String {
         let outcome = self.outcome;
         let fact = &outcome.facts.rscs[leaf];
         let promoted = outcome.plan.now.rscs[leaf].next_role == Role::Promoted;
@@ -411,14 +435,14 @@ impl Search<'_> {
             (true, _) => "will be promoted there",
             (false, true) => "runs there",
             (false, false) => {
-                let why = self.on(with, Some(constraint), |it| it.preferred(leaf, node));
+                let why = self.descend(with, Some(constraint), |it| it.why_preferred(leaf, node));
                 match why {
-                    Some(why) if !why.starts_with(NONE_PREFERRED) => return why,
+                    Some(why) if !why.starts_with(EQUAL_SCORES_TEXT) => return why,
                     _ => "is placed there",
                 }
             }
         };
-        let with = cause_text::known(outcome, with);
+        let with = cause_text::display_name(outcome, with);
         match constraint.starts_with('#') {
             true => format!("it is implicitly colocated with {with}, which {is}"),
             false => format!("colocation {constraint}: {with} {is}"),
@@ -426,9 +450,9 @@ impl Search<'_> {
     }
 
     /// Explains placement among equal scores. Applies only to a resource placed on a new node.
-    fn nothing_preferred(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    fn explain_tie(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let scores = final_scores(self.outcome, rsc);
-        let mut open = self.open_nodes();
+        let mut open = self.usable_nodes();
         open.retain(|node| scores.get(node).is_some_and(|it| !it.is_minus_infinite()));
         let alike = open.iter().all(|it| scores.get(it) == scores.get(&node));
         let new = !self.outcome.facts.rscs[rsc].active.contains(&node);
@@ -437,9 +461,11 @@ impl Search<'_> {
         }
         // A healthy resource moves only because it has no stickiness.
         Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
-            true => format!("{NONE_PREFERRED}, so the node with the fewest resources was chosen"),
+            true => {
+                format!("{EQUAL_SCORES_TEXT}, so the node with the fewest resources was chosen")
+            }
             false => format!(
-                "{NONE_PREFERRED}, so the node with the fewest resources was chosen; it has no \
+                "{EQUAL_SCORES_TEXT}, so the node with the fewest resources was chosen; it has no \
                  preference for its current node (resource-stickiness=0)"
             ),
         })
@@ -447,7 +473,7 @@ impl Search<'_> {
 }
 
 /// Excludes guest nodes, which run only the resources meant for them.
-fn matters(outcome: &Outcome, node: NodeIdx) -> bool {
+fn is_relevant_node(outcome: &Outcome, node: NodeIdx) -> bool {
     !outcome.facts.is_guest(node)
 }
 

@@ -9,7 +9,7 @@ use crate::{
 
 /// Planned action for a primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Does {
+pub(super) enum PlannedActionKind {
     /// No change.
     Nothing,
     Start,
@@ -27,40 +27,40 @@ pub(super) enum Does {
     Repromote,
 }
 
-impl Does {
+impl PlannedActionKind {
     /// Returns the name used in JSON output.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Does::Nothing => "nothing",
-            Does::Start => "start",
-            Does::Stop => "stop",
-            Does::Move => "move",
-            Does::Migrate => "migrate",
-            Does::Recover => "recover",
-            Does::Restart => "restart",
-            Does::Reload => "reload",
-            Does::Promote => "promote",
-            Does::Demote => "demote",
-            Does::Repromote => "re-promote",
+            PlannedActionKind::Nothing => "nothing",
+            PlannedActionKind::Start => "start",
+            PlannedActionKind::Stop => "stop",
+            PlannedActionKind::Move => "move",
+            PlannedActionKind::Migrate => "migrate",
+            PlannedActionKind::Recover => "recover",
+            PlannedActionKind::Restart => "restart",
+            PlannedActionKind::Reload => "reload",
+            PlannedActionKind::Promote => "promote",
+            PlannedActionKind::Demote => "demote",
+            PlannedActionKind::Repromote => "re-promote",
         }
     }
 }
 
 /// Planned outcome of a primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Fate {
-    pub(super) does: Does,
+pub(super) struct PlannedOutcome {
+    pub(super) does: PlannedActionKind,
     /// Whether the action is required but cannot run.
     pub(super) blocked: bool,
     pub(super) from: Option<NodeIdx>,
     pub(super) to: Option<NodeIdx>,
     /// Whether the cluster manages the resource.
-    pub(super) care: Care,
+    pub(super) care: ManagementState,
 }
 
 /// Management state of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Care {
+pub(super) enum ManagementState {
     Managed,
     /// Unmanaged or in maintenance.
     LeftAlone,
@@ -69,12 +69,12 @@ pub(super) enum Care {
 }
 
 /// Returns the planned outcome of a primitive.
-pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
+pub(super) fn planned_outcome_of(outcome: &Outcome, rsc: RscIdx) -> PlannedOutcome {
     let now = &outcome.plan.now.rscs[rsc];
     let care = match (now.blocked, now.managed) {
-        (true, _) => Care::Blocked,
-        (false, false) => Care::LeftAlone,
-        (false, true) => Care::Managed,
+        (true, _) => ManagementState::Blocked,
+        (false, false) => ManagementState::LeftAlone,
+        (false, true) => ManagementState::Managed,
     };
     let line = outcome.summary.iter().find_map(|line| match line {
         SummaryLine::Rsc {
@@ -89,8 +89,8 @@ pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
     });
     let active = outcome.facts.rscs[rsc].active.first().copied();
     let Some((word, blocked, from, to)) = line else {
-        return Fate {
-            does: Does::Nothing,
+        return PlannedOutcome {
+            does: PlannedActionKind::Nothing,
             blocked: false,
             from: active,
             to: active,
@@ -98,23 +98,25 @@ pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
         };
     };
     let does = match word {
-        "Start" => Does::Start,
-        "Stop" => Does::Stop,
-        "Move" => Does::Move,
-        "Migrate" => Does::Migrate,
-        "Recover" => Does::Recover,
-        "Reload" => Does::Reload,
-        "Promote" => Does::Promote,
-        "Demote" => Does::Demote,
-        "Re-promote" => Does::Repromote,
-        _ => Does::Restart,
+        "Start" => PlannedActionKind::Start,
+        "Stop" => PlannedActionKind::Stop,
+        "Move" => PlannedActionKind::Move,
+        "Migrate" => PlannedActionKind::Migrate,
+        "Recover" => PlannedActionKind::Recover,
+        "Reload" => PlannedActionKind::Reload,
+        "Promote" => PlannedActionKind::Promote,
+        "Demote" => PlannedActionKind::Demote,
+        "Re-promote" => PlannedActionKind::Repromote,
+        _ => PlannedActionKind::Restart,
     };
     // The summary has no target node for a restart in place.
     let to = match does {
-        Does::Recover | Does::Restart => to.or_else(|| cause_text::placed(outcome, rsc)),
+        PlannedActionKind::Recover | PlannedActionKind::Restart => {
+            to.or_else(|| cause_text::assigned_node(outcome, rsc))
+        }
         _ => to,
     };
-    Fate {
+    PlannedOutcome {
         does,
         blocked,
         from,
@@ -123,42 +125,51 @@ pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
     }
 }
 
-impl Fate {
+impl PlannedOutcome {
     /// Ranks the outcome by how much attention it needs; higher is worse.
     pub(super) fn severity(&self, active: bool) -> u8 {
         match (self.care, self.does) {
-            (Care::Blocked, _) => 7,
-            (Care::Managed, _) if self.blocked => 6,
-            (Care::Managed, Does::Stop) => 5,
-            (_, Does::Nothing) if !active => 4,
-            (Care::LeftAlone, _) => 3,
-            (_, Does::Recover) => 3,
-            (_, Does::Nothing) => 0,
-            (_, Does::Start) => 1,
+            (ManagementState::Blocked, _) => 7,
+            (ManagementState::Managed, _) if self.blocked => 6,
+            (ManagementState::Managed, PlannedActionKind::Stop) => 5,
+            (_, PlannedActionKind::Nothing) if !active => 4,
+            (ManagementState::LeftAlone, _) => 3,
+            (_, PlannedActionKind::Recover) => 3,
+            (_, PlannedActionKind::Nothing) => 0,
+            (_, PlannedActionKind::Start) => 1,
             _ => 2,
         }
     }
 
     /// Whether the resource will not run, or its start or promotion is blocked.
     pub(super) fn is_missing(&self, active: bool) -> bool {
-        self.does == Does::Stop
-            || (self.does == Does::Nothing && !active)
-            || (self.blocked && matches!(self.does, Does::Start | Does::Promote))
+        self.does == PlannedActionKind::Stop
+            || (self.does == PlannedActionKind::Nothing && !active)
+            || (self.blocked
+                && matches!(
+                    self.does,
+                    PlannedActionKind::Start | PlannedActionKind::Promote
+                ))
     }
 }
 
 /// Whether the resource will reach its planned node, or stay there.
-pub(super) fn arrives(outcome: &Outcome, rsc: RscIdx) -> bool {
-    let fate = of(outcome, rsc);
+pub(super) fn reaches_planned_node(outcome: &Outcome, rsc: RscIdx) -> bool {
+    let fate = planned_outcome_of(outcome, rsc);
     !fate.blocked && !fate.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
 }
 
 /// Describes the current state and planned outcome of primitives that share an outcome.
-pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: bool) -> String {
+pub(super) fn describe_outcome(
+    outcome: &Outcome,
+    subject: &str,
+    members: &[RscIdx],
+    many: bool,
+) -> String {
     let facts = &outcome.facts;
-    let fate = of(outcome, members[0]);
+    let fate = planned_outcome_of(outcome, members[0]);
     let verb = |one: &'static str, more: &'static str| if many { more } else { one };
-    let here = places(outcome, members);
+    let here = active_node_labels(outcome, members);
     let names: Vec<&str> = here.iter().map(String::as_str).collect();
     let own = &facts.rscs[members[0]].active;
     let mut out = match (names.as_slice(), members) {
@@ -166,32 +177,36 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
         (_, [_]) if own.len() > 1 => format!(
             "{subject} is active on {} nodes: {}",
             own.len(),
-            cause_text::listed(&names)
+            cause_text::join_with_and(&names)
         ),
         _ => format!(
             "{subject} {} on {}",
             verb("runs", "run"),
-            cause_text::listed(&names)
+            cause_text::join_with_and(&names)
         ),
     };
     let (them, are) = (verb("it", "them"), verb("is", "are"));
     match fate.care {
-        Care::Managed => {}
-        Care::LeftAlone => return out + &format!(", and the cluster takes no action on {them}"),
-        Care::Blocked => {
+        ManagementState::Managed => {}
+        ManagementState::LeftAlone => {
+            return out + &format!(", and the cluster takes no action on {them}");
+        }
+        ManagementState::Blocked => {
             return out + &format!(", and the cluster is blocked from acting on {them}");
         }
     }
     let mut targets: Vec<String> = Vec::new();
     for member in members {
-        if let Some(to) = of(outcome, *member).to.map(|to| host(outcome, to))
+        if let Some(to) = planned_outcome_of(outcome, *member)
+            .to
+            .map(|to| node_display_name(outcome, to))
             && !targets.contains(&to)
         {
             targets.push(to);
         }
     }
     let targets: Vec<&str> = targets.iter().map(String::as_str).collect();
-    let to = cause_text::listed(&targets);
+    let to = cause_text::join_with_and(&targets);
     let lost = lost_node(outcome, members[0]);
     let role = if outcome.plan.now.rscs[members[0]].next_role == Role::Promoted {
         " and promoted"
@@ -199,46 +214,63 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
         ""
     };
     let next = match (fate.does, fate.blocked) {
-        (Does::Nothing, _) if names.is_empty() => String::new(),
-        (Does::Nothing, _) => format!(", and {} there", verb("stays", "stay")),
-        (Does::Start, true) => format!(", and can't be started on {to}"),
-        (Does::Promote, true) if names.is_empty() => format!(", and can't be started on {to}"),
-        (Does::Start, false) => format!(", and will be started on {to}"),
-        (Does::Promote, false) if names.is_empty() => {
+        (PlannedActionKind::Nothing, _) if names.is_empty() => String::new(),
+        (PlannedActionKind::Nothing, _) => format!(", and {} there", verb("stays", "stay")),
+        (PlannedActionKind::Start, true) => format!(", and can't be started on {to}"),
+        (PlannedActionKind::Promote, true) if names.is_empty() => {
+            format!(", and can't be started on {to}")
+        }
+        (PlannedActionKind::Start, false) => format!(", and will be started on {to}"),
+        (PlannedActionKind::Promote, false) if names.is_empty() => {
             format!(", and will be started and promoted on {to}")
         }
-        (Does::Move | Does::Recover, false) if lost.is_some() && fate.from != fate.to => format!(
-            " (last known state), and will be started on {to} as soon as {} is proven to be off",
-            lost.unwrap_or_default()
-        ),
-        (Does::Move, false) if own.len() > 1 => {
+        (PlannedActionKind::Move | PlannedActionKind::Recover, false)
+            if lost.is_some() && fate.from != fate.to =>
+        {
+            format!(
+                " (last known state), and will be started on {to} as soon as {} is proven to be off",
+                lost.unwrap_or_default()
+            )
+        }
+        (PlannedActionKind::Move, false) if own.len() > 1 => {
             format!(", and will be stopped on all of them and started only on {to}")
         }
-        (Does::Move, false) => format!(", and will be moved to {to}"),
-        (Does::Migrate, _) => format!(", and will be live-migrated to {to}"),
-        (Does::Stop, false) if lost.is_some() => format!(
+        (PlannedActionKind::Move, false) => format!(", and will be moved to {to}"),
+        (PlannedActionKind::Migrate, _) => format!(", and will be live-migrated to {to}"),
+        (PlannedActionKind::Stop, false) if lost.is_some() => format!(
             " (last known state), and will be stopped by fencing {}",
             lost.unwrap_or_default()
         ),
-        (Does::Stop, false) => ", and will be stopped".to_owned(),
-        (Does::Recover | Does::Restart, false) if own.len() > 1 => {
+        (PlannedActionKind::Stop, false) => ", and will be stopped".to_owned(),
+        (PlannedActionKind::Recover | PlannedActionKind::Restart, false) if own.len() > 1 => {
             format!(", and will be stopped on all of them and started only on {to}")
         }
-        (Does::Recover, false) if fate.from == fate.to => {
+        (PlannedActionKind::Recover, false) if fate.from == fate.to => {
             ", but failed, and will be restarted there".to_owned()
         }
-        (Does::Recover, false) => format!(", but failed, and will be started on {to} instead"),
-        (Does::Restart, false) => format!(", and will be restarted{role} there"),
-        (Does::Reload, _) => ", and will reload changed parameters without a restart".to_owned(),
-        (Does::Promote, false) => format!(", and will be promoted{}", at(to.as_str(), &names)),
-        (Does::Demote, false) => ", and will be demoted".to_owned(),
-        (Does::Repromote, false) => ", and will be demoted and promoted again".to_owned(),
+        (PlannedActionKind::Recover, false) => {
+            format!(", but failed, and will be started on {to} instead")
+        }
+        (PlannedActionKind::Restart, false) => format!(", and will be restarted{role} there"),
+        (PlannedActionKind::Reload, _) => {
+            ", and will reload changed parameters without a restart".to_owned()
+        }
+        (PlannedActionKind::Promote, false) => format!(
+            ", and will be promoted{}",
+            promotion_node_suffix(to.as_str(), &names)
+        ),
+        (PlannedActionKind::Demote, false) => ", and will be demoted".to_owned(),
+        (PlannedActionKind::Repromote, false) => {
+            ", and will be demoted and promoted again".to_owned()
+        }
         (does, true) => {
             let what = match does {
-                Does::Stop => "stopped".to_owned(),
-                Does::Move | Does::Recover if fate.from != fate.to => format!("moved to {to}"),
-                Does::Promote => "promoted".to_owned(),
-                Does::Demote => "demoted".to_owned(),
+                PlannedActionKind::Stop => "stopped".to_owned(),
+                PlannedActionKind::Move | PlannedActionKind::Recover if fate.from != fate.to => {
+                    format!("moved to {to}")
+                }
+                PlannedActionKind::Promote => "promoted".to_owned(),
+                PlannedActionKind::Demote => "demoted".to_owned(),
                 _ => "restarted".to_owned(),
             };
             format!(", and {are} due to be {what}, but that is blocked")
@@ -249,7 +281,7 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
 }
 
 /// Names the node of a promotion, unless it is the only node already named.
-fn at(to: &str, here: &[&str]) -> String {
+fn promotion_node_suffix(to: &str, here: &[&str]) -> String {
     match here {
         [one] if one.starts_with(to) => String::new(),
         _ => format!(" on {to}"),
@@ -257,12 +289,12 @@ fn at(to: &str, here: &[&str]) -> String {
 }
 
 /// Returns a node's display name. For a guest node it includes the host.
-pub(super) fn host(outcome: &Outcome, node: NodeIdx) -> String {
+pub(super) fn node_display_name(outcome: &Outcome, node: NodeIdx) -> String {
     let facts = &outcome.facts;
     let name = cause_text::name(outcome, node);
     let container = facts.host_container(node).filter(|_| facts.is_guest(node));
     let on = container.and_then(|container| {
-        let placed = cause_text::placed(outcome, container);
+        let placed = cause_text::assigned_node(outcome, container);
         placed.or(facts.rscs[container].active.first().copied())
     });
     match on {
@@ -272,7 +304,7 @@ pub(super) fn host(outcome: &Outcome, node: NodeIdx) -> String {
 }
 
 /// Lists the nodes on which the members are active, without duplicates, marking promoted ones.
-fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
+fn active_node_labels(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
     let mut found: Vec<(NodeIdx, Role)> = Vec::new();
     for member in members {
         let it = &outcome.facts.rscs[*member];
@@ -287,11 +319,11 @@ fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
         // With several members, unmarked ones are implicitly unpromoted.
         let said = *role == Role::Promoted || members.len() == 1;
         let role = if said {
-            cause_text::role(*role)
+            cause_text::role_suffix(*role)
         } else {
             String::new()
         };
-        host(outcome, *node) + &role
+        node_display_name(outcome, *node) + &role
     });
     told.collect()
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Asked,
+    ExplainContext,
     agent_output::agent_failure,
     cause_text,
-    node_scores::{OfNode, obstacles, of_node},
+    node_scores::{NodeEvaluation, evaluate_node, format_obstacles},
     planned_outcome, root_cause,
-    suggestions::Trials,
+    suggestions::DryRunner,
     summary,
     types::{
         ActionExplanation, ActionReason, AgentFailure, NodeScore, PlannedAction,
@@ -16,17 +16,17 @@ use super::{
     },
 };
 use crate::{
-    executor::Words,
+    executor::FailureOutput,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{ActionCause, Effect, ScoreLine},
+        causes::{ActionCause, CauseEffect, ScoreLine},
     },
     show::json_fields::TimeFormat,
     terms::Score,
 };
 
 /// Maximum number of lines in an explanation, excluding the score table.
-const LINES: usize = 15;
+const MAX_LINES: usize = 15;
 
 /// Explanation of a resource, in display order.
 pub struct Story {
@@ -39,7 +39,7 @@ pub struct Story {
 }
 
 /// A node's score for a primitive.
-pub struct Candidate {
+pub struct ScoreTableRow {
     /// Node name.
     pub node: String,
     /// Whether the resource is placed on this node.
@@ -53,12 +53,12 @@ pub struct Candidate {
 }
 
 /// Explains a resource, including its members.
-pub fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story {
-    let told = summary::of(asked, &mut Trials::of(asked), top, only);
+pub fn explain_resource(asked: &ExplainContext, top: RscIdx, only: Option<NodeIdx>) -> Story {
+    let told = summary::build_summary(asked, &mut DryRunner::new(asked), top, only);
     let changes = told.changes.iter();
     Story {
         changes: changes
-            .map(|change| (change.typed(), change.effect.clone()))
+            .map(|change| (change.shell_commands(), change.effect.clone()))
             .collect(),
         head: told.head,
         more: told.more,
@@ -66,20 +66,25 @@ pub fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story {
 }
 
 /// Returns the score table of each primitive in a resource, with the primitive's id.
-pub fn tables(asked: &Asked, top: RscIdx) -> Vec<(String, Vec<Candidate>)> {
+pub fn score_tables(asked: &ExplainContext, top: RscIdx) -> Vec<(String, Vec<ScoreTableRow>)> {
     let outcome = &asked.outcome;
     let leaves = outcome.facts.leaves(top).into_iter();
     let table = |rsc| {
         let id = cause_text::id(outcome, rsc).to_owned();
-        (id, candidates(outcome, rsc, None))
+        (id, candidate_nodes(outcome, rsc, None))
     };
     leaves.map(table).collect()
 }
 
 /// Formats the explanation as text. With `scores`, appends each primitive's score table.
-pub fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> String {
+pub fn format_text(
+    asked: &ExplainContext,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+    scores: bool,
+) -> String {
     let facts = &asked.outcome.facts;
-    let told = story(asked, top, only);
+    let told = explain_resource(asked, top, only);
     let mut lines = vec![told.head];
     lines.extend(told.more.iter().map(|line| format!("  {line}")));
     if !told.changes.is_empty() {
@@ -87,11 +92,11 @@ pub fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> 
         let changes = told.changes.iter();
         lines.extend(changes.map(|(typed, effect)| format!("  {typed}   # {effect}")));
     }
-    lines.truncate(LINES);
+    lines.truncate(MAX_LINES);
     let mut out = lines.join("\n") + "\n";
     if scores {
         for rsc in facts.leaves(top) {
-            out.push_str(&table(&asked.outcome, rsc, only));
+            out.push_str(&format_score_table(&asked.outcome, rsc, only));
         }
     }
     out
@@ -99,14 +104,14 @@ pub fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> 
 
 /// Explains each primitive of a resource, and attaches its own part of `agent_output`.
 pub fn explain_primitives(
-    asked: &Asked,
+    asked: &ExplainContext,
     top: RscIdx,
     only: Option<NodeIdx>,
-    agent_output: &[Words],
+    agent_output: &[FailureOutput],
     format: TimeFormat,
 ) -> Vec<ResourceExplanation> {
     let facts = &asked.outcome.facts;
-    let mut trials = Trials::of(asked);
+    let mut trials = DryRunner::new(asked);
     let explain = |rsc: RscIdx| {
         let id = facts.rscs[rsc].id.as_str();
         let own = agent_output.iter().filter(|output| output.rsc == id);
@@ -131,8 +136,8 @@ pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, 
 }
 
 fn explain_primitive(
-    asked: &Asked,
-    trials: &mut Trials<'_>,
+    asked: &ExplainContext,
+    trials: &mut DryRunner<'_>,
     rsc: RscIdx,
     only: Option<NodeIdx>,
     failures: Vec<AgentFailure>,
@@ -140,12 +145,12 @@ fn explain_primitive(
     let outcome = &asked.outcome;
     let it = &outcome.facts.rscs[rsc];
     let name = |node: NodeIdx| cause_text::name(outcome, node).to_owned();
-    let plan = planned_outcome::of(outcome, rsc);
-    let summary = summary::of(asked, trials, rsc, only);
+    let plan = planned_outcome::planned_outcome_of(outcome, rsc);
+    let summary = summary::build_summary(asked, trials, rsc, only);
     let mut sentences = vec![summary.head];
     sentences.extend(summary.more);
     let (cause, dependency_path) = summary.root.map(|root| (root.why, root.way)).unzip();
-    let actions = required(outcome, rsc).into_iter();
+    let actions = required_actions(outcome, rsc).into_iter();
     let suggestions = summary.all_changes.into_iter().map(|change| Suggestion {
         commands: change
             .commands
@@ -158,7 +163,7 @@ fn explain_primitive(
         resource: it.id.to_string(),
         running_on: it.active.iter().map(|node| name(*node)).collect(),
         role: it.role.to_string(),
-        planned_on: cause_text::placed(outcome, rsc).map(name),
+        planned_on: cause_text::assigned_node(outcome, rsc).map(name),
         sentence: summary.sentence,
         answer: sentences.join(" "),
         plan: PlannedAction {
@@ -168,7 +173,7 @@ fn explain_primitive(
         cause,
         dependency_path,
         timed_changes: summary.times,
-        nodes: nodes(outcome, rsc, only)
+        nodes: evaluate_nodes(outcome, rsc, only)
             .into_iter()
             .map(node_score)
             .collect(),
@@ -180,7 +185,7 @@ fn explain_primitive(
     }
 }
 
-fn node_score(node: OfNode) -> NodeScore {
+fn node_score(node: NodeEvaluation) -> NodeScore {
     let (obstacle, remedy) = node.obstacle.unzip();
     let contributions = node.contributions.into_iter();
     NodeScore {
@@ -199,17 +204,17 @@ fn node_score(node: OfNode) -> NodeScore {
 }
 
 /// Evaluates all nodes, or just `only`.
-fn nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
+fn evaluate_nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<NodeEvaluation> {
     let scores = final_scores(outcome, rsc);
     let all = outcome.facts.node_order.iter();
     all.filter(|node| only.is_none_or(|only| only == **node))
-        .map(|node| of_node(outcome, rsc, *node, scores.get(node).copied()))
+        .map(|node| evaluate_node(outcome, rsc, *node, scores.get(node).copied()))
         .collect()
 }
 
 /// Explains why the resource is not running, without naming it.
-pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
-    if let Some(why) = told_to_stop(outcome, rsc) {
+pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
+    if let Some(why) = stopping_setting(outcome, rsc) {
         return format!("it is disabled ({why})");
     }
     let facts = &outcome.facts;
@@ -219,12 +224,12 @@ pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     if facts.rscs[rsc].flags.blocked {
         let mut handled = facts.handled.iter();
         let why = handled.find(|(whose, ..)| *whose == rsc);
-        let why = why.map(|(.., how)| cause_text::cause(outcome, how));
+        let why = why.map(|(.., how)| cause_text::describe_cause(outcome, how));
         return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
     }
-    let placed = cause_text::placed(outcome, rsc);
-    if let Some(target) = placed.filter(|_| !planned_outcome::arrives(outcome, rsc)) {
-        let why = root_cause::of(outcome, rsc, rsc).map(|root| root.why);
+    let placed = cause_text::assigned_node(outcome, rsc);
+    if let Some(target) = placed.filter(|_| !planned_outcome::reaches_planned_node(outcome, rsc)) {
+        let why = root_cause::find_root_cause(outcome, rsc, rsc).map(|root| root.why);
         let why = why.unwrap_or_else(|| "it can't be started now".to_owned());
         return format!(
             "it should run on {}: {why}",
@@ -239,12 +244,12 @@ pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     }
     format!(
         "no node may run it{}",
-        obstacles(&nodes(outcome, rsc, None))
+        format_obstacles(&evaluate_nodes(outcome, rsc, None))
     )
 }
 
 /// Returns the resource's required actions.
-pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
+pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     let all = outcome.causes.actions.iter();
     all.filter(|action| {
         let whom = outcome.whom(action.action);
@@ -256,14 +261,14 @@ pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
 /// Returns an action and its causes.
 pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionExplanation {
     let whom = outcome.whom(action.action);
-    let because = |effect: Effect| -> Vec<ActionReason> {
+    let because = |effect: CauseEffect| -> Vec<ActionReason> {
         let own = action.causes.iter().filter(|it| it.0 == effect);
         let own = own.map(|(_, cause)| ActionReason::Cause(cause_text::describe(outcome, cause)));
         let others = outcome.causes.consequences.iter();
         let others = others.filter(|it| it.action == action.action && it.effect == effect);
         let others = others.map(|it| ActionReason::Action {
             action: it.by.0,
-            cause: cause_text::action(outcome, it.by),
+            cause: cause_text::describe_action(outcome, it.by),
             constraint: it.constraint.as_deref().map(str::to_owned),
         });
         let mut all: Vec<ActionReason> = Vec::new();
@@ -284,17 +289,17 @@ pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionE
         interval_ms: whom.as_ref().map(|whom| whom.interval_ms),
         runnable: action.runnable,
         reason: action.reason.as_deref().map(str::to_owned),
-        required_by: because(Effect::Required),
-        blocked_by: because(Effect::Blocked),
+        required_by: because(CauseEffect::Required),
+        blocked_by: because(CauseEffect::Blocked),
     }
 }
 
 /// Returns the setting that keeps the resource stopped, if any.
-fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+fn stopping_setting(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     if outcome.facts.options.stop_all_resources {
         return Some("stop-all-resources=true".to_owned());
     }
-    let whose = root_cause::told_to_stop(outcome, rsc)?;
+    let whose = root_cause::outermost_disabled(outcome, rsc)?;
     Some(if whose == rsc {
         "target-role=Stopped".to_owned()
     } else {
@@ -303,9 +308,10 @@ fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
 }
 
 /// Returns each node's score for a primitive, with its contributions.
-fn candidates(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<Candidate> {
-    let planned = cause_text::placed(outcome, rsc).map(|node| cause_text::name(outcome, node));
-    let candidate = |node: OfNode| Candidate {
+fn candidate_nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<ScoreTableRow> {
+    let planned =
+        cause_text::assigned_node(outcome, rsc).map(|node| cause_text::name(outcome, node));
+    let candidate = |node: NodeEvaluation| ScoreTableRow {
         chosen: planned == Some(node.name.as_str()),
         score: node.score.map(|score| score.to_string()),
         hindrance: node.hindrance.map(|it| it.why),
@@ -320,12 +326,12 @@ fn candidates(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<Cand
             .collect(),
         node: node.name,
     };
-    let nodes = nodes(outcome, rsc, only).into_iter();
+    let nodes = evaluate_nodes(outcome, rsc, only).into_iter();
     nodes.map(candidate).collect()
 }
 
-fn table(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> String {
-    let candidates = candidates(outcome, rsc, only);
+fn format_score_table(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> String {
+    let candidates = candidate_nodes(outcome, rsc, only);
     let widths = candidates.iter().map(|it| it.node.len());
     let width = widths.max().unwrap_or(0).max(4);
     let id = cause_text::id(outcome, rsc);

@@ -6,27 +6,28 @@ use std::collections::BTreeSet;
 
 use super::{
     cause_text, node_scores,
-    planned_outcome::{self, Care, Does, Fate},
-    resource::required,
+    planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome},
+    resource::required_actions,
 };
 use crate::{
     graph::{ActionId, Task},
     policy::{
         Outcome, RscIdx,
         actions::plan::ActIdx,
-        causes::{ActionCause, Cause, Contribution, Effect, ScoreLine},
+        causes::{ActionCause, Cause, CauseEffect, Contribution, ScoreLine},
     },
     terms::{Role, Score, Verb, text},
 };
 
 /// Marks a cause that resolves by waiting.
-pub(super) const AGENT_SAYS: &str = "and its agent then reports whether it can be promoted";
+pub(super) const TRANSIENT_CAUSE_MARKER: &str =
+    "and its agent then reports whether it can be promoted";
 /// Maximum length of a dependency chain.
-const STEPS: usize = 12;
+const MAX_CHAIN_LENGTH: usize = 12;
 
 /// A root cause and the path to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Root {
+pub(super) struct RootCause {
     /// Description of the cause.
     pub(super) why: String,
     /// Each resource on the path with the constraint that leads to it, nearest first.
@@ -37,16 +38,16 @@ pub(super) struct Root {
 
 /// Finds the root cause of a primitive's planned outcome. `asked` is the queried resource: the
 /// primitive or an ancestor.
-pub(super) fn of(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<Root> {
-    let mut search = Search {
+pub(super) fn find_root_cause(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<RootCause> {
+    let mut search = RootCauseSearch {
         outcome,
         asked,
         way: Vec::new(),
         chain: vec![rsc],
         seen: BTreeSet::new(),
     };
-    let why = search.fate(rsc)?;
-    Some(Root {
+    let why = search.explain_outcome(rsc)?;
+    Some(RootCause {
         why,
         way: search.way,
         chain: search.chain,
@@ -54,19 +55,19 @@ pub(super) fn of(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<Root> 
 }
 
 /// Returns the outermost ancestor, or the resource itself, that has `target-role=Stopped`.
-pub(super) fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<RscIdx> {
+pub(super) fn outermost_disabled(outcome: &Outcome, rsc: RscIdx) -> Option<RscIdx> {
     // A member's own `target-role` overrides its group's.
     let own = outcome.facts.rscs[rsc].target_role;
     if outcome.facts.bundle_of(rsc).is_none() && own != Some(Role::Stopped) {
         return None;
     }
-    let mut family = node_scores::family(outcome, rsc);
+    let mut family = node_scores::self_and_ancestors(outcome, rsc);
     family.reverse();
     let stopped = |member: &RscIdx| outcome.facts.rscs[*member].target_role == Some(Role::Stopped);
     family.into_iter().find(stopped)
 }
 
-pub(super) struct Search<'a> {
+pub(super) struct RootCauseSearch<'a> {
     pub(super) outcome: &'a Outcome,
     pub(super) asked: RscIdx,
     way: Vec<String>,
@@ -74,7 +75,7 @@ pub(super) struct Search<'a> {
     seen: BTreeSet<ActionId>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> RootCauseSearch<'a> {
     /// Returns "it" for the queried resource, otherwise the id.
     pub(super) fn subject(&self, rsc: RscIdx) -> String {
         let facts = &self.outcome.facts;
@@ -85,18 +86,18 @@ impl<'a> Search<'a> {
     }
 
     /// Continues the search at another resource, and backtracks if no cause is found.
-    pub(super) fn on(
+    pub(super) fn descend(
         &mut self,
         to: RscIdx,
         constraint: Option<&str>,
         then: impl FnOnce(&mut Self) -> Option<String>,
     ) -> Option<String> {
-        if self.chain.contains(&to) || self.chain.len() > STEPS {
+        if self.chain.contains(&to) || self.chain.len() > MAX_CHAIN_LENGTH {
             return None;
         }
         let (way, chain) = (self.way.len(), self.chain.len());
         self.chain.push(to);
-        self.step(to, constraint);
+        self.record_step(to, constraint);
         let found = then(self);
         if found.is_none() {
             self.way.truncate(way);
@@ -106,45 +107,50 @@ impl<'a> Search<'a> {
     }
 
     /// Records a step of the path. Implicit constraints between group members are omitted.
-    pub(super) fn step(&mut self, to: RscIdx, constraint: Option<&str>) {
+    pub(super) fn record_step(&mut self, to: RscIdx, constraint: Option<&str>) {
         if let Some(name) = constraint.filter(|name| !name.starts_with('#')) {
             let id = self.outcome.facts.rscs[to].xml_id.as_str();
             self.way.push(format!("{id} ({name})"));
         }
     }
 
-    pub(super) fn fate(&mut self, rsc: RscIdx) -> Option<String> {
-        let fate = planned_outcome::of(self.outcome, rsc);
+    pub(super) fn explain_outcome(&mut self, rsc: RscIdx) -> Option<String> {
+        let fate = planned_outcome::planned_outcome_of(self.outcome, rsc);
         let active = !self.outcome.facts.rscs[rsc].active.is_empty();
-        if fate.care != Care::Managed || fate.is_missing(active) || fate.blocked {
-            return self.absent(rsc, fate);
+        if fate.care != ManagementState::Managed || fate.is_missing(active) || fate.blocked {
+            return self.why_absent(rsc, fate);
         }
         match fate.does {
-            Does::Promote | Does::Demote => self.role(rsc),
-            Does::Move | Does::Migrate | Does::Recover if fate.from != fate.to => {
-                self.gone(rsc, fate.from, fate.to)
+            PlannedActionKind::Promote | PlannedActionKind::Demote => self.why_role_changed(rsc),
+            PlannedActionKind::Move | PlannedActionKind::Migrate | PlannedActionKind::Recover
+                if fate.from != fate.to =>
+            {
+                self.why_leaves_node(rsc, fate.from, fate.to)
             }
-            Does::Recover | Does::Restart | Does::Reload | Does::Repromote => self.redone(rsc),
-            _ => self.preferred(rsc, fate.to?),
+            PlannedActionKind::Recover
+            | PlannedActionKind::Restart
+            | PlannedActionKind::Reload
+            | PlannedActionKind::Repromote => self.why_restarted(rsc),
+            _ => self.why_preferred(rsc, fate.to?),
         }
     }
 
     /// Explains why the resource is not running, will be stopped or is blocked.
-    pub(super) fn absent(&mut self, rsc: RscIdx, fate: Fate) -> Option<String> {
+    pub(super) fn why_absent(&mut self, rsc: RscIdx, fate: PlannedOutcome) -> Option<String> {
         let facts = &self.outcome.facts;
         if facts.options.fencing_enabled && !facts.fence_device_known {
             return Some("fencing is on, but there is no fence device".to_owned());
         }
         match fate.care {
-            Care::Blocked => return Some(self.blocked_by_failure(rsc)),
-            Care::LeftAlone => return Some(self.left_alone(rsc)),
-            Care::Managed => {}
+            ManagementState::Blocked => return Some(self.blocked_by_failure(rsc)),
+            ManagementState::LeftAlone => return Some(self.why_unmanaged(rsc)),
+            ManagementState::Managed => {}
         }
-        if fate.blocked && fate.does != Does::Start {
-            let stuck = required(self.outcome, rsc);
+        if fate.blocked && fate.does != PlannedActionKind::Start {
+            let stuck = required_actions(self.outcome, rsc);
             let stuck = stuck.into_iter().filter(|action| !action.runnable);
             for action in stuck.map(|action| action.action).collect::<Vec<_>>() {
-                if let Some(why) = self.blocked(action) {
+                if let Some(why) = self.why_blocked(action) {
                     return Some(why);
                 }
             }
@@ -152,26 +158,26 @@ impl<'a> Search<'a> {
         if facts.options.stop_all_resources {
             return Some("all resources are disabled (stop-all-resources=true)".into());
         }
-        if let Some(told) = told_to_stop(self.outcome, rsc) {
+        if let Some(told) = outermost_disabled(self.outcome, rsc) {
             let subject = self.subject(told);
             return Some(format!("{subject} is disabled (target-role=Stopped)"));
         }
-        if cause_text::placed(self.outcome, rsc).is_some()
-            && let Some(why) = self.never_begun(rsc)
+        if cause_text::assigned_node(self.outcome, rsc).is_some()
+            && let Some(why) = self.why_start_unrunnable(rsc)
         {
             return Some(why);
         }
-        self.no_place(rsc)
+        self.why_unplaced(rsc)
     }
 
     /// Explains why the actions that would start the resource cannot run.
-    pub(super) fn never_begun(&mut self, rsc: RscIdx) -> Option<String> {
-        let mut actions = self.unrunnable(rsc).into_iter();
-        actions.find_map(|action| self.blocked(action))
+    pub(super) fn why_start_unrunnable(&mut self, rsc: RscIdx) -> Option<String> {
+        let mut actions = self.unrunnable_actions(rsc).into_iter();
+        actions.find_map(|action| self.why_blocked(action))
     }
 
     /// Returns the resource's unrunnable non-recurring actions.
-    fn unrunnable(&self, rsc: RscIdx) -> Vec<ActionId> {
+    fn unrunnable_actions(&self, rsc: RscIdx) -> Vec<ActionId> {
         let all = self.outcome.causes.actions.iter();
         let own = all.filter(|action| {
             let whom = self.outcome.whom(action.action);
@@ -184,7 +190,7 @@ impl<'a> Search<'a> {
     fn blocked_by_failure(&self, rsc: RscIdx) -> String {
         let mut handled = self.outcome.facts.handled.iter();
         if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
-            return cause_text::cause(self.outcome, how);
+            return cause_text::describe_cause(self.outcome, how);
         }
         if self.outcome.facts.rscs[rsc].active.len() > 1 {
             return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
@@ -198,7 +204,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn left_alone(&self, rsc: RscIdx) -> String {
+    fn why_unmanaged(&self, rsc: RscIdx) -> String {
         let facts = &self.outcome.facts;
         let on = &facts.rscs[rsc].active;
         let node = on.iter().find(|node| facts.nodes[**node].maintenance);
@@ -209,7 +215,7 @@ impl<'a> Search<'a> {
             let name = cause_text::name(self.outcome, *node);
             return format!("{name} is in maintenance");
         }
-        let mut family = node_scores::family(self.outcome, rsc);
+        let mut family = node_scores::self_and_ancestors(self.outcome, rsc);
         family.reverse();
         let (what, why) = if facts.rscs[rsc].flags.maintenance {
             ("maintenance", "is in maintenance (maintenance=true)")
@@ -225,7 +231,7 @@ impl<'a> Search<'a> {
     }
 
     /// Traces an unrunnable action to its cause.
-    fn blocked(&mut self, action: ActionId) -> Option<String> {
+    fn why_blocked(&mut self, action: ActionId) -> Option<String> {
         if !self.seen.insert(action) {
             return None;
         }
@@ -233,14 +239,17 @@ impl<'a> Search<'a> {
         let whose = outcome.whom(action).and_then(|whom| whom.rsc);
         let known = outcome.causes.actions.iter().find(|it| it.action == action);
         let own = known.into_iter().flat_map(|it| &it.causes);
-        let mut own = own.filter(|(effect, _)| *effect == Effect::Blocked);
+        let mut own = own.filter(|(effect, _)| *effect == CauseEffect::Blocked);
         if let Some((_, cause)) = own.next() {
             let follow = match cause {
                 Cause::Unmanaged => match whose {
-                    Some(rsc) if planned_outcome::of(outcome, rsc).care == Care::Blocked => {
+                    Some(rsc)
+                        if planned_outcome::planned_outcome_of(outcome, rsc).care
+                            == ManagementState::Blocked =>
+                    {
                         Some(self.blocked_by_failure(rsc))
                     }
-                    Some(rsc) => Some(self.left_alone(rsc)),
+                    Some(rsc) => Some(self.why_unmanaged(rsc)),
                     None => None,
                 },
                 Cause::NodeState(state) => {
@@ -257,35 +266,37 @@ impl<'a> Search<'a> {
                         }
                     })
                 }
-                Cause::Placed { rsc, .. } => self.missing(*rsc, None),
+                Cause::Placed { rsc, .. } => self.why_dependency_missing(*rsc, None),
                 Cause::Colocation {
                     constraint, with, ..
-                } => self.missing(*with, Some(constraint)),
+                } => self.why_dependency_missing(*with, Some(constraint)),
                 _ => None,
             };
-            return Some(follow.unwrap_or_else(|| cause_text::cause(outcome, cause)));
+            return Some(follow.unwrap_or_else(|| cause_text::describe_cause(outcome, cause)));
         }
         let follows = outcome.causes.consequences.iter();
-        for it in follows.filter(|it| it.action == action && it.effect == Effect::Blocked) {
+        for it in follows.filter(|it| it.action == action && it.effect == CauseEffect::Blocked) {
             let other = outcome.whom(it.by).and_then(|whom| whom.rsc);
             let found = match other {
                 Some(other) if Some(other) != whose => {
                     let by = it.by;
-                    self.on(other, it.constraint.as_deref(), |search| {
-                        search.blocked(by).or_else(|| search.absent_whole(other))
+                    self.descend(other, it.constraint.as_deref(), |search| {
+                        search
+                            .why_blocked(by)
+                            .or_else(|| search.why_collective_absent(other))
                     })
                 }
-                _ => self.blocked(it.by),
+                _ => self.why_blocked(it.by),
             };
             if found.is_some() {
                 return found;
             }
         }
-        self.too_few(action, whose)
+        self.why_too_few_runnable(action, whose)
     }
 
     /// Explains an action with too few runnable predecessors, using the first unrunnable one.
-    fn too_few(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
+    fn why_too_few_runnable(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
         let plan = &self.outcome.plan;
         let at = ActIdx(action.0.checked_sub(1)?);
         if plan.get(at).min_before == 0 {
@@ -296,42 +307,42 @@ impl<'a> Search<'a> {
             let it = plan.get(first);
             let other = it.rsc.filter(|rsc| Some(*rsc) != whose && !it.runnable())?;
             let action = ActionId(first.0 + 1);
-            self.on(other, None, |search| {
+            self.descend(other, None, |search| {
                 search
-                    .blocked(action)
-                    .or_else(|| search.absent_whole(other))
+                    .why_blocked(action)
+                    .or_else(|| search.why_collective_absent(other))
             })
         })
     }
 
     /// Explains why another resource is missing, even if it is already on the path.
-    fn missing(&mut self, rsc: RscIdx, constraint: Option<&str>) -> Option<String> {
+    fn why_dependency_missing(&mut self, rsc: RscIdx, constraint: Option<&str>) -> Option<String> {
         let why = |search: &mut Self| {
-            let absent = search.absent_whole(rsc);
-            absent.or_else(|| search.not_promoted(rsc))
+            let absent = search.why_collective_absent(rsc);
+            absent.or_else(|| search.why_not_promoted(rsc))
         };
         if self.chain.contains(&rsc) {
             return why(self);
         }
-        self.on(rsc, constraint, why)
+        self.descend(rsc, constraint, why)
     }
 
     /// Whether no part of the resource will run.
-    pub(super) fn is_away(&self, rsc: RscIdx) -> bool {
+    pub(super) fn is_fully_stopped(&self, rsc: RscIdx) -> bool {
         let leaves = self.outcome.facts.leaves(rsc);
         !leaves
             .iter()
-            .any(|leaf| planned_outcome::arrives(self.outcome, *leaf))
+            .any(|leaf| planned_outcome::reaches_planned_node(self.outcome, *leaf))
     }
 
     /// Like `absent` for a resource that may have members, using the first missing one.
-    pub(super) fn absent_whole(&mut self, rsc: RscIdx) -> Option<String> {
+    pub(super) fn why_collective_absent(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         for leaf in facts.leaves(rsc) {
-            let fate = planned_outcome::of(self.outcome, leaf);
+            let fate = planned_outcome::planned_outcome_of(self.outcome, leaf);
             let missing = fate.is_missing(!facts.rscs[leaf].active.is_empty());
-            if (missing || fate.blocked || fate.care != Care::Managed)
-                && let Some(why) = self.absent(leaf, fate)
+            if (missing || fate.blocked || fate.care != ManagementState::Managed)
+                && let Some(why) = self.why_absent(leaf, fate)
             {
                 if !self.chain.contains(&leaf) {
                     self.chain.push(leaf);
@@ -343,7 +354,7 @@ impl<'a> Search<'a> {
     }
 
     /// Explains why no instance of a promotable clone will be promoted, if so.
-    pub(super) fn not_promoted(&mut self, rsc: RscIdx) -> Option<String> {
+    pub(super) fn why_not_promoted(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         let leaves = facts.leaves(rsc);
         let promoted =
@@ -352,18 +363,23 @@ impl<'a> Search<'a> {
         if !leaves.iter().any(promotable) || leaves.iter().any(promoted) {
             return None;
         }
-        let id = cause_text::known(self.outcome, rsc);
-        let starts = |leaf: &RscIdx| planned_outcome::of(self.outcome, *leaf).does == Does::Start;
+        let id = cause_text::display_name(self.outcome, rsc);
+        let starts = |leaf: &RscIdx| {
+            planned_outcome::planned_outcome_of(self.outcome, *leaf).does
+                == PlannedActionKind::Start
+        };
         let runs = |leaf: &RscIdx| !facts.rscs[*leaf].active.is_empty();
         if !leaves.iter().any(runs) && leaves.iter().any(starts) {
-            return Some(format!("{id} is started first, {AGENT_SAYS}"));
+            return Some(format!("{id} is started first, {TRANSIENT_CAUSE_MARKER}"));
         }
-        let why = leaves.into_iter().find_map(|leaf| self.role(leaf))?;
+        let why = leaves
+            .into_iter()
+            .find_map(|leaf| self.why_role_changed(leaf))?;
         Some(format!("no instance of {id} will be promoted: {why}"))
     }
 
     /// Explains why the resource is restarted in place.
-    fn redone(&mut self, rsc: RscIdx) -> Option<String> {
+    fn why_restarted(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         let handled = outcome.facts.handled.iter().rev();
         let mut own = handled.clone().filter(|(whose, ..)| *whose == rsc);
@@ -373,7 +389,7 @@ impl<'a> Search<'a> {
             facts.rscs[*whose].launcher == Some(rsc) || facts.host_container(*node) == Some(rsc)
         });
         if let Some((.., how)) = own.next().or_else(|| inside.next()) {
-            return Some(cause_text::cause(outcome, how));
+            return Some(cause_text::describe_cause(outcome, how));
         }
         if outcome.facts.rscs[rsc].active.len() > 1 {
             return Some("it may run on only one node (multiple-active)".to_owned());
@@ -383,7 +399,7 @@ impl<'a> Search<'a> {
             let whom = outcome.whom(action.action);
             whom.is_some_and(|whom| whom.task == Task::Resource(Verb::Monitor))
         };
-        let mut actions = required(outcome, rsc);
+        let mut actions = required_actions(outcome, rsc);
         actions.retain(|action| !probe(action));
         let own = actions.iter().flat_map(|action| &action.causes);
         let telling = |cause: &Cause| {
@@ -400,11 +416,11 @@ impl<'a> Search<'a> {
             )
         };
         let own: Vec<&Cause> = own
-            .filter(|(effect, cause)| *effect == Effect::Required && telling(cause))
+            .filter(|(effect, cause)| *effect == CauseEffect::Required && telling(cause))
             .map(|(_, cause)| cause)
             .collect();
         if let Some(cause) = own.first() {
-            return Some(cause_text::cause(outcome, cause));
+            return Some(cause_text::describe_cause(outcome, cause));
         }
         for action in &actions {
             let follows = outcome.causes.consequences.iter();
@@ -412,17 +428,19 @@ impl<'a> Search<'a> {
                 let Some(other) = outcome.whom(it.by).and_then(|whom| whom.rsc) else {
                     continue;
                 };
-                if other == rsc || it.effect != Effect::Required {
+                if other == rsc || it.effect != CauseEffect::Required {
                     continue;
                 }
                 let leaves = outcome.facts.leaves(other);
-                let changed =
-                    |leaf: &RscIdx| planned_outcome::of(outcome, *leaf).does != Does::Nothing;
+                let changed = |leaf: &RscIdx| {
+                    planned_outcome::planned_outcome_of(outcome, *leaf).does
+                        != PlannedActionKind::Nothing
+                };
                 let Some(leaf) = leaves.into_iter().find(changed) else {
                     continue;
                 };
-                let why = self.on(other, it.constraint.as_deref(), |search| {
-                    search.changed(leaf)
+                let why = self.descend(other, it.constraint.as_deref(), |search| {
+                    search.why_changed(leaf)
                 });
                 if why.is_some() {
                     return why;
@@ -432,8 +450,8 @@ impl<'a> Search<'a> {
         // The resource restarts with its container.
         let mut nodes = outcome.facts.rscs[rsc].active.iter();
         if let Some(host) = nodes.find_map(|node| outcome.facts.host_container(*node))
-            && planned_outcome::of(outcome, host).does != Does::Nothing
-            && let Some(why) = self.on(host, None, |search| search.changed(host))
+            && planned_outcome::planned_outcome_of(outcome, host).does != PlannedActionKind::Nothing
+            && let Some(why) = self.descend(host, None, |search| search.why_changed(host))
         {
             return Some(why);
         }
@@ -445,7 +463,7 @@ impl<'a> Search<'a> {
             numbers.contains(&it.action) && by.is_some_and(|by| by.rsc.is_none())
         });
         match of_node {
-            Some(it) => Some(cause_text::action(outcome, it.by)),
+            Some(it) => Some(cause_text::describe_action(outcome, it.by)),
             None => actions
                 .iter()
                 .find_map(|it| it.reason.as_deref().map(str::to_owned)),
@@ -453,17 +471,19 @@ impl<'a> Search<'a> {
     }
 
     /// Explains the change to a resource that others depend on.
-    pub(super) fn changed(&mut self, rsc: RscIdx) -> Option<String> {
-        let why = self.fate(rsc);
+    pub(super) fn why_changed(&mut self, rsc: RscIdx) -> Option<String> {
+        let why = self.explain_outcome(rsc);
         let id = cause_text::id(self.outcome, rsc);
-        let fate = planned_outcome::of(self.outcome, rsc);
+        let fate = planned_outcome::planned_outcome_of(self.outcome, rsc);
         let becomes = match fate.does {
-            Does::Recover if fate.from != fate.to => "is moved",
+            PlannedActionKind::Recover if fate.from != fate.to => "is moved",
             // A start needs no further cause.
-            Does::Start => return Some(format!("{id} is started")),
-            Does::Promote => return Some(format!("{id} is promoted")),
-            Does::Move | Does::Migrate => "is moved",
-            Does::Restart | Does::Repromote | Does::Recover => "is restarted",
+            PlannedActionKind::Start => return Some(format!("{id} is started")),
+            PlannedActionKind::Promote => return Some(format!("{id} is promoted")),
+            PlannedActionKind::Move | PlannedActionKind::Migrate => "is moved",
+            PlannedActionKind::Restart
+            | PlannedActionKind::Repromote
+            | PlannedActionKind::Recover => "is restarted",
             _ => return why,
         };
         Some(match why {
@@ -473,19 +493,19 @@ impl<'a> Search<'a> {
     }
 
     /// Explains why the resource is promoted or demoted.
-    pub(super) fn role(&mut self, rsc: RscIdx) -> Option<String> {
+    pub(super) fn why_role_changed(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         let top = outcome.facts.top_of(rsc);
-        let node = cause_text::placed(outcome, rsc)?;
+        let node = cause_text::assigned_node(outcome, rsc)?;
         let known = outcome.causes.of_score(top, node);
         let promoted = outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
         let mut handled = outcome.facts.handled.iter().rev();
         if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc && !promoted) {
-            return Some(cause_text::cause(outcome, how));
+            return Some(cause_text::describe_cause(outcome, how));
         }
         let mut bans = known.filter(|it| !promoted && it.score.is_minus_infinite());
         if let Some(ban) = bans.next() {
-            return Some(cause_text::cause(outcome, &ban.cause));
+            return Some(cause_text::describe_cause(outcome, &ban.cause));
         }
         // A colocation outweighs the agent's promotion score.
         let mut with: Vec<&Contribution> = outcome
@@ -498,20 +518,20 @@ impl<'a> Search<'a> {
         let most = if promoted { with.last() } else { with.first() };
         if let Some(most) = most {
             if let Cause::PromotedWith { constraint, with } = &most.cause
-                && self.is_away(*with)
-                && let Some(why) = self.missing(*with, Some(constraint))
+                && self.is_fully_stopped(*with)
+                && let Some(why) = self.why_dependency_missing(*with, Some(constraint))
             {
                 return Some(why);
             }
-            let cause = cause_text::cause(outcome, &most.cause);
-            return Some(cause_text::gives(&cause, most.score));
+            let cause = cause_text::describe_cause(outcome, &most.cause);
+            return Some(cause_text::describe_with_score(&cause, most.score));
         }
-        promotion(outcome, rsc)
+        describe_promotion_scores(outcome, rsc)
     }
 }
 
 /// Describes the promotion scores that decide which instance is promoted.
-pub(super) fn promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+pub(super) fn describe_promotion_scores(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     let top = outcome.facts.top_of(rsc);
     if !outcome.facts.rscs[top].flags.promotable {
         return None;

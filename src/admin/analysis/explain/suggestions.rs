@@ -4,12 +4,12 @@
 use std::mem::discriminant;
 
 use super::{
-    Asked,
-    candidates::{candidates, target},
+    ExplainContext,
+    candidates::{candidate_actions, command_target_id},
     cause_text,
-    planned_outcome::{self, Care},
+    planned_outcome::{self, ManagementState},
     root_cause,
-    suggested_action::Deed,
+    suggested_action::SuggestedAction,
     summary,
 };
 use crate::{
@@ -17,24 +17,24 @@ use crate::{
     cib::{self, Cib, Command},
     failure::Failure,
     policy::{Input, NodeIdx, Outcome, RscIdx, facts::NodeKind, schedule},
-    rpc::{AdminAnswer, AdminRequest},
+    rpc::{AdminRequest, AdminResponse},
     terms::{CrmExit, Role, Score},
     xml::Element,
 };
 
 /// Maximum number of policy engine runs per explanation. The limit is lower for large clusters.
-const TRIALS: usize = 40;
-const TRIALS_AT_LEAST: usize = 8;
-const PLACES_PER_TRIAL: usize = 300_000;
+const MAX_DRY_RUNS: usize = 40;
+const MIN_DRY_RUNS: usize = 8;
+const PLACEMENT_BUDGET: usize = 300_000;
 /// Maximum number of alternative nodes to find a suggestion for.
-const NODES: usize = 3;
+const MAX_ALTERNATIVE_NODES: usize = 3;
 
 /// Maximum number of further causes to look for behind the first.
-const HIDDEN: usize = 3;
+const MAX_HIDDEN_CAUSES: usize = 3;
 
 /// A suggested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct SuggestedChange {
     /// `crm` commands, in execution order.
     pub(super) commands: Vec<String>,
     /// Effect of the commands.
@@ -43,12 +43,12 @@ pub(super) struct Change {
     pub(super) only_if: Option<&'static str>,
     /// Explanation of the resulting state, if another obstacle remains.
     pub(super) then: Option<String>,
-    deeds: Vec<Deed>,
+    deeds: Vec<SuggestedAction>,
 }
 
-impl Change {
+impl SuggestedChange {
     /// Formats the commands for use in a sentence.
-    pub(super) fn quoted(&self) -> String {
+    pub(super) fn quoted_commands(&self) -> String {
         let all = self
             .commands
             .iter()
@@ -57,7 +57,7 @@ impl Change {
     }
 
     /// Formats the suggestion as the closing sentence of an explanation.
-    pub(super) fn told(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let ends = match self.commands.len() {
             1 => "resolves",
             _ => "resolve",
@@ -65,20 +65,20 @@ impl Change {
         let only_if = self.only_if.map(|only_if| format!(", but {only_if}"));
         let then = self.then.as_ref().map(|then| format!(" Then {then}"));
         let (only_if, then) = (only_if.unwrap_or_default(), then.unwrap_or_default());
-        format!("{} {ends} this{only_if}.{then}", self.quoted())
+        format!("{} {ends} this{only_if}.{then}", self.quoted_commands())
     }
 
     /// Formats the commands for pasting into a shell.
-    pub(super) fn typed(&self) -> String {
+    pub(super) fn shell_commands(&self) -> String {
         let all = self.commands.iter().map(|command| format!("crm {command}"));
         all.collect::<Vec<_>>().join("; ")
     }
 }
 
 /// An in-memory copy of a CIB for dry runs.
-struct Copy(Cib);
+struct DryRunCib(Cib);
 
-impl Access for Copy {
+impl Access for DryRunCib {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.0.clone())
     }
@@ -90,7 +90,7 @@ impl Access for Copy {
         Ok(answer)
     }
 
-    fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+    fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
         let failure = Failure::new(
             CrmExit::DISCONNECTED,
             "this is not supported on a copy of the CIB",
@@ -104,36 +104,36 @@ impl Access for Copy {
 }
 
 /// Returns the CIB after applying the commands, or `None` if one is rejected.
-fn after(cib: &Cib, commands: &[Deed]) -> Option<Cib> {
-    let mut copy = Copy(cib.clone());
+fn apply_to_copy(cib: &Cib, commands: &[SuggestedAction]) -> Option<Cib> {
+    let mut copy = DryRunCib(cib.clone());
     for command in commands {
-        command.carry_out(&mut copy).ok()?;
+        command.apply(&mut copy).ok()?;
     }
     Some(copy.0)
 }
 
 /// Runs a bounded number of dry runs.
-pub(super) struct Trials<'a> {
-    asked: &'a Asked,
+pub(super) struct DryRunner<'a> {
+    asked: &'a ExplainContext,
     left: usize,
 }
 
-impl<'a> Trials<'a> {
+impl<'a> DryRunner<'a> {
     /// Creates the dry-run budget for one explanation.
-    pub(super) fn of(asked: &'a Asked) -> Self {
+    pub(super) fn new(asked: &'a ExplainContext) -> Self {
         let facts = &asked.outcome.facts;
         let places = facts.rscs.len() * facts.nodes.len();
-        let left = PLACES_PER_TRIAL / places.max(1);
-        Trials {
+        let left = PLACEMENT_BUDGET / places.max(1);
+        DryRunner {
             asked,
-            left: left.clamp(TRIALS_AT_LEAST, TRIALS),
+            left: left.clamp(MIN_DRY_RUNS, MAX_DRY_RUNS),
         }
     }
 
     /// Returns the policy engine's result after these commands.
-    fn outcome(&mut self, commands: &[Deed]) -> Option<Outcome> {
+    fn outcome(&mut self, commands: &[SuggestedAction]) -> Option<Outcome> {
         self.left = self.left.checked_sub(1)?;
-        let cib = after(&self.asked.cib, commands)?;
+        let cib = apply_to_copy(&self.asked.cib, commands)?;
         let input = Input {
             causes: false,
             ..self.asked.input.clone()
@@ -142,31 +142,35 @@ impl<'a> Trials<'a> {
     }
 
     /// Like `outcome`, but records causes so that the result can be explained.
-    fn explained(&mut self, commands: &[Deed]) -> Option<Asked> {
+    fn outcome_with_causes(&mut self, commands: &[SuggestedAction]) -> Option<ExplainContext> {
         self.left = self.left.checked_sub(1)?;
-        let cib = after(&self.asked.cib, commands)?;
-        Some(Asked::at(cib, self.asked.input.clone()))
+        let cib = apply_to_copy(&self.asked.cib, commands)?;
+        Some(ExplainContext::with_input(cib, self.asked.input.clone()))
     }
 
     /// Returns the explanation and root cause of a primitive after these commands, if it still has
     /// a problem.
-    fn then(&mut self, commands: &[Deed], rsc: RscIdx) -> Option<(String, Option<String>)> {
-        let next = self.explained(commands)?;
+    fn remaining_problem(
+        &mut self,
+        commands: &[SuggestedAction],
+        rsc: RscIdx,
+    ) -> Option<(String, Option<String>)> {
+        let next = self.outcome_with_causes(commands)?;
         let id = self.asked.outcome.facts.rscs[rsc].id.as_str();
         let outcome = &next.outcome;
         let rsc = outcome.facts.rsc_by_id(id)?;
-        let fate = planned_outcome::of(outcome, rsc);
+        let fate = planned_outcome::planned_outcome_of(outcome, rsc);
         let active = !outcome.facts.rscs[rsc].active.is_empty();
-        let bad = fate.blocked || fate.care != Care::Managed || fate.is_missing(active);
-        let why = root_cause::of(outcome, rsc, rsc).map(|root| root.why);
-        bad.then(|| (summary::one(outcome, rsc), why))
+        let bad = fate.blocked || fate.care != ManagementState::Managed || fate.is_missing(active);
+        let why = root_cause::find_root_cause(outcome, rsc, rsc).map(|root| root.why);
+        bad.then(|| (summary::opening_sentence(outcome, rsc), why))
     }
 
     /// Whether the commands achieve `goal` for the resource.
-    fn leads(&mut self, commands: &[Deed], rsc: RscIdx, goal: &Goal) -> bool {
+    fn achieves_goal(&mut self, commands: &[SuggestedAction], rsc: RscIdx, goal: &Goal) -> bool {
         let outcome = self.outcome(commands);
         let id = self.asked.outcome.facts.rscs[rsc].xml_id.as_str();
-        outcome.is_some_and(|outcome| goal.reached(&outcome, id))
+        outcome.is_some_and(|outcome| goal.is_reached(&outcome, id))
     }
 }
 
@@ -186,7 +190,7 @@ pub(super) enum Goal {
 }
 
 impl Goal {
-    fn reached(&self, outcome: &Outcome, id: &str) -> bool {
+    fn is_reached(&self, outcome: &Outcome, id: &str) -> bool {
         let facts = &outcome.facts;
         let mut own = facts
             .rscs
@@ -195,19 +199,25 @@ impl Goal {
         match self {
             Goal::On(_) | Goal::Anywhere => {}
             Goal::Managed => {
-                return own.all(|rsc| planned_outcome::of(outcome, rsc).care == Care::Managed);
+                return own.all(|rsc| {
+                    planned_outcome::planned_outcome_of(outcome, rsc).care
+                        == ManagementState::Managed
+                });
             }
             Goal::Promoted => {
                 return own.any(|rsc| {
-                    let fate = planned_outcome::of(outcome, rsc);
+                    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
                     outcome.plan.now.rscs[rsc].next_role == Role::Promoted && !fate.blocked
                 });
             }
-            Goal::Done => return own.all(|rsc| !planned_outcome::of(outcome, rsc).blocked),
+            Goal::Done => {
+                return own.all(|rsc| !planned_outcome::planned_outcome_of(outcome, rsc).blocked);
+            }
         }
         // Any instance of a clone satisfies the goal.
         outcome.placed.iter().any(|(rsc, node)| {
-            let Some(node) = node.filter(|_| planned_outcome::arrives(outcome, *rsc)) else {
+            let Some(node) = node.filter(|_| planned_outcome::reaches_planned_node(outcome, *rsc))
+            else {
                 return false;
             };
             outcome.facts.rscs[*rsc].xml_id.as_str() == id
@@ -221,20 +231,20 @@ impl Goal {
 
 /// Returns alternative fixes, starting with the one for the root cause. `chain` is the resource
 /// followed by its dependencies.
-pub(super) fn cures(
-    trials: &mut Trials<'_>,
+pub(super) fn find_fixes(
+    trials: &mut DryRunner<'_>,
     chain: &[RscIdx],
     goal: &Goal,
     why: &str,
-) -> Vec<Change> {
+) -> Vec<SuggestedChange> {
     let outcome = &trials.asked.outcome;
     let rsc = chain[0];
-    if goal.reached(outcome, outcome.facts.rscs[rsc].xml_id.as_str()) {
+    if goal.is_reached(outcome, outcome.facts.rscs[rsc].xml_id.as_str()) {
         return Vec::new();
     }
-    let mut tried: Vec<Deed> = Vec::new();
+    let mut tried: Vec<SuggestedAction> = Vec::new();
     for member in chain.iter().rev() {
-        for deed in candidates(trials.asked, *member, None) {
+        for deed in candidate_actions(trials.asked, *member, None) {
             if !tried.contains(&deed) {
                 tried.push(deed);
             }
@@ -242,76 +252,81 @@ pub(super) fn cures(
     }
     // Do not suggest starting a resource whose stop is blocked.
     if *goal == Goal::Done {
-        tried.retain(|deed| !matches!(deed, Deed::Start(_)));
+        tried.retain(|deed| !matches!(deed, SuggestedAction::Start(_)));
     }
     // Least invasive first; within a class, commands for objects named in the cause first.
-    tried.sort_by_key(|deed| (deed.weight(), !deed.is_in(why)));
-    let mut ways: Vec<Vec<Deed>> = Vec::new();
+    tried.sort_by_key(|deed| (deed.invasiveness(), !deed.is_mentioned_in(why)));
+    let mut ways: Vec<Vec<SuggestedAction>> = Vec::new();
     for deed in &tried {
         // Starting a collective also starts its members, so one such command is enough.
-        let alike = |way: &Vec<Deed>| discriminant(&way[0]) == discriminant(deed);
+        let alike = |way: &Vec<SuggestedAction>| discriminant(&way[0]) == discriminant(deed);
         let commands = vec![deed.clone()];
         let again = matches!(
             deed,
-            Deed::Start(_) | Deed::EndMaintenance(_) | Deed::Manage(_)
+            SuggestedAction::Start(_)
+                | SuggestedAction::EndMaintenance(_)
+                | SuggestedAction::Manage(_)
         ) && ways.iter().any(alike);
         // Skip invasive fixes once another fix works.
-        let worse = !ways.is_empty() && deed.weight() > 0;
-        if !again && !worse && trials.leads(&commands, rsc, goal) {
+        let worse = !ways.is_empty() && deed.invasiveness() > 0;
+        if !again && !worse && trials.achieves_goal(&commands, rsc, goal) {
             ways.push(commands);
         }
-        if ways.len() == NODES {
+        if ways.len() == MAX_ALTERNATIVE_NODES {
             break;
         }
     }
     // Try combinations. Deleting configuration is the last resort.
     if ways.is_empty() {
         let mut light = tried.clone();
-        light.retain(|deed| deed.weight() < 2);
-        let way = together(trials, rsc, goal, light.clone());
-        ways.extend(way.or_else(|| one_after_the_other(trials, rsc, goal, light)));
+        light.retain(|deed| deed.invasiveness() < 2);
+        let way = minimal_combination(trials, rsc, goal, light.clone());
+        ways.extend(way.or_else(|| fix_masked_causes(trials, rsc, goal, light)));
     }
     if ways.is_empty() {
-        ways.extend(together(trials, rsc, goal, tried.clone()));
+        ways.extend(minimal_combination(trials, rsc, goal, tried.clone()));
     }
     if ways.is_empty() {
-        return first_step(trials, rsc, goal, why, &tried)
+        return find_partial_fix(trials, rsc, goal, why, &tried)
             .into_iter()
             .collect();
     }
     let ways = ways.into_iter();
-    let mut found: Vec<Change> = ways
-        .map(|commands| named(outcome, rsc, goal, commands, why))
+    let mut found: Vec<SuggestedChange> = ways
+        .map(|commands| build_suggestion(outcome, rsc, goal, commands, why))
         .collect();
     // A resource that is managed again does not necessarily run. After a cleanup or refresh it is
     // probed first, so the result cannot be predicted.
-    let foretold = !found[0].deeds.iter().any(Deed::forgets);
+    let foretold = !found[0].deeds.iter().any(SuggestedAction::discards_history);
     if foretold && matches!(goal, Goal::Managed | Goal::Done) {
-        let then = trials.then(&found[0].deeds, rsc);
+        let then = trials.remaining_problem(&found[0].deeds, rsc);
         found[0].then = then.map(|(told, _)| told);
     }
     found
 }
 
 /// Returns a fix that removes the current cause but exposes one that no command fixes.
-fn first_step(
-    trials: &mut Trials<'_>,
+fn find_partial_fix(
+    trials: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
     why: &str,
-    tried: &[Deed],
-) -> Option<Change> {
+    tried: &[SuggestedAction],
+) -> Option<SuggestedChange> {
     let outcome = &trials.asked.outcome;
     let named_in_cause = tried
         .iter()
-        .filter(|deed| deed.is_in(why) || why.contains("it is"));
-    for deed in named_in_cause.filter(|deed| deed.weight() < 3).take(HIDDEN) {
+        .filter(|deed| deed.is_mentioned_in(why) || why.contains("it is"));
+    for deed in named_in_cause
+        .filter(|deed| deed.invasiveness() < 3)
+        .take(MAX_HIDDEN_CAUSES)
+    {
         let commands = vec![deed.clone()];
-        let Some((told, next)) = trials.then(&commands, rsc) else {
+        let Some((told, next)) = trials.remaining_problem(&commands, rsc) else {
             continue;
         };
         if next.is_some_and(|next| next != why) {
-            let mut change = named(outcome, rsc, goal, commands, why);
+            let mut change = build_suggestion(outcome, rsc, goal, commands, why);
             change.effect = format!("then {told}");
             change.then = Some(told);
             return Some(change);
@@ -322,21 +337,21 @@ fn first_step(
 
 /// Handles causes that mask each other: fixes the first on a copy, then looks for the next obstacle
 /// there.
-fn one_after_the_other(
-    trials: &mut Trials<'_>,
+fn fix_masked_causes(
+    trials: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
-    mut deeds: Vec<Deed>,
-) -> Option<Vec<Deed>> {
+    mut deeds: Vec<SuggestedAction>,
+) -> Option<Vec<SuggestedAction>> {
     let id = trials.asked.outcome.facts.rscs[rsc].id.clone();
-    for _ in 0..HIDDEN {
-        let next = trials.explained(&deeds)?;
+    for _ in 0..MAX_HIDDEN_CAUSES {
+        let next = trials.outcome_with_causes(&deeds)?;
         let rsc_then = next.outcome.facts.rsc_by_id(id.as_str())?;
-        let root = root_cause::of(&next.outcome, rsc_then, rsc_then)?;
+        let root = root_cause::find_root_cause(&next.outcome, rsc_then, rsc_then)?;
         let before = deeds.len();
         for member in root.chain.iter().rev() {
-            for deed in candidates(&next, *member, None) {
-                if deed.weight() < 2 && !deeds.contains(&deed) {
+            for deed in candidate_actions(&next, *member, None) {
+                if deed.invasiveness() < 2 && !deeds.contains(&deed) {
                     deeds.push(deed);
                 }
             }
@@ -344,7 +359,7 @@ fn one_after_the_other(
         if deeds.len() == before {
             return None;
         }
-        if let Some(way) = together(trials, rsc, goal, deeds.clone()) {
+        if let Some(way) = minimal_combination(trials, rsc, goal, deeds.clone()) {
             return Some(way);
         }
     }
@@ -353,14 +368,14 @@ fn one_after_the_other(
 
 /// Returns changes that would move a primitive to another node, or to `only`. `chain` is the
 /// resource followed by those that move with it.
-pub(super) fn moves(
-    trials: &mut Trials<'_>,
+pub(super) fn suggest_moves(
+    trials: &mut DryRunner<'_>,
     chain: &[RscIdx],
     only: Option<NodeIdx>,
-) -> Vec<Change> {
+) -> Vec<SuggestedChange> {
     let rsc = chain[0];
     let outcome = &trials.asked.outcome;
-    let here = cause_text::placed(outcome, rsc);
+    let here = cause_text::assigned_node(outcome, rsc);
     let xml_id = outcome.facts.rscs[rsc].xml_id.as_str();
     let taken = |node: NodeIdx| {
         outcome.placed.iter().any(|(other, on)| {
@@ -379,10 +394,10 @@ pub(super) fn moves(
             && !fact.pending
     };
     let nodes = outcome.facts.node_order.iter().copied().filter(reachable);
-    let mut found: Vec<Change> = Vec::new();
+    let mut found: Vec<SuggestedChange> = Vec::new();
     for change in nodes
-        .take(NODES)
-        .filter_map(|node| way_to(trials, chain, here, node))
+        .take(MAX_ALTERNATIVE_NODES)
+        .filter_map(|node| suggest_move_to(trials, chain, here, node))
     {
         // The same command may apply to several nodes.
         if !found.iter().any(|known| known.commands == change.commands) {
@@ -394,90 +409,100 @@ pub(super) fn moves(
 
 /// Returns the smallest change that places the resource on `node`: a single command, an added
 /// score, a move, or a combination.
-fn way_to(
-    trials: &mut Trials<'_>,
+fn suggest_move_to(
+    trials: &mut DryRunner<'_>,
     chain: &[RscIdx],
     here: Option<NodeIdx>,
     node: NodeIdx,
-) -> Option<Change> {
+) -> Option<SuggestedChange> {
     let rsc = chain[0];
     let outcome = &trials.asked.outcome;
     let to = cause_text::name(outcome, node);
     let goal = Goal::On(to.to_owned());
-    let mut tried: Vec<Deed> = Vec::new();
+    let mut tried: Vec<SuggestedAction> = Vec::new();
     for member in chain {
-        for deed in candidates(trials.asked, *member, Some(node)) {
+        for deed in candidate_actions(trials.asked, *member, Some(node)) {
             if !tried.contains(&deed) {
                 tried.push(deed);
             }
         }
     }
-    tried.sort_by_key(Deed::weight);
+    tried.sort_by_key(SuggestedAction::invasiveness);
     for command in &tried {
         let commands = vec![command.clone()];
-        if trials.leads(&commands, rsc, &goal) {
-            return Some(named(outcome, rsc, &goal, commands, ""));
+        if trials.achieves_goal(&commands, rsc, &goal) {
+            return Some(build_suggestion(outcome, rsc, &goal, commands, ""));
         }
     }
-    if let Some(change) = by_score(trials, rsc, here, node) {
+    if let Some(change) = suggest_location_score(trials, rsc, here, node) {
         return Some(change);
     }
-    let moved = vec![Deed::Move {
-        rsc: target(outcome, rsc).to_owned(),
+    let moved = vec![SuggestedAction::Move {
+        rsc: command_target_id(outcome, rsc).to_owned(),
         node: to.to_owned(),
     }];
-    let commands = if trials.leads(&moved, rsc, &goal) {
+    let commands = if trials.achieves_goal(&moved, rsc, &goal) {
         moved
     } else {
         let all = [tried, moved].concat();
-        together(trials, rsc, &goal, all)?
+        minimal_combination(trials, rsc, &goal, all)?
     };
-    Some(named(outcome, rsc, &goal, commands, ""))
+    Some(build_suggestion(outcome, rsc, &goal, commands, ""))
 }
 
 /// Tries all commands together, then drops the unnecessary ones.
-fn together(
-    trials: &mut Trials<'_>,
+fn minimal_combination(
+    trials: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
-    mut commands: Vec<Deed>,
-) -> Option<Vec<Deed>> {
-    if commands.len() < 2 || !trials.leads(&commands, rsc, goal) {
+    mut commands: Vec<SuggestedAction>,
+) -> Option<Vec<SuggestedAction>> {
+    if commands.len() < 2 || !trials.achieves_goal(&commands, rsc, goal) {
         return None;
     }
     for at in (0..commands.len()).rev() {
         let mut fewer = commands.clone();
         fewer.remove(at);
-        if !fewer.is_empty() && trials.leads(&fewer, rsc, goal) {
+        if !fewer.is_empty() && trials.achieves_goal(&fewer, rsc, goal) {
             commands = fewer;
         }
     }
     Some(commands)
 }
 
-fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: &str) -> Change {
+fn build_suggestion(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    goal: &Goal,
+    commands: Vec<SuggestedAction>,
+    why: &str,
+) -> SuggestedChange {
     // Name the clone, not the instance.
     let id = match outcome.facts.rscs[rsc].instance {
-        Some(_) => target(outcome, rsc),
+        Some(_) => command_target_id(outcome, rsc),
         None => cause_text::id(outcome, rsc),
     };
     let mut effect = match goal {
         Goal::On(node) => format!("{id} would run on {node}"),
         Goal::Anywhere => format!("{id} would run"),
         Goal::Managed => format!("the cluster would manage {id}"),
-        Goal::Promoted => format!("{} would be promoted", target(outcome, rsc)),
+        Goal::Promoted => format!("{} would be promoted", command_target_id(outcome, rsc)),
         Goal::Done => format!("the planned actions for {id} could run"),
     };
-    let only_if = commands.iter().find_map(Deed::only_if).or_else(|| {
-        // Without the agent, the resource would fail again.
-        (why.contains(cause_text::NOT_INSTALLED) && commands.iter().any(Deed::forgets))
+    let only_if = commands
+        .iter()
+        .find_map(SuggestedAction::precondition)
+        .or_else(|| {
+            // Without the agent, the resource would fail again.
+            (why.contains(cause_text::NOT_INSTALLED_MARKER)
+                && commands.iter().any(SuggestedAction::discards_history))
             .then_some("only after the missing software is installed")
-    });
+        });
     if let Some(only_if) = only_if {
         effect.push_str(&format!("; {only_if}"));
     }
-    Change {
-        commands: commands.iter().map(Deed::to_string).collect(),
+    SuggestedChange {
+        commands: commands.iter().map(SuggestedAction::to_string).collect(),
         effect,
         only_if,
         then: None,
@@ -487,12 +512,12 @@ fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: 
 
 /// Returns a location constraint with the lowest sufficient score, if only the score difference
 /// keeps the resource off the node.
-fn by_score(
-    trials: &mut Trials<'_>,
+fn suggest_location_score(
+    trials: &mut DryRunner<'_>,
     rsc: RscIdx,
     here: Option<NodeIdx>,
     node: NodeIdx,
-) -> Option<Change> {
+) -> Option<SuggestedChange> {
     let outcome = &trials.asked.outcome;
     let scores = super::resource::final_scores(outcome, rsc);
     let theirs = *scores.get(&here?)?;
@@ -500,11 +525,11 @@ fn by_score(
     if theirs.is_infinite() || mine.is_infinite() {
         return None;
     }
-    let target = target(outcome, rsc).to_owned();
+    let target = command_target_id(outcome, rsc).to_owned();
     let to = cause_text::name(outcome, node).to_owned();
     let goal = Goal::On(to.clone());
     let command = |score: i64| {
-        vec![Deed::Put(format!(
+        vec![SuggestedAction::Put(format!(
             "location {target}-on-{to} {target} {score}: {to}"
         ))]
     };
@@ -513,6 +538,6 @@ fn by_score(
     let enough = [difference, difference + 1]
         .into_iter()
         .filter(|score| *score > 0 && Score::new(*score) < Score::INFINITY)
-        .find(|score| trials.leads(&command(*score), rsc, &goal))?;
-    Some(named(outcome, rsc, &goal, command(enough), ""))
+        .find(|score| trials.achieves_goal(&command(*score), rsc, &goal))?;
+    Some(build_suggestion(outcome, rsc, &goal, command(enough), ""))
 }

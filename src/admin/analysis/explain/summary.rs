@@ -2,34 +2,34 @@
 //! fix first, then further details.
 
 use super::{
-    Asked, Shots, cause_text, load_balancer,
-    node_scores::{self, OfNode},
-    planned_outcome::{self, Care, Does, Fate},
+    ExplainContext, FencingAttempts, cause_text, load_balancer,
+    node_scores::{self, NodeEvaluation},
+    planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome},
     resource::final_scores,
-    root_cause::{self, Root},
-    suggestions::{self, Change, Goal, Trials},
+    root_cause::{self, RootCause},
+    suggestions::{self, DryRunner, Goal, SuggestedChange},
     time,
 };
 use crate::{
     policy::{
         NodeIdx, Outcome, RscIdx,
-        facts::{Kind, Requires},
+        facts::{Requires, ResourceKind},
     },
     terms::{Role, Score},
 };
 
 /// Maximum number of node groups or member groups to describe.
-const GROUPS: usize = 4;
+const MAX_GROUPS: usize = 4;
 /// Maximum number of time-based changes to describe.
-const TIMES: usize = 2;
+const MAX_TIMED_CHANGES: usize = 2;
 /// Maximum number of ids to list; larger sets are counted.
-const IDS: usize = 3;
+const MAX_LISTED_IDS: usize = 3;
 
 /// Suffix of the cause when resources wait for a joining node.
-const JOINS: &str = " is joining";
+const JOINING_NODE_SUFFIX: &str = " is joining";
 
 /// An explanation, in display order.
-pub(super) struct Told {
+pub(super) struct ExplanationSummary {
     /// Planned outcome and root cause, as shared by all reports.
     pub(super) sentence: String,
     /// `sentence` followed by the fix.
@@ -37,33 +37,33 @@ pub(super) struct Told {
     /// One sentence each on the dependency path, other members, other nodes and time.
     pub(super) more: Vec<String>,
     /// Suggested changes that are not in `head`.
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: Vec<SuggestedChange>,
     /// All suggested changes, including the one in `head`.
-    pub(super) all_changes: Vec<Change>,
-    pub(super) root: Option<Root>,
+    pub(super) all_changes: Vec<SuggestedChange>,
+    pub(super) root: Option<RootCause>,
     pub(super) times: Vec<String>,
 }
 
 /// Members with the same outcome and cause.
-struct Tale {
+struct OutcomeGroup {
     members: Vec<RscIdx>,
     severity: u8,
-    root: Option<Root>,
+    root: Option<RootCause>,
 }
 
 /// Explains a resource with all its members, or a single member.
-pub(super) fn of(
-    asked: &Asked,
-    trials: &mut Trials<'_>,
+pub(super) fn build_summary(
+    asked: &ExplainContext,
+    trials: &mut DryRunner<'_>,
     top: RscIdx,
     only: Option<NodeIdx>,
-) -> Told {
+) -> ExplanationSummary {
     let outcome = &asked.outcome;
-    let all = parts(outcome, top);
-    let tales = tales(outcome, top, &all);
+    let all = relevant_primitives(outcome, top);
+    let tales = group_by_outcome(outcome, top, &all);
     let Some(first) = tales.first() else {
         let head = format!("{} has no instance.", cause_text::id(outcome, top));
-        return Told {
+        return ExplanationSummary {
             sentence: head.clone(),
             head,
             more: Vec::new(),
@@ -74,32 +74,41 @@ pub(super) fn of(
         };
     };
     let rsc = first.members[0];
-    let fate = planned_outcome::of(outcome, rsc);
-    let mut told = sentence(outcome, top, first, tales.len() == 1);
+    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
+    let mut told = describe_group(outcome, top, first, tales.len() == 1);
     let plain = told.clone();
-    let lost = waits_for(asked, rsc);
+    let lost = awaited_fencing(asked, rsc);
     let mut cures = Vec::new();
-    let missing = first.severity > 2 && fate.does != Does::Recover;
+    let missing = first.severity > 2 && fate.does != PlannedActionKind::Recover;
     if lost.is_empty() && only.is_none() {
-        cures = cured(outcome, trials, first);
+        cures = fixes_for_group(outcome, trials, first);
     }
-    let mut more = load_balancer::told(asked, top, only);
+    let mut more = load_balancer::describe_load_balancers(asked, top, only);
     if let Some(node) = only {
-        let there = nodes_of(outcome, representative(outcome, top, rsc), Some(node));
-        if let Some(answer) = there.first().and_then(|it| alone(outcome, rsc, it)) {
+        let there = evaluate_nodes(
+            outcome,
+            representative_instance(outcome, top, rsc),
+            Some(node),
+        );
+        if let Some(answer) = there
+            .first()
+            .and_then(|it| why_not_on_node(outcome, rsc, it))
+        {
             more.push(std::mem::replace(&mut told, answer));
         }
     }
     if let Some(cure) = cures.first() {
-        told.push_str(&format!(" {}", cure.told()));
-    } else if let Some(back) = back(outcome, first).filter(|_| lost.is_empty() && missing) {
+        told.push_str(&format!(" {}", cure.describe()));
+    } else if let Some(back) =
+        describe_awaited_nodes(outcome, first).filter(|_| lost.is_empty() && missing)
+    {
         told.push_str(&format!(" {back}"));
     }
     if let Some(root) = first.root.as_ref().filter(|root| !root.way.is_empty()) {
         more.push(format!("Dependency chain: {}.", root.way.join(", then ")));
     }
-    for tale in tales.iter().skip(1).take(GROUPS) {
-        let told = sentence(outcome, top, tale, false);
+    for tale in tales.iter().skip(1).take(MAX_GROUPS) {
+        let told = describe_group(outcome, top, tale, false);
         // Do not repeat the cause.
         let known = first.root.as_ref().map(|root| format!(": {}.", root.why));
         let same = known.and_then(|why| told.strip_suffix(&why).map(str::to_owned));
@@ -108,43 +117,43 @@ pub(super) fn of(
             continue;
         }
         let own = match lost.is_empty() && only.is_none() {
-            true => cured(outcome, trials, tale),
+            true => fixes_for_group(outcome, trials, tale),
             false => Vec::new(),
         };
         more.push(match own.first() {
-            Some(cure) => format!("{told} {}", cure.told()),
+            Some(cure) => format!("{told} {}", cure.describe()),
             None => told,
         });
     }
     // A bundled resource cannot run elsewhere.
     let at_home = outcome.facts.bundle_of(rsc).is_some();
     if !missing && only.is_none() && !at_home {
-        let other = representative(outcome, top, rsc);
-        more.extend(promoted(outcome, rsc).filter(|_| all.len() == 1));
+        let other = representative_instance(outcome, top, rsc);
+        more.extend(explain_promotion(outcome, rsc).filter(|_| all.len() == 1));
         let why = first.root.as_ref().map_or("", |root| &root.why);
-        more.extend(elsewhere(outcome, other, why));
+        more.extend(why_not_other_nodes(outcome, other, why));
     }
     for shots in &lost {
-        more.push(match shots.told() {
+        more.push(match shots.describe() {
             Some(told) => told,
             None => format!("{} is not fenced yet.", shots.node),
         });
     }
     let own = vec![rsc];
     let chain = first.root.as_ref().map_or(&own, |root| &root.chain);
-    let times = time::told(asked, chain);
-    more.extend(times.iter().take(TIMES).cloned());
-    let mut changes: Vec<Change> = cures.iter().skip(1).cloned().collect();
+    let times = time::describe_timed_changes(asked, chain);
+    more.extend(times.iter().take(MAX_TIMED_CHANGES).cloned());
+    let mut changes: Vec<SuggestedChange> = cures.iter().skip(1).cloned().collect();
     if lost.is_empty() && (!missing || only.is_some()) && cures.is_empty() && !at_home {
-        let other = representative(outcome, top, rsc);
+        let other = representative_instance(outcome, top, rsc);
         // If all instances are placed, there is nowhere to move them.
         if other != rsc || all.len() == 1 || outcome.facts.rscs[top].group().is_some() {
             let chain = if other == rsc { chain } else { &[other][..] };
-            cures = suggestions::moves(trials, chain, only);
+            cures = suggestions::suggest_moves(trials, chain, only);
         }
         changes.clone_from(&cures);
     }
-    Told {
+    ExplanationSummary {
         sentence: plain,
         head: told,
         more,
@@ -156,31 +165,35 @@ pub(super) fn of(
 }
 
 /// Returns fixes for the members' problem, if they have one.
-fn cured(outcome: &Outcome, trials: &mut Trials<'_>, tale: &Tale) -> Vec<Change> {
+fn fixes_for_group(
+    outcome: &Outcome,
+    trials: &mut DryRunner<'_>,
+    tale: &OutcomeGroup,
+) -> Vec<SuggestedChange> {
     let rsc = tale.members[0];
-    let fate = planned_outcome::of(outcome, rsc);
-    let missing = tale.severity > 2 && fate.does != Does::Recover;
-    if !missing && fate.does != Does::Demote {
+    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
+    let missing = tale.severity > 2 && fate.does != PlannedActionKind::Recover;
+    if !missing && fate.does != PlannedActionKind::Demote {
         return Vec::new();
     }
     let own = vec![rsc];
     let chain = tale.root.as_ref().map_or(&own, |root| &root.chain);
     let why = tale.root.as_ref().map_or("", |root| &root.why);
-    if why.contains(root_cause::AGENT_SAYS) || why.ends_with(JOINS) {
+    if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
         return Vec::new();
     }
-    suggestions::cures(trials, chain, &goal(outcome, rsc, &fate), why)
+    suggestions::find_fixes(trials, chain, &goal_for(outcome, rsc, &fate), why)
 }
 
 /// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
 /// change is suggested instead: nothing can be written without quorum, and two partitions that both
 /// continued would run every resource twice.
-fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
+fn describe_awaited_nodes(outcome: &Outcome, tale: &OutcomeGroup) -> Option<String> {
     let why = &tale.root.as_ref()?.why;
     let facts = &outcome.facts;
     let members = facts.node_order.iter().copied();
     let members = members.filter(|node| !facts.nodes[*node].pacemaker_remote);
-    if why.contains(root_cause::AGENT_SAYS) || why.ends_with(JOINS) {
+    if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
         return Some("No action is needed.".to_owned());
     }
     let start = "run `systemctl start systole` there";
@@ -227,28 +240,29 @@ fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
 }
 
 /// Returns the opening sentence for each group of `parts` with the same outcome, worst first.
-pub(super) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    let tales = tales(outcome, top, parts);
-    let whole = tales.len() == 1 && self::parts(outcome, top).len() == parts.len();
+pub(super) fn opening_sentences(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
+    let tales = group_by_outcome(outcome, top, parts);
+    let whole = tales.len() == 1 && self::relevant_primitives(outcome, top).len() == parts.len();
     let told = tales.iter();
-    told.map(|tale| sentence(outcome, top, tale, whole))
+    told.map(|tale| describe_group(outcome, top, tale, whole))
         .collect()
 }
 
 /// Returns the opening sentence for a single primitive.
-pub(super) fn one(outcome: &Outcome, rsc: RscIdx) -> String {
-    about(outcome, rsc, &[rsc]).concat()
+pub(super) fn opening_sentence(outcome: &Outcome, rsc: RscIdx) -> String {
+    opening_sentences(outcome, rsc, &[rsc]).concat()
 }
 
 /// Returns the primitives relevant to the user. For a bundle these are the resources inside the
 /// containers, as long as the containers are healthy.
-fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
+fn relevant_primitives(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
     let facts = &outcome.facts;
     let mut all = facts.leaves(top);
     let severity = |rsc: &RscIdx| {
-        planned_outcome::of(outcome, *rsc).severity(!facts.rscs[*rsc].active.is_empty())
+        planned_outcome::planned_outcome_of(outcome, *rsc)
+            .severity(!facts.rscs[*rsc].active.is_empty())
     };
-    if let Kind::Bundle(bundle) = &facts.rscs[top].kind {
+    if let ResourceKind::Bundle(bundle) = &facts.rscs[top].kind {
         let containers = bundle.replicas.iter().map(|it| it.container);
         let containers: Vec<RscIdx> = containers.collect();
         let inside: Vec<RscIdx> = bundle.replicas.iter().filter_map(|it| it.child).collect();
@@ -259,7 +273,7 @@ fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
     }
     // Omit spare instances if other instances of the clone run or will run.
     let runs = |rsc: &RscIdx| {
-        !facts.rscs[*rsc].active.is_empty() || cause_text::placed(outcome, *rsc).is_some()
+        !facts.rscs[*rsc].active.is_empty() || cause_text::assigned_node(outcome, *rsc).is_some()
     };
     let used: Vec<RscIdx> = all.iter().copied().filter(|rsc| runs(rsc)).collect();
     all.retain(|rsc| {
@@ -270,29 +284,29 @@ fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
 }
 
 /// Groups members by outcome and cause, worst first.
-fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
+fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<OutcomeGroup> {
     let facts = &outcome.facts;
-    let mut tales: Vec<Tale> = Vec::new();
+    let mut tales: Vec<OutcomeGroup> = Vec::new();
     let single = parts.len() == 1;
     for rsc in parts {
-        let fate = planned_outcome::of(outcome, *rsc);
+        let fate = planned_outcome::planned_outcome_of(outcome, *rsc);
         let active = !facts.rscs[*rsc].active.is_empty();
         let severity = fate.severity(active);
-        let in_group = matches!(facts.rscs[top].kind, Kind::Group(_));
+        let in_group = matches!(facts.rscs[top].kind, ResourceKind::Group(_));
         // The placement of healthy instances needs no explanation.
         let root = (single || severity > 1 || in_group)
-            .then(|| root_cause::of(outcome, top, *rsc))
+            .then(|| root_cause::find_root_cause(outcome, top, *rsc))
             .flatten();
-        let why = |root: &Option<Root>| root.as_ref().map(|root| root.why.clone());
-        let alike = |tale: &&mut Tale| {
-            let other = planned_outcome::of(outcome, tale.members[0]);
+        let why = |root: &Option<RootCause>| root.as_ref().map(|root| root.why.clone());
+        let alike = |tale: &&mut OutcomeGroup| {
+            let other = planned_outcome::planned_outcome_of(outcome, tale.members[0]);
             (other.does, other.blocked, other.care) == (fate.does, fate.blocked, fate.care)
                 && facts.rscs[tale.members[0]].active.is_empty() != active
                 && (why(&tale.root) == why(&root) || severity <= 2)
         };
         match tales.iter_mut().find(alike) {
             Some(tale) => tale.members.push(*rsc),
-            None => tales.push(Tale {
+            None => tales.push(OutcomeGroup {
                 members: vec![*rsc],
                 severity,
                 root,
@@ -301,14 +315,15 @@ fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
     }
     // Report a demotion before the promotion that replaces it.
     tales.sort_by_key(|tale| {
-        let demoted = planned_outcome::of(outcome, tale.members[0]).does == Does::Demote;
+        let demoted = planned_outcome::planned_outcome_of(outcome, tale.members[0]).does
+            == PlannedActionKind::Demote;
         std::cmp::Reverse((tale.severity, demoted))
     });
     tales
 }
 
 /// Describes the state, planned outcome and cause of a group of members.
-fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String {
+fn describe_group(outcome: &Outcome, top: RscIdx, tale: &OutcomeGroup, whole: bool) -> String {
     let ids: Vec<&str> = tale
         .members
         .iter()
@@ -318,11 +333,11 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
     let (subject, many) = match ids.as_slice() {
         _ if whole => (all.to_owned(), false),
         [one] => ((*one).to_owned(), false),
-        ids if ids.len() <= IDS => (cause_text::listed(ids), true),
+        ids if ids.len() <= MAX_LISTED_IDS => (cause_text::join_with_and(ids), true),
         ids => {
             let what = match outcome.facts.rscs[top].kind {
-                Kind::Clone(_) => "instances",
-                Kind::Group(_) => "members",
+                ResourceKind::Clone(_) => "instances",
+                ResourceKind::Group(_) => "members",
                 _ => "parts",
             };
             (format!("{} {what} of {all}", ids.len()), true)
@@ -330,14 +345,14 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
     };
     let facts = &outcome.facts;
     if facts.options.fencing_enabled && !facts.fence_device_known {
-        let runs = planned_outcome::told(outcome, &subject, &tale.members, many);
+        let runs = planned_outcome::describe_outcome(outcome, &subject, &tale.members, many);
         let runs = runs.split(", and ").next().unwrap_or(&runs).to_owned();
         return runs
             + ", and the cluster takes no action at all: fencing is on, but there is no fence \
                  device (`crm configure primitive ID stonith:AGENT ...` adds one; `crm configure \
                  property stonith-enabled=false` disables fencing, if no data is shared).";
     }
-    let mut told = planned_outcome::told(outcome, &subject, &tale.members, many);
+    let mut told = planned_outcome::describe_outcome(outcome, &subject, &tale.members, many);
     if let Some(root) = &tale.root {
         // Avoid repeating the subject's name.
         let own = root.why.strip_prefix(&format!("{subject} "));
@@ -348,15 +363,15 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
 }
 
 /// Returns the goal that a fix must achieve.
-fn goal(outcome: &Outcome, rsc: RscIdx, fate: &Fate) -> Goal {
+fn goal_for(outcome: &Outcome, rsc: RscIdx, fate: &PlannedOutcome) -> Goal {
     let active = !outcome.facts.rscs[rsc].active.is_empty();
     match fate.does {
-        _ if fate.care != Care::Managed => Goal::Managed,
-        Does::Demote => Goal::Promoted,
-        _ if fate.is_missing(active) && !(fate.blocked && fate.does == Does::Stop) => {
+        _ if fate.care != ManagementState::Managed => Goal::Managed,
+        PlannedActionKind::Demote => Goal::Promoted,
+        _ if fate.is_missing(active) && !(fate.blocked && fate.does == PlannedActionKind::Stop) => {
             // If other instances run, the goal is this instance's node.
             let own = fate.from.or(fate.to);
-            match own.filter(|_| !taken(outcome, rsc).is_empty()) {
+            match own.filter(|_| !planned_node_names(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
                 None => Goal::Anywhere,
             }
@@ -367,31 +382,31 @@ fn goal(outcome: &Outcome, rsc: RscIdx, fate: &Fate) -> Goal {
 
 /// Picks the instance used to explain why a clone does not run on more nodes: an unplaced one, if
 /// any.
-fn representative(outcome: &Outcome, top: RscIdx, rsc: RscIdx) -> RscIdx {
+fn representative_instance(outcome: &Outcome, top: RscIdx, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let mut all = facts.leaves(top).into_iter();
     let free = all.find(|other| {
         facts.rscs[*other].xml_id == facts.rscs[rsc].xml_id
             && facts.rscs[*other].active.is_empty()
-            && cause_text::placed(outcome, *other).is_none()
+            && cause_text::assigned_node(outcome, *other).is_none()
     });
     free.unwrap_or(rsc)
 }
 
-fn nodes_of(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
+fn evaluate_nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<NodeEvaluation> {
     let scores = final_scores(outcome, rsc);
     let all = outcome.facts.node_order.iter().copied();
     all.filter(|node| only.map_or(!outcome.facts.is_guest(*node), |only| only == *node))
-        .map(|node| node_scores::of_node(outcome, rsc, node, scores.get(&node).copied()))
+        .map(|node| node_scores::evaluate_node(outcome, rsc, node, scores.get(&node).copied()))
         .collect()
 }
 
 /// Returns the names of the nodes on which the resource or another instance of it will run.
-fn taken(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
+fn planned_node_names(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
     let facts = &outcome.facts;
     let same = outcome.placed.iter().filter(|(other, _)| {
         facts.rscs[*other].xml_id == facts.rscs[rsc].xml_id
-            && planned_outcome::arrives(outcome, *other)
+            && planned_outcome::reaches_planned_node(outcome, *other)
     });
     same.filter_map(|(_, node)| *node)
         .map(|node| cause_text::name(outcome, node))
@@ -399,21 +414,26 @@ fn taken(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
 }
 
 /// Explains why the resource does not run on the queried node; `None` if it will run there.
-fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
-    let taken = taken(outcome, rsc);
+fn why_not_on_node(outcome: &Outcome, rsc: RscIdx, node: &NodeEvaluation) -> Option<String> {
+    let taken = planned_node_names(outcome, rsc);
     if taken.contains(&node.name.as_str()) {
         return None;
     }
     let best = taken.first().copied();
     let (id, name) = (cause_text::id(outcome, rsc), &node.name);
-    Some(match against(outcome, rsc, node, best) {
+    Some(match why_node_rejected(outcome, rsc, node, best) {
         (true, why) => format!("{name} may not run {id}: {why}."),
         (false, why) => format!("{id} is not placed on {name}: {why}."),
     })
 }
 
 /// Returns whether a node is ruled out entirely, and why it was not chosen.
-fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) -> (bool, String) {
+fn why_node_rejected(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    node: &NodeEvaluation,
+    best: Option<&str>,
+) -> (bool, String) {
     match (&node.obstacle, node.score) {
         (Some((why, cure)), _) => {
             let cure = cure
@@ -442,21 +462,21 @@ fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) ->
 }
 
 /// Explains why other nodes were not chosen, grouped by reason.
-fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
-    let taken = taken(outcome, rsc);
+fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
+    let taken = planned_node_names(outcome, rsc);
     let active = outcome.facts.rscs[rsc].active.iter();
     let left: Vec<&str> = active
         .map(|node| cause_text::name(outcome, *node))
         .collect();
     let mut groups: Vec<(bool, String, Vec<String>)> = Vec::new();
-    for node in nodes_of(outcome, rsc, None) {
+    for node in evaluate_nodes(outcome, rsc, None) {
         // Why it leaves its node has already been explained.
         if taken.contains(&node.name.as_str())
             || (!known.is_empty() && left.contains(&node.name.as_str()))
         {
             continue;
         }
-        let (never, why) = against(outcome, rsc, &node, taken.first().copied());
+        let (never, why) = why_node_rejected(outcome, rsc, &node, taken.first().copied());
         if !known.is_empty() && why.starts_with(known) {
             continue;
         }
@@ -467,13 +487,13 @@ fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
     }
     let mut told: Vec<String> = groups
         .iter()
-        .take(GROUPS)
+        .take(MAX_GROUPS)
         .map(|(never, why, names)| {
             let not = if *never { "Not on " } else { "" };
             format!("{not}{}: {why}.", names.join(", "))
         })
         .collect();
-    let left: usize = groups.iter().skip(GROUPS).map(|it| it.2.len()).sum();
+    let left: usize = groups.iter().skip(MAX_GROUPS).map(|it| it.2.len()).sum();
     if left > 0 {
         told.push(format!("{left} more nodes are in the table (--scores)."));
     }
@@ -481,9 +501,9 @@ fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
 }
 
 /// Explains why an instance of a promotable clone is or is not promoted.
-fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
-    cause_text::placed(outcome, rsc)?;
-    let why = root_cause::promotion(outcome, rsc)?;
+fn explain_promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+    cause_text::assigned_node(outcome, rsc)?;
+    let why = root_cause::describe_promotion_scores(outcome, rsc)?;
     let not = match outcome.plan.now.rscs[rsc].next_role {
         Role::Promoted => "",
         _ => "not ",
@@ -493,12 +513,12 @@ fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
 
 /// Returns the lost nodes that must be fenced before the resource can start. While there is one, no
 /// constraint affects its placement.
-fn waits_for(asked: &Asked, rsc: RscIdx) -> Vec<&Shots> {
+fn awaited_fencing(asked: &ExplainContext, rsc: RscIdx) -> Vec<&FencingAttempts> {
     let facts = &asked.outcome.facts;
     let it = &facts.rscs[rsc];
-    let placed = cause_text::placed(&asked.outcome, rsc);
+    let placed = cause_text::assigned_node(&asked.outcome, rsc);
     let stays = placed.is_none_or(|node| it.active.contains(&node));
-    let was_there = |shots: &&Shots| {
+    let was_there = |shots: &&FencingAttempts| {
         let mut active = it.active.iter();
         active.any(|node| facts.nodes[*node].name.as_str() == shots.node)
     };

@@ -1,6 +1,6 @@
 //! Time-based changes: failure expiry, reconnection attempts and date rules.
 
-use super::{Asked, cause_text, node_scores};
+use super::{ExplainContext, cause_text, node_scores};
 use crate::{
     policy::{DateVerdict, RscIdx, causes::Cause, judge_date},
     terms::{DateTime, Score, span},
@@ -8,14 +8,14 @@ use crate::{
 };
 
 /// Describes the time-based changes for a primitive and its dependencies.
-pub(super) fn told(asked: &Asked, chain: &[RscIdx]) -> Vec<String> {
+pub(super) fn describe_timed_changes(asked: &ExplainContext, chain: &[RscIdx]) -> Vec<String> {
     let mut said = Vec::new();
     for rsc in chain {
-        said.extend(failures(asked, *rsc));
+        said.extend(describe_failure_expiry(asked, *rsc));
     }
     for rsc in chain {
-        said.extend(connection(asked, *rsc));
-        said.extend(dates(asked, *rsc));
+        said.extend(describe_reconnect(asked, *rsc));
+        said.extend(describe_date_rules(asked, *rsc));
     }
     let mut once: Vec<String> = Vec::new();
     for line in said {
@@ -27,7 +27,7 @@ pub(super) fn told(asked: &Asked, chain: &[RscIdx]) -> Vec<String> {
 }
 
 /// Describes when bans caused by failures expire.
-fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
+fn describe_failure_expiry(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
     let facts = &asked.outcome.facts;
     let mut told = Vec::new();
     for node in &facts.node_order {
@@ -61,12 +61,12 @@ fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
 }
 
 /// Describes when a remote node is reconnected.
-fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
+fn describe_reconnect(asked: &ExplainContext, rsc: RscIdx) -> Option<String> {
     let facts = &asked.outcome.facts;
     let it = &facts.rscs[rsc];
     let interval_ms = it.reconnect_interval_ms;
     let failed = facts.failed_ops.iter().any(|op| op.rsc == rsc);
-    if interval_ms == 0 || !failed || cause_text::placed(&asked.outcome, rsc).is_some() {
+    if interval_ms == 0 || !failed || cause_text::assigned_node(&asked.outcome, rsc).is_some() {
         return None;
     }
     let at = DateTime::from_epoch(asked.outcome.graph.recheck_by?);
@@ -78,8 +78,8 @@ fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
 }
 
 /// Describes when date expressions in the resource's location constraints start or end.
-fn dates(asked: &Asked, rsc: RscIdx) -> Vec<String> {
-    let family = node_scores::family(&asked.outcome, rsc);
+fn describe_date_rules(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
+    let family = node_scores::self_and_ancestors(&asked.outcome, rsc);
     let own = |id: &str| {
         let mut family = family.iter();
         family.any(|member| asked.outcome.facts.rscs[*member].xml_id.as_str() == id)

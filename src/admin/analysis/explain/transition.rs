@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Asked, cause_text,
+    ExplainContext, cause_text,
     resource::explain_action,
     types::{StepAction, TransitionExplanation, TransitionStep},
 };
@@ -13,46 +13,46 @@ use crate::{
     ops::plan::summary,
     policy::{
         Outcome,
-        causes::{ActionCause, Effect},
+        causes::{ActionCause, CauseEffect},
     },
     show::json_fields::{TimeFields, TimeFormat},
     terms::DateTime,
 };
 
 /// Maximum number of reasons shown per action; JSON output has all of them.
-const REASONS: usize = 4;
+const MAX_REASONS: usize = 4;
 
 /// Explains the transition computed from a CIB, as text and in structured form. `name` identifies
 /// a saved scheduler input.
 pub fn explain(
-    asked: &Asked,
+    asked: &ExplainContext,
     name: Option<&str>,
     format: TimeFormat,
 ) -> (String, TransitionExplanation) {
     let outcome = &asked.outcome;
-    let steps = in_order(&outcome.graph);
+    let steps = topological_order(&outcome.graph);
     let blocked: Vec<&ActionCause> = outcome
         .causes
         .actions
         .iter()
         .filter(|action| action.required && !action.runnable)
         .filter(|action| steps.iter().all(|step| step.id != action.action))
-        .filter(|action| !is_nowhere(outcome, action))
+        .filter(|action| !is_unplaced(outcome, action))
         .collect();
-    let mut text = short(asked, name);
+    let mut text = format_short(asked, name);
     if !steps.is_empty() {
         text.push_str("\nReasons for each action:\n");
         for step in &steps {
-            text.push_str(&told(outcome, step));
+            text.push_str(&describe_action(outcome, step));
         }
     }
     if !blocked.is_empty() {
         text.push_str("\nRequired but blocked actions:\n");
         for action in &blocked {
-            let what = cause_text::action(outcome, action.action);
+            let what = cause_text::describe_action(outcome, action.action);
             text.push_str(&format!("     {what}\n"));
-            let why = reasons(outcome, action, Effect::Blocked);
-            for why in why.iter().take(REASONS) {
+            let why = action_reasons(outcome, action, CauseEffect::Blocked);
+            for why in why.iter().take(MAX_REASONS) {
                 text.push_str(&format!("       blocked by: {why}\n"));
             }
         }
@@ -65,14 +65,14 @@ pub fn explain(
         },
         key: step.key.clone(),
         pseudo: step.kind == ActionKind::Pseudo,
-        waits_for: inputs(&outcome.graph, step.id),
+        waits_for: input_ids(&outcome.graph, step.id),
     });
     let explanation = TransitionExplanation {
         input: name.map(str::to_owned),
         time: TimeFields::new(asked.input.now_s, format),
         quorum: outcome.facts.quorate,
         summary: summary(outcome),
-        sentences: super::news(outcome, usize::MAX),
+        sentences: super::summarize_changes(outcome, usize::MAX),
         actions: actions.collect(),
         blocked: blocked
             .iter()
@@ -84,16 +84,16 @@ pub fn explain(
 }
 
 /// Whether the action belongs to an unplaced resource. Such actions are not reported as blocked.
-fn is_nowhere(outcome: &Outcome, action: &ActionCause) -> bool {
+fn is_unplaced(outcome: &Outcome, action: &ActionCause) -> bool {
     outcome.whom(action.action).is_some_and(|whom| {
         whom.node.is_none()
             && whom
                 .rsc
-                .is_some_and(|rsc| cause_text::placed(outcome, rsc).is_none())
+                .is_some_and(|rsc| cause_text::assigned_node(outcome, rsc).is_none())
     })
 }
 
-fn short(asked: &Asked, name: Option<&str>) -> String {
+fn format_short(asked: &ExplainContext, name: Option<&str>) -> String {
     let outcome = &asked.outcome;
     let count = outcome.graph.synapses.len();
     let when = DateTime::from_epoch(asked.input.now_s);
@@ -130,15 +130,21 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
 }
 
 /// Formats an action with its reasons.
-fn told(outcome: &Outcome, step: &Action) -> String {
-    let mut out = format!("{:>4} {}", step.id.0, cause_text::action(outcome, step.id));
+fn describe_action(outcome: &Outcome, step: &Action) -> String {
+    let mut out = format!(
+        "{:>4} {}",
+        step.id.0,
+        cause_text::describe_action(outcome, step.id)
+    );
     if step.kind == ActionKind::Pseudo {
         out.push_str(" (pseudo action)");
     }
     out.push('\n');
     let known = outcome.causes.actions.iter();
     let known = known.clone().find(|it| it.action == step.id);
-    let mut why = known.map_or_else(Vec::new, |it| reasons(outcome, it, Effect::Required));
+    let mut why = known.map_or_else(Vec::new, |it| {
+        action_reasons(outcome, it, CauseEffect::Required)
+    });
     if why.is_empty() {
         let shown = if step.kind == ActionKind::Pseudo {
             "it orders the actions of its members"
@@ -147,14 +153,14 @@ fn told(outcome: &Outcome, step: &Action) -> String {
         };
         why.push(shown.to_owned());
     }
-    let more = why.len().saturating_sub(REASONS);
-    for why in why.iter().take(REASONS) {
+    let more = why.len().saturating_sub(MAX_REASONS);
+    for why in why.iter().take(MAX_REASONS) {
         out.push_str(&format!("       because: {why}\n"));
     }
     if more > 0 {
         out.push_str(&format!("       and {more} more\n"));
     }
-    let waits: Vec<String> = inputs(&outcome.graph, step.id)
+    let waits: Vec<String> = input_ids(&outcome.graph, step.id)
         .iter()
         .map(u32::to_string)
         .collect();
@@ -165,11 +171,15 @@ fn told(outcome: &Outcome, step: &Action) -> String {
 }
 
 /// Returns why an action is required or blocked: direct causes first, then other actions.
-pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -> Vec<String> {
+pub(super) fn action_reasons(
+    outcome: &Outcome,
+    action: &ActionCause,
+    effect: CauseEffect,
+) -> Vec<String> {
     let own = action.causes.iter().filter(|it| it.0 == effect);
     let mut found: Vec<String> = Vec::new();
     for (_, cause) in own {
-        let text = cause_text::cause(outcome, cause);
+        let text = cause_text::describe_cause(outcome, cause);
         if !found.contains(&text) {
             found.push(text);
         }
@@ -178,11 +188,11 @@ pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -
         if it.action != action.action || it.effect != effect {
             continue;
         }
-        let other = cause_text::action(outcome, it.by);
+        let other = cause_text::describe_action(outcome, it.by);
         let text = match (&it.constraint, effect) {
             (Some(id), _) => format!("{other} ({id})"),
-            (None, Effect::Required) => format!("{other} requires it"),
-            (None, Effect::Blocked) => format!("{other}, which is also blocked"),
+            (None, CauseEffect::Required) => format!("{other} requires it"),
+            (None, CauseEffect::Blocked) => format!("{other}, which is also blocked"),
         };
         if !found.contains(&text) {
             found.push(text);
@@ -191,7 +201,7 @@ pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -
     found
 }
 
-fn inputs(graph: &Graph, id: ActionId) -> Vec<u32> {
+fn input_ids(graph: &Graph, id: ActionId) -> Vec<u32> {
     let step = graph.synapses.iter().find(|it| it.action.id == id);
     let inputs = step.into_iter().flat_map(|step| &step.inputs);
     inputs.map(|input| input.0).collect()
@@ -199,7 +209,7 @@ fn inputs(graph: &Graph, id: ActionId) -> Vec<u32> {
 
 /// Sorts actions topologically, then by number. Actions in a cycle or with unknown inputs come
 /// last.
-fn in_order(graph: &Graph) -> Vec<&Action> {
+fn topological_order(graph: &Graph) -> Vec<&Action> {
     let mut left: Vec<_> = graph.synapses.iter().collect();
     left.sort_by_key(|it| it.action.id);
     let mut done: BTreeSet<ActionId> = BTreeSet::new();

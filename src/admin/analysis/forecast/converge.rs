@@ -6,51 +6,51 @@ use crate::{
     graph::ActionKind,
     ops::plan,
     policy::{Input, Outcome, facts::Facts, schedule},
-    simulate::{self, Draft, Known},
+    simulate::{self, KnownResources, WorkingCib},
     terms::Role,
     xml::Element,
 };
 
 /// Maximum number of transitions before the cluster is considered not to converge.
-const ROUNDS: usize = 12;
+const MAX_TRANSITIONS: usize = 12;
 
 /// Active nodes and roles of each primitive, keyed by configured id.
-pub type Standing = BTreeMap<String, BTreeMap<String, Role>>;
+pub type PlacementMap = BTreeMap<String, BTreeMap<String, Role>>;
 
 /// One simulated transition.
 #[derive(Debug)]
-pub struct Round {
+pub struct SimulatedTransition {
     /// The policy engine's result.
     pub(crate) outcome: Outcome,
 }
 
-impl Round {
+impl SimulatedTransition {
     /// Returns the transition's summary lines.
-    pub fn deeds(&self) -> Vec<String> {
+    pub fn summary_lines(&self) -> Vec<String> {
         plan::summary(&self.outcome)
     }
 }
 
 /// Result of a simulation.
 #[derive(Debug)]
-pub struct Played {
+pub struct SimulationRun {
     /// Initial placement.
-    pub standing: Standing,
+    pub standing: PlacementMap,
     /// The transitions that had actions.
-    pub rounds: Vec<Round>,
+    pub rounds: Vec<SimulatedTransition>,
     /// The final policy engine result.
     pub(crate) last: Outcome,
     /// Final placement.
-    pub ends: Standing,
+    pub ends: PlacementMap,
     /// Final CIB.
     pub(crate) cib: Element,
     /// Whether the cluster converged.
     pub(crate) settled: bool,
 }
 
-impl Played {
+impl SimulationRun {
     /// Returns the number of actions, excluding pseudo actions.
-    pub(crate) fn actions(&self) -> usize {
+    pub(crate) fn action_count(&self) -> usize {
         let graphs = self.rounds.iter().map(|round| &round.outcome.graph);
         graphs
             .flat_map(|graph| graph.actions())
@@ -59,11 +59,15 @@ impl Played {
     }
 
     /// Continues the simulation with the configuration of another CIB.
-    pub(crate) fn then(mut self, next: &Element, input: &Input) -> Result<Self, simulate::Error> {
+    pub(crate) fn continue_with(
+        mut self,
+        next: &Element,
+        input: &Input,
+    ) -> Result<Self, simulate::Error> {
         if let Some(configuration) = next.child("configuration") {
             *self.cib.child_or_new("configuration") = configuration.clone();
         }
-        let mut played = play(&self.cib, input)?;
+        let mut played = simulate_until_stable(&self.cib, input)?;
         self.rounds.append(&mut played.rounds);
         Ok(Self {
             standing: self.standing,
@@ -73,7 +77,7 @@ impl Played {
     }
 
     /// Returns the first policy engine result, which describes the initial state.
-    pub(crate) fn first(&self) -> &Outcome {
+    pub(crate) fn initial_outcome(&self) -> &Outcome {
         self.rounds
             .first()
             .map_or(&self.last, |round| &round.outcome)
@@ -81,8 +85,8 @@ impl Played {
 }
 
 /// Returns the current placement.
-pub fn standing(facts: &Facts) -> Standing {
-    let mut found = Standing::new();
+pub fn current_placement(facts: &Facts) -> PlacementMap {
+    let mut found = PlacementMap::new();
     for rsc in facts.rscs.iter().filter(|rsc| rsc.is_primitive()) {
         let nodes = found.entry(rsc.xml_id.to_string()).or_default();
         for node in &rsc.active {
@@ -93,7 +97,7 @@ pub fn standing(facts: &Facts) -> Standing {
 }
 
 /// Whether the resource is an orphan: removed from the configuration but still active.
-pub(crate) fn is_left_over(facts: &Facts, rsc: &str) -> bool {
+pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
     let mut alike = all.filter(|it| it.xml_id.as_str() == rsc);
     // In a clone, instances beyond `clone-max` can be orphans on their own.
@@ -101,9 +105,12 @@ pub(crate) fn is_left_over(facts: &Facts, rsc: &str) -> bool {
 }
 
 /// Runs the simulation.
-pub fn play(cib: &Element, input: &Input) -> Result<Played, simulate::Error> {
+pub fn simulate_until_stable(
+    cib: &Element,
+    input: &Input,
+) -> Result<SimulationRun, simulate::Error> {
     let mut cib = cib.clone();
-    let mut rounds: Vec<Round> = Vec::new();
+    let mut rounds: Vec<SimulatedTransition> = Vec::new();
     let (last, settled) = loop {
         let outcome = schedule(&cib, input);
         // Pseudo actions change nothing: with utilization, some are in every graph.
@@ -114,19 +121,24 @@ pub fn play(cib: &Element, input: &Input) -> Result<Played, simulate::Error> {
         if idle {
             break (outcome, true);
         }
-        if rounds.len() == ROUNDS {
+        if rounds.len() == MAX_TRANSITIONS {
             break (outcome, false);
         }
-        let mut draft = Draft::new(&cib, input.now_s);
+        let mut draft = WorkingCib::new(&cib, input.now_s);
         draft.forgets = true;
-        simulate::execute(&outcome.graph, &mut draft, &Known::of(&outcome.facts), &[])?;
+        simulate::execute(
+            &outcome.graph,
+            &mut draft,
+            &KnownResources::of(&outcome.facts),
+            &[],
+        )?;
         cib = draft.cib().clone();
-        rounds.push(Round { outcome });
+        rounds.push(SimulatedTransition { outcome });
     };
     let first = rounds.first().map_or(&last, |round| &round.outcome);
-    Ok(Played {
-        standing: standing(&first.facts),
-        ends: standing(&last.facts),
+    Ok(SimulationRun {
+        standing: current_placement(&first.facts),
+        ends: current_placement(&last.facts),
         rounds,
         last,
         cib,

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    converge::{Played, Standing, play},
-    durations::Times,
+    converge::{PlacementMap, SimulationRun, simulate_until_stable},
+    durations::OperationDurations,
     outage::{Interruption, interruptions_after},
 };
 use crate::{
@@ -15,14 +15,14 @@ use crate::{
         Input, Outcome,
         facts::{self, Facts, options::PlacementStrategy},
     },
-    simulate::{self, Draft},
+    simulate::{self, WorkingCib},
     terms::Role,
     xml::Element,
 };
 
 /// A failure scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
+pub struct FailureScenario {
     /// Display name.
     pub name: String,
     /// The nodes that fail together.
@@ -33,7 +33,7 @@ pub struct Failure {
 
 /// Outcome for one primitive.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fate {
+pub enum DrillOutcome {
     /// Unaffected.
     Stays,
     /// Some instances are lost and others remain.
@@ -67,46 +67,53 @@ pub enum Fate {
     },
 }
 
-impl Fate {
+impl DrillOutcome {
     /// Whether the resource or its promoted role is lost.
     pub fn is_lost(&self) -> bool {
-        matches!(self, Fate::Lost { .. } | Fate::Unpromoted { .. })
+        matches!(
+            self,
+            DrillOutcome::Lost { .. } | DrillOutcome::Unpromoted { .. }
+        )
     }
 }
 
 /// Remaining capacity: node, utilization attribute, remaining amount and total.
-pub(crate) type Left = (String, String, i64, i64);
+pub(crate) type RemainingCapacity = (String, String, i64, i64);
 
 /// Result of a drill.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
+pub struct DrillResult {
     /// The simulated failure.
-    pub failure: Failure,
+    pub failure: FailureScenario,
     /// Outcome for each primitive that was running.
-    pub fates: Vec<(String, Fate)>,
+    pub fates: Vec<(String, DrillOutcome)>,
     /// Downtime of the affected resources.
     pub interruptions: Vec<Interruption>,
     /// Nodes that are fenced.
     pub fenced: Vec<String>,
     /// Remaining capacities, if the placement strategy uses them.
-    pub capacity: Vec<Left>,
+    pub capacity: Vec<RemainingCapacity>,
     /// When the recovery of each primitive on the failed nodes begins.
-    pub waits: std::collections::BTreeMap<String, crate::analysis::takeover::Wait>,
+    pub waits: std::collections::BTreeMap<String, crate::analysis::takeover::TakeoverDelay>,
 }
 
-impl Verdict {
+impl DrillResult {
     /// Returns the lost resources.
-    pub fn lost(&self) -> impl Iterator<Item = &str> {
+    pub fn lost_resources(&self) -> impl Iterator<Item = &str> {
         let lost = self.fates.iter().filter(|(_, fate)| fate.is_lost());
         lost.map(|(rsc, _)| rsc.as_str())
     }
 }
 
 /// Simulates a failure.
-pub fn drill(cib: &Element, failure: &Failure, input: &Input) -> Result<Verdict, simulate::Error> {
+pub fn simulate_failure(
+    cib: &Element,
+    failure: &FailureScenario,
+    input: &Input,
+) -> Result<DrillResult, simulate::Error> {
     let before = facts::read(cib, input);
-    let standing = super::converge::standing(&before);
-    let times = Times::of(cib);
+    let standing = super::converge::current_placement(&before);
+    let times = OperationDurations::from_cib(cib);
     let survivors = before
         .nodes
         .iter()
@@ -116,7 +123,7 @@ pub fn drill(cib: &Element, failure: &Failure, input: &Input) -> Result<Verdict,
         .collect();
     survivors.sort();
     let Some((coordinator, _)) = survivors.first() else {
-        return Ok(nothing_left(failure, &standing));
+        return Ok(total_loss_result(failure, &standing));
     };
     // Without a fence device the policy engine schedules nothing, and each node stops its resources
     // when its run lease expires.
@@ -125,7 +132,7 @@ pub fn drill(cib: &Element, failure: &Failure, input: &Input) -> Result<Verdict,
     let alone = before.options.fencing_enabled && !fences;
     let alone = alone.then(|| without_fencing(cib));
     let cib = alone.as_ref().unwrap_or(cib);
-    let mut draft = Draft::new(cib, input.now_s);
+    let mut draft = WorkingCib::new(cib, input.now_s);
     draft.set("dc-uuid", coordinator);
     for node in &failure.nodes {
         if fences {
@@ -140,17 +147,17 @@ pub fn drill(cib: &Element, failure: &Failure, input: &Input) -> Result<Verdict,
         quorum: failure.quorate.or(input.quorum),
         ..input.clone()
     };
-    let played = play(draft.cib(), &input)?;
+    let played = simulate_until_stable(draft.cib(), &input)?;
     let fates = standing
         .iter()
-        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_left_over(&before, rsc))
-        .map(|(rsc, nodes)| (rsc.clone(), fate(rsc, nodes, &played, failure)));
-    Ok(Verdict {
+        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_orphan(&before, rsc))
+        .map(|(rsc, nodes)| (rsc.clone(), resource_outcome(rsc, nodes, &played, failure)));
+    Ok(DrillResult {
         failure: failure.clone(),
         fates: fates.collect(),
         interruptions: interruptions_after(&failure.nodes, &standing, &played.rounds, &times),
-        fenced: fenced(&played),
-        capacity: capacity(&played.last),
+        fenced: fenced_nodes(&played),
+        capacity: remaining_capacity(&played.last),
         waits: Default::default(),
     })
 }
@@ -175,14 +182,14 @@ fn without_fencing(cib: &Element) -> Element {
     cib
 }
 
-fn nothing_left(failure: &Failure, standing: &Standing) -> Verdict {
+fn total_loss_result(failure: &FailureScenario, standing: &PlacementMap) -> DrillResult {
     let ran = standing.iter().filter(|(_, nodes)| !nodes.is_empty());
     let why = "no node is left".to_owned();
-    Verdict {
+    DrillResult {
         waits: Default::default(),
         failure: failure.clone(),
         fates: ran
-            .map(|(rsc, _)| (rsc.clone(), Fate::Lost { why: why.clone() }))
+            .map(|(rsc, _)| (rsc.clone(), DrillOutcome::Lost { why: why.clone() }))
             .collect(),
         interruptions: Vec::new(),
         fenced: Vec::new(),
@@ -190,49 +197,54 @@ fn nothing_left(failure: &Failure, standing: &Standing) -> Verdict {
     }
 }
 
-fn names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
+fn node_names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
     let wanted = nodes
         .iter()
         .filter(|(_, role)| !promoted || **role == Role::Promoted);
     wanted.map(|(node, _)| node.clone()).collect()
 }
 
-fn fate(rsc: &str, before: &BTreeMap<String, Role>, played: &Played, failure: &Failure) -> Fate {
+fn resource_outcome(
+    rsc: &str,
+    before: &BTreeMap<String, Role>,
+    played: &SimulationRun,
+    failure: &FailureScenario,
+) -> DrillOutcome {
     let mut after = played.ends.get(rsc).cloned().unwrap_or_default();
     // Until the loss can be proven, the cluster considers the resource active on the lost node.
     let listed = after.len();
     after.retain(|node, _| !failure.nodes.contains(node));
-    let (from, to) = (names(before, false), names(&after, false));
+    let (from, to) = (node_names(before, false), node_names(&after, false));
     if to.is_empty() {
         let why = match (listed, failure.quorate) {
             (_, Some(false)) if from.iter().all(|node| failure.nodes.contains(node)) => {
                 "no quorum is left to start it elsewhere".to_owned()
             }
             (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
-            (0, _) => explain::why_nowhere(&played.last, rsc),
+            (0, _) => explain::why_not_running(&played.last, rsc),
             _ => "its node cannot be proven to be off".to_owned(),
         };
-        return Fate::Lost { why };
+        return DrillOutcome::Lost { why };
     }
-    let (was, is) = (names(before, true), names(&after, true));
+    let (was, is) = (node_names(before, true), node_names(&after, true));
     match (was.is_empty(), is.is_empty()) {
-        (false, true) => return Fate::Unpromoted { on: to },
-        (false, false) if was != is => return Fate::Promotes { on: is },
+        (false, true) => return DrillOutcome::Unpromoted { on: to },
+        (false, false) if was != is => return DrillOutcome::Promotes { on: is },
         _ => {}
     }
     if from == to {
-        Fate::Stays
+        DrillOutcome::Stays
     } else if from.len() > 1 && to.iter().all(|node| from.contains(node)) {
-        Fate::Fewer {
+        DrillOutcome::Fewer {
             on: to,
             before: from.len(),
         }
     } else {
-        Fate::Moves { from, to }
+        DrillOutcome::Moves { from, to }
     }
 }
 
-fn fenced(played: &Played) -> Vec<String> {
+fn fenced_nodes(played: &SimulationRun) -> Vec<String> {
     let graphs = played.rounds.iter().map(|round| &round.outcome.graph);
     let actions = graphs.flat_map(|graph| graph.actions());
     let mut nodes: Vec<String> = actions
@@ -245,7 +257,7 @@ fn fenced(played: &Played) -> Vec<String> {
 }
 
 /// Returns each node's remaining capacity once all planned resources run.
-fn capacity(outcome: &Outcome) -> Vec<Left> {
+fn remaining_capacity(outcome: &Outcome) -> Vec<RemainingCapacity> {
     let facts: &Facts = &outcome.facts;
     if facts.options.placement_strategy == PlacementStrategy::Default {
         return Vec::new();
@@ -257,13 +269,13 @@ fn capacity(outcome: &Outcome) -> Vec<Left> {
             continue;
         }
         for (what, text) in node.utilization.iter() {
-            let all = number(text);
+            let all = parse_number(text);
             let used: i64 = facts
                 .rscs
                 .iter()
                 .filter(|rsc| rsc.is_primitive() && rsc.active.contains(index))
                 .filter_map(|rsc| rsc.utilization.get(what))
-                .map(number)
+                .map(parse_number)
                 .sum();
             left.push((node.name.to_string(), what.to_owned(), all - used, all));
         }
@@ -271,6 +283,6 @@ fn capacity(outcome: &Outcome) -> Vec<Left> {
     left
 }
 
-fn number(text: &str) -> i64 {
+fn parse_number(text: &str) -> i64 {
     text.trim().parse().unwrap_or(0)
 }

@@ -1,35 +1,37 @@
 //! Text for the outcome of a drill for one resource.
 
-use super::{Fate, Interruption, Verdict};
+use super::{DrillOutcome, DrillResult, Interruption};
 use crate::terms::span;
 
 /// Joins names with `and`.
-pub fn list(nodes: &[String]) -> String {
+pub fn join_names(nodes: &[String]) -> String {
     nodes.join(" and ")
 }
 
 /// Describes a resource's outcome briefly.
-pub fn fate_text(fate: &Fate) -> String {
+pub fn outcome_text(fate: &DrillOutcome) -> String {
     match fate {
-        Fate::Stays => "survives".to_owned(),
-        Fate::Fewer { on, before } => {
+        DrillOutcome::Stays => "survives".to_owned(),
+        DrillOutcome::Fewer { on, before } => {
             format!(
                 "survives on {} ({} of {before} instances)",
-                list(on),
+                join_names(on),
                 on.len()
             )
         }
-        Fate::Moves { from, to } => format!("moves from {} to {}", list(from), list(to)),
-        Fate::Promotes { on } => format!("is promoted on {}", list(on)),
-        Fate::Unpromoted { on } => {
-            format!("LOST: runs on {}, but is promoted nowhere", list(on))
+        DrillOutcome::Moves { from, to } => {
+            format!("moves from {} to {}", join_names(from), join_names(to))
         }
-        Fate::Lost { why } => format!("LOST: {why}"),
+        DrillOutcome::Promotes { on } => format!("is promoted on {}", join_names(on)),
+        DrillOutcome::Unpromoted { on } => {
+            format!("LOST: runs on {}, but is promoted nowhere", join_names(on))
+        }
+        DrillOutcome::Lost { why } => format!("LOST: {why}"),
     }
 }
 
 /// Describes a resource's downtime, as a suffix to its outcome.
-pub fn away(verdict: &Verdict, rsc: &str) -> String {
+pub fn downtime_suffix(verdict: &DrillResult, rsc: &str) -> String {
     let found = verdict.interruptions.iter().find(|it| it.rsc == rsc);
     let Some(it) = found else {
         return String::new();

@@ -8,7 +8,7 @@ use crate::{graph::Action, xml::Element};
 
 /// Operation durations, in milliseconds.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Times {
+pub(crate) struct OperationDurations {
     /// Duration by resource, task and node.
     there: BTreeMap<(String, String, String), u64>,
     /// Longest duration by resource and task.
@@ -18,31 +18,31 @@ pub(crate) struct Times {
 }
 
 /// Strips the instance number from a clone instance's id.
-pub(crate) fn base(id: &str) -> &str {
+pub(crate) fn strip_instance_number(id: &str) -> &str {
     match id.rsplit_once(':') {
         Some((base, number)) if number.bytes().all(|byte| byte.is_ascii_digit()) => base,
         _ => id,
     }
 }
 
-impl Times {
+impl OperationDurations {
     /// Reads the durations from the status section of a CIB.
-    pub(crate) fn of(cib: &Element) -> Times {
-        let mut times = Times::default();
+    pub(crate) fn from_cib(cib: &Element) -> OperationDurations {
+        let mut times = OperationDurations::default();
         let states = cib.child("status").into_iter();
         for state in states.flat_map(|status| status.children_named("node_state")) {
             let node = state.get("uname").unwrap_or_default();
             let resources = state.descend(&["lrm", "lrm_resources"]).into_iter();
             for rsc in resources.flat_map(Element::children) {
                 for op in rsc.children_named("lrm_rsc_op") {
-                    times.learn(node, rsc, op);
+                    times.record(node, rsc, op);
                 }
             }
         }
         times
     }
 
-    fn learn(&mut self, node: &str, rsc: &Element, op: &Element) {
+    fn record(&mut self, node: &str, rsc: &Element, op: &Element) {
         let once = op.get("interval").is_none_or(|interval| interval == "0");
         let done = op.get("op-status") == Some("0");
         let ms = op.get("exec-time").and_then(|text| text.parse().ok());
@@ -52,7 +52,7 @@ impl Times {
         if !once || !done {
             return;
         }
-        let (id, task) = (base(id).to_owned(), task.to_owned());
+        let (id, task) = (strip_instance_number(id).to_owned(), task.to_owned());
         let agent = ["class", "provider", "type"].map(|name| rsc.get(name).unwrap_or_default());
         let longest = |known: &mut u64| *known = (*known).max(ms);
         self.there
@@ -62,9 +62,9 @@ impl Times {
     }
 
     /// Returns the expected duration of an action.
-    pub(crate) fn ms(&self, action: &Action) -> Option<u64> {
+    pub(crate) fn expected_ms(&self, action: &Action) -> Option<u64> {
         let rsc = action.rsc.as_ref()?;
-        let id = base(rsc.id.as_str()).to_owned();
+        let id = strip_instance_number(rsc.id.as_str()).to_owned();
         let node = action.node.as_ref()?.name.to_string();
         let task = action.task.to_string();
         let provider = rsc.provider.as_deref().unwrap_or_default();

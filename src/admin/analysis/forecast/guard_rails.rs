@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::converge::{Played, Standing, is_left_over};
+use super::converge::{PlacementMap, SimulationRun, is_orphan};
 use crate::{
     analysis::explain,
     policy::{
@@ -16,7 +16,7 @@ use crate::{
 
 /// A warning about a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Rail {
+pub enum ChangeWarning {
     /// A running resource will not run anywhere.
     Nowhere {
         /// Id of the primitive.
@@ -60,26 +60,26 @@ pub enum Rail {
     NeverSettles,
 }
 
-impl Rail {
+impl ChangeWarning {
     /// Returns the machine-readable kind.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
-            Rail::Nowhere { .. } => "runs-nowhere",
-            Rail::NonePromoted { .. } => "none-promoted",
-            Rail::DeletesRunning { .. } => "deletes-running",
-            Rail::Fences { .. } => "fences",
-            Rail::FencingOff => "fencing-off",
-            Rail::SplitBrain { .. } => "split-brain",
-            Rail::Maintenance => "maintenance",
-            Rail::NeverSettles => "never-settles",
+            ChangeWarning::Nowhere { .. } => "runs-nowhere",
+            ChangeWarning::NonePromoted { .. } => "none-promoted",
+            ChangeWarning::DeletesRunning { .. } => "deletes-running",
+            ChangeWarning::Fences { .. } => "fences",
+            ChangeWarning::FencingOff => "fencing-off",
+            ChangeWarning::SplitBrain { .. } => "split-brain",
+            ChangeWarning::Maintenance => "maintenance",
+            ChangeWarning::NeverSettles => "never-settles",
         }
     }
 }
 
-impl fmt::Display for Rail {
+impl fmt::Display for ChangeWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Rail::Nowhere {
+            ChangeWarning::Nowhere {
                 rsc,
                 instances,
                 why,
@@ -90,10 +90,10 @@ impl fmt::Display for Rail {
                 };
                 write!(f, "{what}: {why}")
             }
-            Rail::NonePromoted { rsc } => {
+            ChangeWarning::NonePromoted { rsc } => {
                 write!(f, "{rsc} has no promoted instance afterwards")
             }
-            Rail::DeletesRunning {
+            ChangeWarning::DeletesRunning {
                 rsc,
                 nodes,
                 stopped,
@@ -106,22 +106,22 @@ impl fmt::Display for Rail {
                 };
                 write!(f, "deletes {rsc}, which runs on {nodes}: {then}")
             }
-            Rail::Fences { node, why } if why.is_empty() => write!(f, "fences {node}"),
-            Rail::Fences { node, why } => write!(f, "fences {node}: {why}"),
-            Rail::FencingOff => f.write_str(
+            ChangeWarning::Fences { node, why } if why.is_empty() => write!(f, "fences {node}"),
+            ChangeWarning::Fences { node, why } => write!(f, "fences {node}: {why}"),
+            ChangeWarning::FencingOff => f.write_str(
                 "turns fencing off: resources of a lost node are started elsewhere without proof \
                  that the node is dead",
             ),
-            Rail::SplitBrain { policy } => write!(
+            ChangeWarning::SplitBrain { policy } => write!(
                 f,
                 "neither fencing nor quorum is left (stonith-enabled=false with \
                  no-quorum-policy={policy}): after a network partition, both sides run the same \
                  resources"
             ),
-            Rail::Maintenance => {
+            ChangeWarning::Maintenance => {
                 f.write_str("maintenance mode: nothing is monitored, recovered or fenced any more")
             }
-            Rail::NeverSettles => {
+            ChangeWarning::NeverSettles => {
                 f.write_str("the cluster would not converge: its actions undo each other")
             }
         }
@@ -129,79 +129,93 @@ impl fmt::Display for Rail {
 }
 
 /// Returns the warnings that apply with the change but not without it.
-pub(crate) fn newly(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
-    let mut found = places(without, with, new);
-    found.extend(fenced(without, with));
-    let (old, now) = (&without.first().facts, &with.first().facts);
+pub(crate) fn new_warnings(
+    without: &SimulationRun,
+    with: &SimulationRun,
+    new: &Element,
+) -> Vec<ChangeWarning> {
+    let mut found = placement_warnings(without, with, new);
+    found.extend(fencing_warnings(without, with));
+    let (old, now) = (
+        &without.initial_outcome().facts,
+        &with.initial_outcome().facts,
+    );
     if old.options.fencing_enabled && !now.options.fencing_enabled && now.nodes.len() > 1 {
-        found.push(Rail::FencingOff);
+        found.push(ChangeWarning::FencingOff);
     }
-    if is_split(now) && !is_split(old) {
+    if risks_split_brain(now) && !risks_split_brain(old) {
         let policy = now.options.table.get("no-quorum-policy");
-        found.push(Rail::SplitBrain {
+        found.push(ChangeWarning::SplitBrain {
             policy: policy.unwrap_or("ignore").to_owned(),
         });
     }
     if now.options.maintenance_mode && !old.options.maintenance_mode {
-        found.push(Rail::Maintenance);
+        found.push(ChangeWarning::Maintenance);
     }
     if without.settled && !with.settled {
-        found.push(Rail::NeverSettles);
+        found.push(ChangeWarning::NeverSettles);
     }
     found
 }
 
 /// Whether the cluster has several nodes and no protection against split brain.
-fn is_split(facts: &Facts) -> bool {
+fn risks_split_brain(facts: &Facts) -> bool {
     !facts.options.fencing_enabled
         && facts.options.no_quorum_policy == QuorumPolicy::Ignore
         && facts.nodes.len() > 1
 }
 
-fn active(standing: &Standing, rsc: &str) -> Vec<String> {
+fn active_nodes(standing: &PlacementMap, rsc: &str) -> Vec<String> {
     let nodes = standing.get(rsc).into_iter().flatten();
     nodes.map(|(node, _)| node.clone()).collect()
 }
 
-fn promoted(standing: &Standing, rsc: &str) -> bool {
+fn is_promoted(standing: &PlacementMap, rsc: &str) -> bool {
     let nodes = standing.get(rsc).into_iter().flatten();
     nodes.into_iter().any(|(_, role)| *role == Role::Promoted)
 }
 
-fn places(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
+fn placement_warnings(
+    without: &SimulationRun,
+    with: &SimulationRun,
+    new: &Element,
+) -> Vec<ChangeWarning> {
     let resources = new.descend(&["configuration", "resources"]);
     let configured = |rsc: &str| resources.is_some_and(|all| all.find_id(rsc).is_some());
     let mut found = Vec::new();
     for rsc in without.standing.keys() {
-        let (now, then) = (active(&without.standing, rsc), active(&with.ends, rsc));
-        let stays_without = !active(&without.ends, rsc).is_empty();
-        if now.is_empty() || !stays_without || is_left_over(&without.first().facts, rsc) {
+        let (now, then) = (
+            active_nodes(&without.standing, rsc),
+            active_nodes(&with.ends, rsc),
+        );
+        let stays_without = !active_nodes(&without.ends, rsc).is_empty();
+        if now.is_empty() || !stays_without || is_orphan(&without.initial_outcome().facts, rsc) {
             continue;
         }
         if !configured(rsc) {
-            found.push(Rail::DeletesRunning {
+            found.push(ChangeWarning::DeletesRunning {
                 rsc: rsc.clone(),
                 nodes: now,
                 stopped: then.is_empty(),
             });
         } else if then.is_empty() {
-            found.push(Rail::Nowhere {
+            found.push(ChangeWarning::Nowhere {
                 rsc: rsc.clone(),
                 instances: now.len(),
-                why: explain::why_nowhere(&with.last, rsc),
+                why: explain::why_not_running(&with.last, rsc),
             });
-        } else if promoted(&without.standing, rsc)
-            && promoted(&without.ends, rsc)
-            && !promoted(&with.ends, rsc)
+        } else if is_promoted(&without.standing, rsc)
+            && is_promoted(&without.ends, rsc)
+            && !is_promoted(&with.ends, rsc)
         {
-            found.push(Rail::NonePromoted { rsc: rsc.clone() });
+            found.push(ChangeWarning::NonePromoted { rsc: rsc.clone() });
         }
     }
     found
 }
 
 /// Returns the fenced nodes, with reasons.
-fn fencings(played: &Played) -> Vec<(String, String)> {
+fn fenced_nodes(played: &SimulationRun) -> Vec<(String, String)> {
     let lines = played
         .rounds
         .iter()
@@ -216,11 +230,11 @@ fn fencings(played: &Played) -> Vec<(String, String)> {
         .collect()
 }
 
-fn fenced(without: &Played, with: &Played) -> Vec<Rail> {
-    let anyway = fencings(without);
-    fencings(with)
+fn fencing_warnings(without: &SimulationRun, with: &SimulationRun) -> Vec<ChangeWarning> {
+    let anyway = fenced_nodes(without);
+    fenced_nodes(with)
         .into_iter()
         .filter(|(node, _)| !anyway.iter().any(|(known, _)| known == node))
-        .map(|(node, why)| Rail::Fences { node, why })
+        .map(|(node, why)| ChangeWarning::Fences { node, why })
         .collect()
 }

@@ -15,17 +15,17 @@ mod outage;
 mod single_point;
 mod text;
 
-pub use converge::{Round, Standing, play, standing};
-pub use drill::{Failure, Fate, Verdict, drill};
-pub use drill_text::{away, fate_text, list};
-pub(crate) use guard_rails::Rail;
-pub use objects::Object;
+pub use converge::{PlacementMap, SimulatedTransition, current_placement, simulate_until_stable};
+pub use drill::{DrillOutcome, DrillResult, FailureScenario, simulate_failure};
+pub use drill_text::{downtime_suffix, join_names, outcome_text};
+pub(crate) use guard_rails::ChangeWarning;
+pub use objects::ForecastObject;
 pub use outage::Interruption;
-pub use single_point::{Prospect, each_loss, single_failures, single_losses};
+pub use single_point::{WorstCase, drill_each_node, single_node_scenarios, worst_cases};
 pub use text::{as_json, as_text};
 
-use durations::Times;
-use objects::objects;
+use durations::OperationDurations;
+use objects::changed_objects;
 use outage::interruptions;
 
 use crate::{
@@ -38,7 +38,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq)]
 pub struct Forecast {
     /// Changed configuration objects.
-    pub(crate) objects: Vec<Object>,
+    pub(crate) objects: Vec<ForecastObject>,
     /// Summary lines of the transitions, in order.
     pub(crate) deeds: Vec<String>,
     /// Number of actions.
@@ -46,7 +46,7 @@ pub struct Forecast {
     /// Expected downtime.
     pub interruptions: Vec<Interruption>,
     /// Warnings for the operator.
-    pub rails: Vec<Rail>,
+    pub rails: Vec<ChangeWarning>,
     /// Whether the cluster converges.
     pub(crate) settles: bool,
     /// Number of actions that are due even without the change.
@@ -71,20 +71,23 @@ pub fn forecast(
     let (first, rest) = steps.split_first().unwrap_or((old, &[]));
     let new = rest.last().unwrap_or(first);
     let patch = crate::cib::patch::diff(old, new);
-    let (without, mut with) = (play(old, input)?, play(first, input)?);
+    let (without, mut with) = (
+        simulate_until_stable(old, input)?,
+        simulate_until_stable(first, input)?,
+    );
     for step in rest {
-        with = with.then(step, input)?;
+        with = with.continue_with(step, input)?;
     }
-    let times = Times::of(old);
-    let deeds = with.rounds.iter().flat_map(|round| round.deeds());
+    let times = OperationDurations::from_cib(old);
+    let deeds = with.rounds.iter().flat_map(|round| round.summary_lines());
     Ok(Forecast {
-        objects: objects(&patch, old, new),
+        objects: changed_objects(&patch, old, new),
         deeds: deeds.collect(),
-        actions: with.actions(),
+        actions: with.action_count(),
         interruptions: interruptions(&without.standing, &with.rounds, &times),
-        rails: guard_rails::newly(&without, &with, new),
+        rails: guard_rails::new_warnings(&without, &with, new),
         settles: with.settled,
-        due_anyway: without.actions(),
+        due_anyway: without.action_count(),
     })
 }
 

@@ -7,17 +7,17 @@ use serde::Serialize;
 
 use crate::{
     cib::Patch,
-    ops::object::{is_resource, resource},
-    raft::{How, Touched},
+    ops::object::{find_resource_element, is_resource},
+    raft::{AffectedObject, ObjectChangeKind},
     xml::Element,
 };
 
 /// A changed object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Object {
+pub struct ForecastObject {
     /// The object's id and the kind of change.
     #[serde(flatten)]
-    pub(crate) touched: Touched,
+    pub(crate) touched: AffectedObject,
     /// The group, clone or bundle that the object moves into.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) into: Option<String>,
@@ -26,7 +26,7 @@ pub struct Object {
     pub(crate) out_of: Option<String>,
 }
 
-impl fmt::Display for Object {
+impl fmt::Display for ForecastObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let touched = &self.touched;
         match (&self.into, &self.out_of) {
@@ -38,48 +38,48 @@ impl fmt::Display for Object {
 }
 
 /// Returns the objects affected by the patch from `old` to `new`, without duplicates.
-pub(super) fn objects(patch: &Patch, old: &Element, new: &Element) -> Vec<Object> {
-    let mut found: Vec<Object> = Vec::new();
-    let mut note = |object: Object| {
+pub(super) fn changed_objects(patch: &Patch, old: &Element, new: &Element) -> Vec<ForecastObject> {
+    let mut found: Vec<ForecastObject> = Vec::new();
+    let mut note = |object: ForecastObject| {
         if found.iter().all(|it| it.touched.id != object.touched.id) {
             found.push(object);
         }
     };
-    for touched in Touched::of(patch) {
+    for touched in AffectedObject::of(patch) {
         let members = match touched.how {
-            How::Added => resource(new, &touched.id).map(|(it, _)| it),
-            How::Changed | How::Removed => None,
+            ObjectChangeKind::Added => find_resource_element(new, &touched.id).map(|(it, _)| it),
+            ObjectChangeKind::Changed | ObjectChangeKind::Removed => None,
         };
         for member in members.into_iter().flat_map(Element::descendants) {
             let id = member.id().filter(|_| is_resource(member.tag()));
             if let Some(id) = id.filter(|id| *id != touched.id) {
                 let id = id.to_owned();
-                let how = How::Added;
-                note(placed(Touched { id, how }, old, new));
+                let how = ObjectChangeKind::Added;
+                note(classify_object(AffectedObject { id, how }, old, new));
             }
         }
-        note(placed(touched, old, new));
+        note(classify_object(touched, old, new));
     }
     found
 }
 
 /// Marks a resource that exists in both CIBs as changed, and records a change of parent.
-fn placed(touched: Touched, old: &Element, new: &Element) -> Object {
+fn classify_object(touched: AffectedObject, old: &Element, new: &Element) -> ForecastObject {
     let place = |root| {
-        let (_, parent) = resource(root, &touched.id)?;
+        let (_, parent) = find_resource_element(root, &touched.id)?;
         Some(parent.and_then(Element::id).map(str::to_owned))
     };
     let (Some(before), Some(after)) = (place(old), place(new)) else {
-        return Object {
+        return ForecastObject {
             touched,
             into: None,
             out_of: None,
         };
     };
     let moved = before != after;
-    Object {
-        touched: Touched {
-            how: How::Changed,
+    ForecastObject {
+        touched: AffectedObject {
+            how: ObjectChangeKind::Changed,
             ..touched
         },
         into: after.filter(|_| moved),
@@ -100,7 +100,7 @@ mod tests {
             parse(&text, &Limits::CIB).expect("well-formed")
         };
         let (old, new) = (read(old), read(new));
-        let all = objects(&patch::diff(&old, &new), &old, &new);
+        let all = changed_objects(&patch::diff(&old, &new), &old, &new);
         let all: Vec<String> = all.iter().map(ToString::to_string).collect();
         all.join(" ")
     }

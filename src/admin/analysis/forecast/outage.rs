@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    converge::{Round, Standing},
-    durations::{Times, base},
+    converge::{PlacementMap, SimulatedTransition},
+    durations::{OperationDurations, strip_instance_number},
 };
 use crate::{
     graph::{Action, ActionId, ActionKind, Graph, Task},
@@ -38,25 +38,25 @@ pub struct Interruption {
 }
 
 /// A resource becomes active or inactive.
-enum Event {
+enum AvailabilityEvent {
     Up(String, String, bool),
     Down(String, String, bool),
     /// All resources on a node become inactive.
     Lost(String),
 }
 
-struct Moment {
+struct TimedEvent {
     ms: u64,
     worst_ms: u64,
-    event: Event,
+    event: AvailabilityEvent,
     known: bool,
 }
 
 /// Returns the downtime caused by these transitions.
 pub(crate) fn interruptions(
-    standing: &Standing,
-    rounds: &[Round],
-    times: &Times,
+    standing: &PlacementMap,
+    rounds: &[SimulatedTransition],
+    times: &OperationDurations,
 ) -> Vec<Interruption> {
     interruptions_after(&[], standing, rounds, times)
 }
@@ -64,44 +64,44 @@ pub(crate) fn interruptions(
 /// Returns the downtime caused by the loss of these nodes and the transitions that follow.
 pub(crate) fn interruptions_after(
     lost: &[String],
-    standing: &Standing,
-    rounds: &[Round],
-    times: &Times,
+    standing: &PlacementMap,
+    rounds: &[SimulatedTransition],
+    times: &OperationDurations,
 ) -> Vec<Interruption> {
     let graphs: Vec<&Graph> = rounds.iter().map(|round| &round.outcome.graph).collect();
-    in_graphs(lost, standing, &graphs, times)
+    interruptions_in_graphs(lost, standing, &graphs, times)
 }
 
-fn in_graphs(
+fn interruptions_in_graphs(
     lost: &[String],
-    standing: &Standing,
+    standing: &PlacementMap,
     graphs: &[&Graph],
-    times: &Times,
+    times: &OperationDurations,
 ) -> Vec<Interruption> {
-    let first = |node: &String| Moment {
+    let first = |node: &String| TimedEvent {
         ms: 0,
         worst_ms: 0,
-        event: Event::Lost(node.clone()),
+        event: AvailabilityEvent::Lost(node.clone()),
         known: true,
     };
-    let mut moments: Vec<Moment> = lost.iter().map(first).collect();
+    let mut moments: Vec<TimedEvent> = lost.iter().map(first).collect();
     let (mut begin, mut worst) = (0, 0);
     let mut fencing = false;
     for graph in graphs {
-        let usual = timeline(graph, |action| times.ms(action).unwrap_or(0));
+        let usual = timeline(graph, |action| times.expected_ms(action).unwrap_or(0));
         let longest = timeline(graph, |action| action.timeout_ms().unwrap_or(0));
         fencing |= graph.actions().any(Action::kills_node);
-        for action in in_order(graph) {
+        for action in topological_order(graph) {
             let (from, to) = usual[&action.id];
             let (worst_from, worst_to) = longest[&action.id];
-            let known = action.kind != ActionKind::Resource || times.ms(action).is_some();
-            for (event, at_end) in events(action) {
+            let known = action.kind != ActionKind::Resource || times.expected_ms(action).is_some();
+            for (event, at_end) in availability_events(action) {
                 let (ms, worst_ms) = if at_end {
                     (to, worst_to)
                 } else {
                     (from, worst_from)
                 };
-                moments.push(Moment {
+                moments.push(TimedEvent {
                     ms: begin + ms,
                     worst_ms: worst + worst_ms,
                     event,
@@ -123,7 +123,7 @@ fn in_graphs(
                 .filter(|(_, role)| counts(role))
                 .map(|(node, _)| node.clone())
                 .collect();
-            found.extend(away(rsc, promoted, there, &moments, fencing));
+            found.extend(compute_downtime(rsc, promoted, there, &moments, fencing));
         }
     }
     // Omit the promoted role of a resource that is down entirely.
@@ -136,11 +136,11 @@ fn in_graphs(
     found
 }
 
-fn away(
+fn compute_downtime(
     rsc: &str,
     promoted: bool,
     mut there: BTreeSet<String>,
-    moments: &[Moment],
+    moments: &[TimedEvent],
     fencing: bool,
 ) -> Option<Interruption> {
     let (mut since, mut total, mut worst) = (None, 0, 0);
@@ -149,18 +149,18 @@ fn away(
     for moment in moments {
         let before = there.len();
         match &moment.event {
-            Event::Up(id, node, role) if id == rsc && *role == promoted => {
+            AvailabilityEvent::Up(id, node, role) if id == rsc && *role == promoted => {
                 there.insert(node.clone());
             }
-            Event::Down(id, node, role) if id == rsc && *role == promoted => {
+            AvailabilityEvent::Down(id, node, role) if id == rsc && *role == promoted => {
                 there.remove(node);
             }
-            Event::Lost(node) => {
+            AvailabilityEvent::Lost(node) => {
                 lost |= there.remove(node);
             }
             _ => continue,
         }
-        let concerns_it = !matches!(moment.event, Event::Lost(_));
+        let concerns_it = !matches!(moment.event, AvailabilityEvent::Lost(_));
         known &= moment.known || !concerns_it;
         match (before, there.len(), since) {
             (1.., 0, _) => {
@@ -187,31 +187,36 @@ fn away(
 
 /// Returns the events that an action causes. The flag is true if an event occurs at the action's
 /// end rather than its start.
-fn events(action: &Action) -> Vec<(Event, bool)> {
+fn availability_events(action: &Action) -> Vec<(AvailabilityEvent, bool)> {
     let Some(node) = action.node.as_ref().map(|node| node.name.to_string()) else {
         return Vec::new();
     };
     if action.kills_node() {
-        return vec![(Event::Lost(node), false)];
+        return vec![(AvailabilityEvent::Lost(node), false)];
     }
     let Some(rsc) = action.rsc.as_ref() else {
         return Vec::new();
     };
-    let id = base(rsc.id.as_str()).to_owned();
+    let id = strip_instance_number(rsc.id.as_str()).to_owned();
     match action.task {
-        Task::Resource(Verb::Start | Verb::MigrateFrom) => vec![(Event::Up(id, node, false), true)],
-        Task::Resource(Verb::Promote) => vec![(Event::Up(id, node, true), true)],
-        Task::Resource(Verb::Demote) => vec![(Event::Down(id, node, true), false)],
+        Task::Resource(Verb::Start | Verb::MigrateFrom) => {
+            vec![(AvailabilityEvent::Up(id, node, false), true)]
+        }
+        Task::Resource(Verb::Promote) => vec![(AvailabilityEvent::Up(id, node, true), true)],
+        Task::Resource(Verb::Demote) => vec![(AvailabilityEvent::Down(id, node, true), false)],
         Task::Resource(Verb::Stop) => vec![
-            (Event::Down(id.clone(), node.clone(), true), false),
-            (Event::Down(id, node, false), false),
+            (
+                AvailabilityEvent::Down(id.clone(), node.clone(), true),
+                false,
+            ),
+            (AvailabilityEvent::Down(id, node, false), false),
         ],
         _ => Vec::new(),
     }
 }
 
 /// Returns the actions in topological order.
-fn in_order(graph: &Graph) -> Vec<&Action> {
+fn topological_order(graph: &Graph) -> Vec<&Action> {
     let mut done: BTreeSet<ActionId> = BTreeSet::new();
     let mut order = Vec::new();
     loop {
@@ -238,7 +243,7 @@ fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u
         .map(|synapse| (synapse.action.id, synapse.inputs.as_slice()))
         .collect();
     let mut times: BTreeMap<ActionId, (u64, u64)> = BTreeMap::new();
-    for action in in_order(graph) {
+    for action in topological_order(graph) {
         let ends = inputs[&action.id].iter().map(|input| times[input].1);
         let from = ends.max().unwrap_or(0);
         let lasts = match action.kind {
@@ -287,7 +292,7 @@ mod tests {
         graph
     }
 
-    fn times() -> Times {
+    fn times() -> OperationDurations {
         let op = |rsc: &str, task: &str, ms: u64| {
             format!(
                 "<lrm_resource id='{rsc}' class='ocf' provider='systole' type='{rsc}'>\
@@ -301,11 +306,11 @@ mod tests {
             op("fs", "stop", 50),
             op("fs", "start", 100),
         );
-        Times::of(&parse(&text, &Limits::CIB).expect("well-formed"))
+        OperationDurations::from_cib(&parse(&text, &Limits::CIB).expect("well-formed"))
     }
 
-    fn at(places: &[(&str, &str, Role)]) -> Standing {
-        let mut standing = Standing::new();
+    fn at(places: &[(&str, &str, Role)]) -> PlacementMap {
+        let mut standing = PlacementMap::new();
         for (rsc, node, role) in places {
             let nodes = standing.entry((*rsc).to_owned()).or_default();
             nodes.insert((*node).to_owned(), *role);
@@ -326,7 +331,7 @@ mod tests {
             ("fs", "n1", Role::Started),
             ("web", "n1", Role::Started),
         ]);
-        let found = in_graphs(&[], &standing, &[&graph(&steps)], &times());
+        let found = interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times());
         let told: Vec<_> = found
             .iter()
             .map(|it| (it.rsc.as_str(), it.ms, it.known, it.worst_ms))
@@ -353,7 +358,10 @@ mod tests {
             ("vm", "migrate_from", "n2", &[1]),
             ("vm", "stop", "n1", &[2]),
         ];
-        assert_eq!(in_graphs(&[], &standing, &[&graph(&steps)], &times()), []);
+        assert_eq!(
+            interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times()),
+            []
+        );
     }
 
     #[test]
@@ -361,14 +369,14 @@ mod tests {
         let standing = at(&[("db", "n1", Role::Promoted), ("db", "n2", Role::Started)]);
         let steps: [(&str, &str, &str, &[u32]); 2] =
             [("db", "demote", "n1", &[]), ("db", "promote", "n2", &[0])];
-        let found = in_graphs(&[], &standing, &[&graph(&steps)], &times());
+        let found = interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times());
         let [away] = found.as_slice() else {
             panic!("{found:?}");
         };
         assert!(away.promoted && !away.known, "no such time is remembered");
         assert_eq!((away.ms, away.worst_ms), (Some(0), 40_000));
         let forever: [(&str, &str, &str, &[u32]); 1] = [("db", "demote", "n1", &[])];
-        let found = in_graphs(&[], &standing, &[&graph(&forever)], &times());
+        let found = interruptions_in_graphs(&[], &standing, &[&graph(&forever)], &times());
         assert_eq!(found[0].ms, None);
     }
 }

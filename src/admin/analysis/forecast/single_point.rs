@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Failure, Verdict, drill};
+use super::{DrillResult, FailureScenario, simulate_failure};
 use crate::{
-    analysis::quorum::Votes, cib::Cib, clock, ops::facts::facts_of, policy::facts::Facts,
-    rpc::ClusterStatus, simulate,
+    analysis::quorum::VoterAvailability, cib::Cib, clock, ops::facts::facts_of,
+    policy::facts::Facts, rpc::ClusterStatus, simulate,
 };
 
 /// Worst case over all single-node failures for one resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Prospect {
+pub struct WorstCase {
     /// Whether the resource survives or is recovered after the loss of any one node.
     pub survives: bool,
     /// Longest downtime after the loss is proven; `None` if a step has no recorded duration.
@@ -18,13 +18,13 @@ pub struct Prospect {
 }
 
 /// Returns one failure scenario per online cluster node.
-pub fn single_failures(facts: &Facts, votes: &Votes) -> Vec<Failure> {
+pub fn single_node_scenarios(facts: &Facts, votes: &VoterAvailability) -> Vec<FailureScenario> {
     let there = facts.nodes.iter();
     let there = there.filter(|node| node.online && !node.pacemaker_remote);
     let failure = |name: String| {
         let nodes = vec![name.clone()];
-        Failure {
-            quorate: votes.quorate(&nodes),
+        FailureScenario {
+            quorate: votes.quorate_without(&nodes),
             name,
             nodes,
         }
@@ -33,30 +33,30 @@ pub fn single_failures(facts: &Facts, votes: &Votes) -> Vec<Failure> {
 }
 
 /// Runs a drill for each single-node failure.
-pub fn each_loss(
+pub fn drill_each_node(
     cib: &Cib,
     cluster: Option<&ClusterStatus>,
-) -> Result<Vec<Verdict>, simulate::Error> {
+) -> Result<Vec<DrillResult>, simulate::Error> {
     let facts = facts_of(cib);
     let input = clock::input_at(clock::wall_s());
-    let failures = single_failures(&facts, &Votes::of(cluster, &facts));
+    let failures = single_node_scenarios(&facts, &VoterAvailability::from_status(cluster, &facts));
     let verdicts = failures.iter();
     verdicts
-        .map(|failure| drill(cib.root(), failure, &input))
+        .map(|failure| simulate_failure(cib.root(), failure, &input))
         .collect()
 }
 
 /// Returns the worst case for each running resource.
-pub fn single_losses(
+pub fn worst_cases(
     cib: &Cib,
     cluster: &ClusterStatus,
-) -> Result<BTreeMap<String, Prospect>, simulate::Error> {
-    let mut found: BTreeMap<String, Prospect> = BTreeMap::new();
-    for verdict in each_loss(cib, Some(cluster))? {
+) -> Result<BTreeMap<String, WorstCase>, simulate::Error> {
+    let mut found: BTreeMap<String, WorstCase> = BTreeMap::new();
+    for verdict in drill_each_node(cib, Some(cluster))? {
         for (rsc, fate) in &verdict.fates {
             let away = verdict.interruptions.iter().find(|it| it.rsc == *rsc);
             let away_ms = away.map_or(Some(0), |it| it.ms.filter(|_| it.known));
-            let prospect = found.entry(rsc.clone()).or_insert(Prospect {
+            let prospect = found.entry(rsc.clone()).or_insert(WorstCase {
                 survives: true,
                 away_ms: Some(0),
             });

@@ -29,7 +29,7 @@ fn input() -> Input {
 
 /// Returns the CIB after the cluster has converged.
 fn settled(cib: &Element) -> Element {
-    let played = play(cib, &input()).expect("it can be played");
+    let played = simulate_until_stable(cib, &input()).expect("it can be played");
     let open: Vec<String> = played
         .last
         .graph
@@ -192,12 +192,12 @@ fn warns_once_when_safety_is_disabled() {
 
 #[test]
 fn clone_instances_share_a_base_id_for_durations() {
-    assert_eq!(durations::base("web:12"), "web");
-    assert_eq!(durations::base("a:b"), "a:b");
+    assert_eq!(durations::strip_instance_number("web:12"), "web");
+    assert_eq!(durations::strip_instance_number("a:b"), "a:b");
 }
 
-fn lost(name: &str, quorate: bool) -> Failure {
-    Failure {
+fn lost(name: &str, quorate: bool) -> FailureScenario {
+    FailureScenario {
         name: name.to_owned(),
         nodes: vec![name.to_owned()],
         quorate: Some(quorate),
@@ -233,27 +233,27 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         node.push(own.with_child(pair));
     }
     let now = settled(&start);
-    let told = drill(&now, &lost("n1", true), &input()).expect("it can be tried");
+    let told = simulate_failure(&now, &lost("n1", true), &input()).expect("it can be tried");
     let fate = |rsc: &str| {
         let found = told.fates.iter().find(|(id, _)| id == rsc);
         found.map(|(_, fate)| fate.clone()).expect(rsc)
     };
     assert_eq!(
         fate("db"),
-        Fate::Moves {
+        DrillOutcome::Moves {
             from: vec!["n1".into()],
             to: vec!["n2".into()]
         }
     );
     assert_eq!(
         fate("web"),
-        Fate::Fewer {
+        DrillOutcome::Fewer {
             on: vec!["n2".into()],
             before: 2
         }
     );
-    assert!(matches!(fate("pinned"), Fate::Lost { why } if why.contains("location l")));
-    assert_eq!(told.lost().collect::<Vec<_>>(), ["pinned"]);
+    assert!(matches!(fate("pinned"), DrillOutcome::Lost { why } if why.contains("location l")));
+    assert_eq!(told.lost_resources().collect::<Vec<_>>(), ["pinned"]);
     assert_eq!(told.capacity, [("n2".into(), "memory".into(), 1, 4)]);
     let away: Vec<&str> = told
         .interruptions
@@ -262,12 +262,12 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         .collect();
     assert_eq!(away, ["db", "pinned"]);
 
-    let other = drill(&now, &lost("n2", true), &input()).expect("it can be tried");
-    assert_eq!(other.lost().count(), 0);
+    let other = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
+    assert_eq!(other.lost_resources().count(), 0);
 
-    let cut_off = drill(&now, &lost("n1", false), &input()).expect("it can be tried");
+    let cut_off = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
     assert!(
-        cut_off.lost().any(|rsc| rsc == "web"),
+        cut_off.lost_resources().any(|rsc| rsc == "web"),
         "no quorum, nothing runs"
     );
 }
@@ -277,26 +277,26 @@ fn drill_fences_failed_node_when_fencing_is_enabled() {
     let device = "<primitive id='f' class='stonith' type='fence_x'/>";
     let now = settled(&cib("", &format!("{device}{}", dummy("db", "")), ""));
     let facts = crate::policy::facts::read(&now, &input());
-    let db = standing(&facts)["db"]
+    let db = current_placement(&facts)["db"]
         .keys()
         .next()
         .cloned()
         .expect("it runs");
-    let told = drill(&now, &lost(&db, true), &input()).expect("it can be tried");
+    let told = simulate_failure(&now, &lost(&db, true), &input()).expect("it can be tried");
     assert_eq!(told.fenced, [db.as_str()]);
-    assert_eq!(told.lost().count(), 0);
-    let told = drill(&now, &lost(&db, false), &input()).expect("it can be tried");
+    assert_eq!(told.lost_resources().count(), 0);
+    let told = simulate_failure(&now, &lost(&db, false), &input()).expect("it can be tried");
     assert!(
-        told.lost().any(|rsc| rsc == "db"),
+        told.lost_resources().any(|rsc| rsc == "db"),
         "nobody may fence, so nobody takes over: {told:?}"
     );
-    let all = Failure {
+    let all = FailureScenario {
         name: "all".into(),
         nodes: vec!["n1".into(), "n2".into()],
         quorate: Some(false),
     };
-    let told = drill(&now, &all, &input()).expect("it can be tried");
-    assert_eq!(told.lost().count(), 2);
+    let told = simulate_failure(&now, &all, &input()).expect("it can be tried");
+    assert_eq!(told.lost_resources().count(), 2);
 }
 
 #[test]
@@ -306,8 +306,8 @@ fn survivors_stop_without_quorum_and_fence_device() {
     let configuration = now.child_or_new("configuration");
     let options = configuration.child_or_new("crm_config");
     options.retain_children(|_| false);
-    let told = drill(&now, &lost("n1", false), &input()).expect("it can be tried");
-    assert_eq!(told.lost().collect::<Vec<_>>(), ["web"]);
+    let told = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
+    assert_eq!(told.lost_resources().collect::<Vec<_>>(), ["web"]);
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn drill_includes_clone_with_fewer_instances_than_nodes() {
         "<meta_attributes id='m'><nvpair id='x' name='clone-max' value='1'/></meta_attributes>";
     let clone = format!("<clone id='c'>{}{most}</clone>", dummy("web", ""));
     let now = settled(&cib(NO_FENCING, &clone, ""));
-    let told = drill(&now, &lost("n2", true), &input()).expect("it can be tried");
+    let told = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
     let told: Vec<&str> = told.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
     assert_eq!(told, ["web"]);
 }

@@ -6,15 +6,15 @@ use super::{Forecast, Interruption};
 use crate::terms::span;
 
 /// Maximum number of changed objects to list.
-const NAMED: usize = 12;
+const MAX_LISTED_OBJECTS: usize = 12;
 
 /// Formats a forecast as text.
 pub fn as_text(forecast: &Forecast) -> String {
     let mut out = String::from("Changed: ");
     let names: Vec<String> = forecast.objects.iter().map(ToString::to_string).collect();
-    out.push_str(&names[..names.len().min(NAMED)].join(" "));
-    if names.len() > NAMED {
-        out.push_str(&format!(" and {} more", names.len() - NAMED));
+    out.push_str(&names[..names.len().min(MAX_LISTED_OBJECTS)].join(" "));
+    if names.len() > MAX_LISTED_OBJECTS {
+        out.push_str(&format!(" and {} more", names.len() - MAX_LISTED_OBJECTS));
     }
     out.push('\n');
     if forecast.due_anyway > 0 {
@@ -30,10 +30,10 @@ pub fn as_text(forecast: &Forecast) -> String {
         ([], 0) => out.push_str("Nothing is started, stopped or moved.\n"),
         ([], n) => out.push_str(&format!(
             "Nothing is started, stopped or moved ({}, such as monitors that change).\n",
-            actions(n)
+            format_action_count(n)
         )),
         (deeds, n) => {
-            out.push_str(&format!("Planned actions ({}):\n", actions(n)));
+            out.push_str(&format!("Planned actions ({}):\n", format_action_count(n)));
             for deed in deeds {
                 out.push_str(&format!("  {deed}\n"));
             }
@@ -42,9 +42,17 @@ pub fn as_text(forecast: &Forecast) -> String {
     let away: Vec<&Interruption> = forecast.interruptions.iter().collect();
     if !away.is_empty() {
         out.push_str("Downtime:\n");
-        let width = away.iter().map(|it| name(it).len()).max().unwrap_or(0);
+        let width = away
+            .iter()
+            .map(|it| interruption_label(it).len())
+            .max()
+            .unwrap_or(0);
         for it in away {
-            out.push_str(&format!("  {:width$}  {}\n", name(it), how_long(it)));
+            out.push_str(&format!(
+                "  {:width$}  {}\n",
+                interruption_label(it),
+                format_downtime(it)
+            ));
         }
     }
     if !forecast.rails.is_empty() {
@@ -56,7 +64,7 @@ pub fn as_text(forecast: &Forecast) -> String {
     out
 }
 
-fn name(it: &Interruption) -> String {
+fn interruption_label(it: &Interruption) -> String {
     if it.promoted {
         format!("{} (promoted)", it.rsc)
     } else {
@@ -64,7 +72,7 @@ fn name(it: &Interruption) -> String {
     }
 }
 
-fn how_long(it: &Interruption) -> String {
+fn format_downtime(it: &Interruption) -> String {
     let Some(ms) = it.ms else {
         return "remains stopped".to_owned();
     };
@@ -117,7 +125,7 @@ pub fn as_json(forecast: &Forecast) -> Value {
     })
 }
 
-fn actions(n: usize) -> String {
+fn format_action_count(n: usize) -> String {
     match n {
         1 => "1 action".to_owned(),
         n => format!("{n} actions"),

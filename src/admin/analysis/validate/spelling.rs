@@ -4,7 +4,7 @@
 use crate::{cib::config::device, language::meant, ops::object::is_resource, xml::Element};
 
 /// Meta attributes of resources and clones, including legacy names.
-pub(crate) const META: &[&str] = &[
+pub(crate) const META_ATTRIBUTES: &[&str] = &[
     "allow-migrate",
     "allow-unhealthy-nodes",
     "clone-max",
@@ -63,7 +63,7 @@ const OPERATIONS: &[&str] = &[
 
 /// A misspelt name, which the cluster ignores.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Misspelt {
+pub(crate) struct Misspelling {
     /// Id of the resource or defaults set.
     pub(crate) object: String,
     /// Description of the problem, with the suggested name.
@@ -71,23 +71,27 @@ pub(crate) struct Misspelt {
 }
 
 /// Returns the misspelt names in the changed elements.
-pub(crate) fn misspelt(
+pub(crate) fn find_misspellings(
     configuration: &Element,
     changed: &dyn Fn(&Element) -> bool,
-) -> Vec<Misspelt> {
+) -> Vec<Misspelling> {
     let mut found = Vec::new();
     let sections = ["resources", "rsc_defaults"].into_iter();
     for section in sections.filter_map(|name| configuration.child(name)) {
-        below(section, changed, &mut found);
+        collect_misspellings(section, changed, &mut found);
     }
     found
 }
 
-fn below(owner: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Misspelt>) {
+fn collect_misspellings(
+    owner: &Element,
+    changed: &dyn Fn(&Element) -> bool,
+    found: &mut Vec<Misspelling>,
+) {
     let fences = owner.get("class") == Some("stonith");
     for child in owner.children() {
         if is_resource(child.tag()) {
-            below(child, changed, found);
+            collect_misspellings(child, changed, found);
             continue;
         }
         // An `operations` element has no id to compare by.
@@ -97,51 +101,55 @@ fn below(owner: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Mi
         }
         let object = owner.id().or_else(|| child.id()).unwrap_or_default();
         let mut note = |text: Option<String>| {
-            found.extend(text.map(|text| Misspelt {
+            found.extend(text.map(|text| Misspelling {
                 object: object.to_owned(),
                 text,
             }));
         };
         match child.tag() {
-            "meta_attributes" => names(child).for_each(|name| note(meta(name))),
+            "meta_attributes" => {
+                nvpair_names(child).for_each(|name| note(suggest_meta_attribute(name)))
+            }
             "operations" => {
                 let ops = child.children().filter(|op| changed(op));
                 ops.filter_map(|op| op.get("name"))
-                    .for_each(|name| note(operation(name)));
+                    .for_each(|name| note(suggest_operation(name)));
             }
-            "instance_attributes" if fences => names(child).for_each(|name| note(fencer(name))),
+            "instance_attributes" if fences => {
+                nvpair_names(child).for_each(|name| note(suggest_fencing_parameter(name)))
+            }
             _ => {}
         }
     }
 }
 
-fn names(set: &Element) -> impl Iterator<Item = &str> {
+fn nvpair_names(set: &Element) -> impl Iterator<Item = &str> {
     set.children().filter_map(|it| it.get("name"))
 }
 
-fn meta(name: &str) -> Option<String> {
-    let meant = other(name, META)?;
+fn suggest_meta_attribute(name: &str) -> Option<String> {
+    let meant = closest_known_name(name, META_ATTRIBUTES)?;
     Some(format!(
         "there is no meta attribute {name:?} (did you mean {meant:?}?)"
     ))
 }
 
-fn operation(name: &str) -> Option<String> {
-    let meant = other(name, OPERATIONS)?;
+fn suggest_operation(name: &str) -> Option<String> {
+    let meant = closest_known_name(name, OPERATIONS)?;
     Some(format!(
         "there is no operation {name:?} (did you mean {meant:?}?)"
     ))
 }
 
 /// Returns the closest known name if `name` is unknown.
-fn other<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
+fn closest_known_name<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     match known.contains(&name) {
         true => None,
         false => meant(name, known.iter().copied()),
     }
 }
 
-fn fencer(name: &str) -> Option<String> {
+fn suggest_fencing_parameter(name: &str) -> Option<String> {
     let known: Vec<&str> = device::PARAMETERS.iter().map(|it| it.name).collect();
     if !name.starts_with("pcmk_") || known.contains(&name) {
         return None;
@@ -183,7 +191,7 @@ mod tests {
             ]),
         );
         let root = parse(&text, &Limits::CIB).expect("well-formed");
-        let all: Vec<String> = misspelt(&root, &|_| true)
+        let all: Vec<String> = find_misspellings(&root, &|_| true)
             .into_iter()
             .map(|it| format!("{}: {}", it.object, it.text))
             .collect();
@@ -197,13 +205,13 @@ mod tests {
                 "f: there is no operation \"monitr\" (did you mean \"monitor\"?)",
             ]
         );
-        assert_eq!(misspelt(&root, &|_| false), []);
+        assert_eq!(find_misspellings(&root, &|_| false), []);
     }
 
     #[test]
     fn listed_meta_attributes_are_accepted() {
-        for name in META {
-            assert_eq!(meta(name), None);
+        for name in META_ATTRIBUTES {
+            assert_eq!(suggest_meta_attribute(name), None);
         }
     }
 }

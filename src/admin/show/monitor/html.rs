@@ -1,11 +1,11 @@
 //! HTML output: the same sections, colour-coded by state. (rules/simulation §16)
 
-use super::view::{Block, View};
-use crate::show::{self, Entry, NodeWords};
+use super::view::{StatusView, TextBlock};
+use crate::show::{self, PageEntry, StyledNode};
 
 /// Settings for the HTML head.
 #[derive(Debug, Default)]
-pub struct Head {
+pub struct HtmlHead {
     pub title: Option<String>,
     pub stylesheet: Option<String>,
     /// Auto-refresh interval of a page written to a file, in seconds.
@@ -29,23 +29,26 @@ h3 { font-size: 1em; margin: 0 }
 .warning { color: red; font-weight: bold }";
 
 /// Renders the complete page.
-pub(crate) fn page(view: &View<'_>, head: &Head) -> String {
-    let mut text = head_text(head);
+pub(crate) fn render_page(view: &StatusView<'_>, head: &HtmlHead) -> String {
+    let mut text = render_head(head);
     for block in view.blocks() {
         match block {
-            Block::List(Entry::List(title, entries)) => {
-                text.push_str(&format!("<h2>{}</h2>\n", escaped(&title)));
+            TextBlock::List(PageEntry::List(title, entries)) => {
+                text.push_str(&format!("<h2>{}</h2>\n", escape_html(&title)));
                 match title.as_str() {
-                    "Cluster Summary" => summary(&mut text, &entries),
-                    "Node List" => nodes(&mut text, show::node_words(view.facts, view.wanted)),
-                    _ => list(&mut text, &entries),
+                    "Cluster Summary" => render_summary(&mut text, &entries),
+                    "Node List" => {
+                        render_nodes(&mut text, show::node_words(view.facts, view.wanted))
+                    }
+                    _ => render_list(&mut text, &entries),
                 }
             }
-            Block::List(Entry::Item(line)) => {
-                text.push_str(&format!("<p>{}</p>\n", escaped(&line)));
+            TextBlock::List(PageEntry::Item(line)) => {
+                text.push_str(&format!("<p>{}</p>\n", escape_html(&line)));
             }
-            Block::Notice(lines) => {
-                let lines: Vec<String> = lines.iter().map(|line| escaped(line.trim())).collect();
+            TextBlock::Notice(lines) => {
+                let lines: Vec<String> =
+                    lines.iter().map(|line| escape_html(line.trim())).collect();
                 let lines = lines.join("<br>");
                 text.push_str(&format!("<p class=\"warning\">{lines}</p>\n"));
             }
@@ -56,7 +59,7 @@ pub(crate) fn page(view: &View<'_>, head: &Head) -> String {
 }
 
 /// Renders everything before the first section.
-fn head_text(head: &Head) -> String {
+fn render_head(head: &HtmlHead) -> String {
     let mut text = String::new();
     if head.cgi {
         text.push_str("Content-Type: text/html\n\n");
@@ -64,7 +67,7 @@ fn head_text(head: &Head) -> String {
     let title = head.title.as_deref().unwrap_or("Cluster Status");
     text.push_str(&format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<title>{}</title>\n<meta charset=\"utf-8\">\n",
-        escaped(title)
+        escape_html(title)
     ));
     if let Some(seconds) = head.refresh_s {
         text.push_str(&format!(
@@ -75,7 +78,7 @@ fn head_text(head: &Head) -> String {
     if let Some(sheet) = &head.stylesheet {
         text.push_str(&format!(
             "<link rel=\"stylesheet\" href=\"{}\">\n",
-            escaped(sheet)
+            escape_html(sheet)
         ));
     }
     text.push_str("</head>\n<body>\n");
@@ -83,28 +86,30 @@ fn head_text(head: &Head) -> String {
 }
 
 /// Renders the summary with bold labels and problems in the warning colour.
-fn summary(text: &mut String, entries: &[Entry]) {
+fn render_summary(text: &mut String, entries: &[PageEntry]) {
     text.push_str("<ul>\n");
     for entry in entries {
-        let Entry::Item(line) = entry else { continue };
+        let PageEntry::Item(line) = entry else {
+            continue;
+        };
         text.push_str("<li>");
         match line.split_once(": ") {
             Some((name, "NONE")) => {
                 text.push_str(&format!(
                     "<span class=\"bold\">{}: </span><span class=\"warning\">NONE</span>",
-                    escaped(name)
+                    escape_html(name)
                 ));
             }
             Some((name, value)) => {
-                let value = escaped(value.trim_start())
+                let value = escape_html(value.trim_start())
                     .replace("WITHOUT", "<span class=\"warning\">WITHOUT</span>");
                 text.push_str(&format!(
                     "<span class=\"bold\">{}: </span><span>{value}</span>",
-                    escaped(name)
+                    escape_html(name)
                 ));
             }
             None => {
-                let mut line = escaped(line);
+                let mut line = escape_html(line);
                 for word in ["DISABLED", "BLOCKED"] {
                     let bold = format!("</span><span class=\"bold\">{word}</span><span>");
                     line = line.replace(word, &bold);
@@ -118,14 +123,14 @@ fn summary(text: &mut String, entries: &[Entry]) {
 }
 
 /// Renders each node separately, colouring each part of its state.
-fn nodes(text: &mut String, nodes: Vec<NodeWords>) {
+fn render_nodes(text: &mut String, nodes: Vec<StyledNode>) {
     text.push_str("<ul>\n");
     for node in nodes {
         let words = node.words.iter().map(|(class, words)| match *class {
-            "" => format!("<span>{}</span>", escaped(words)),
-            class => format!("<span class=\"{class}\">{}</span>", escaped(words)),
+            "" => format!("<span>{}</span>", escape_html(words)),
+            class => format!("<span class=\"{class}\">{}</span>", escape_html(words)),
         });
-        let (name, words) = (escaped(&node.name), words.collect::<String>());
+        let (name, words) = (escape_html(&node.name), words.collect::<String>());
         match &node.below {
             None => text.push_str(&format!(
                 "<li><span class=\"bold\">{name}:</span>{words}</li>\n"
@@ -134,7 +139,7 @@ fn nodes(text: &mut String, nodes: Vec<NodeWords>) {
                 text.push_str(&format!(
                     "<li><h3>{name}:</h3>\n<ul>\n<li><span>Status:</span>{words}</li>\n"
                 ));
-                items(text, std::slice::from_ref(below));
+                render_items(text, std::slice::from_ref(below));
                 text.push_str("</ul>\n</li>\n");
             }
         }
@@ -142,23 +147,23 @@ fn nodes(text: &mut String, nodes: Vec<NodeWords>) {
     text.push_str("</ul>\n");
 }
 
-fn list(text: &mut String, entries: &[Entry]) {
+fn render_list(text: &mut String, entries: &[PageEntry]) {
     text.push_str("<ul>\n");
-    items(text, entries);
+    render_items(text, entries);
     text.push_str("</ul>\n");
 }
 
-fn items(text: &mut String, entries: &[Entry]) {
+fn render_items(text: &mut String, entries: &[PageEntry]) {
     for entry in entries {
         match entry {
-            Entry::Item(line) => text.push_str(&format!("<li>{}</li>\n", item(line))),
-            Entry::List(title, entries) => {
+            PageEntry::Item(line) => text.push_str(&format!("<li>{}</li>\n", render_item(line))),
+            PageEntry::List(title, entries) => {
                 text.push_str("<li>");
                 if !title.is_empty() {
-                    text.push_str(&format!("<h3>{}</h3>", item(title)));
+                    text.push_str(&format!("<h3>{}</h3>", render_item(title)));
                 }
                 text.push('\n');
-                list(text, entries);
+                render_list(text, entries);
                 text.push_str("</li>\n");
             }
         }
@@ -166,14 +171,14 @@ fn items(text: &mut String, entries: &[Entry]) {
 }
 
 /// Wraps a line in the CSS class for its state.
-fn item(line: &str) -> String {
-    match class(line) {
-        Some(class) => format!("<span class=\"{class}\">{}</span>", escaped(line)),
-        None => escaped(line),
+fn render_item(line: &str) -> String {
+    match css_class(line) {
+        Some(class) => format!("<span class=\"{class}\">{}</span>", escape_html(line)),
+        None => escape_html(line),
     }
 }
 
-fn class(line: &str) -> Option<&'static str> {
+fn css_class(line: &str) -> Option<&'static str> {
     // A resource line has name, agent and state, separated by tabs.
     if let Some((_, state)) = line.rsplit_once(":\t").filter(|_| line.contains("\t(")) {
         let state = state.trim();
@@ -194,7 +199,7 @@ fn class(line: &str) -> Option<&'static str> {
     None
 }
 
-fn escaped(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     let text = text.replace('&', "&amp;").replace('<', "&lt;");
     text.replace('>', "&gt;").replace('"', "&quot;")
 }
@@ -206,19 +211,19 @@ mod tests {
     #[test]
     fn escapes_names_from_the_cib() {
         let mut text = String::new();
-        list(
+        render_list(
             &mut text,
-            &[Entry::Item("<b>\"x\"&\t(ocf:a:b):\t Stopped".into())],
+            &[PageEntry::Item("<b>\"x\"&\t(ocf:a:b):\t Stopped".into())],
         );
         assert!(text.contains("&lt;b&gt;&quot;x&quot;&amp;"), "{text}");
         assert!(text.contains("rsc-failed"), "{text}");
         let mut text = String::new();
-        let node = NodeWords {
+        let node = StyledNode {
             name: "<n>".into(),
             words: vec![("online", " online".into())],
             below: None,
         };
-        nodes(&mut text, vec![node]);
+        render_nodes(&mut text, vec![node]);
         let line =
             "<li><span class=\"bold\">&lt;n&gt;:</span><span class=\"online\"> online</span></li>";
         assert!(text.contains(line), "{text}");
@@ -226,12 +231,12 @@ mod tests {
 
     #[test]
     fn line_class_matches_resource_state() {
-        assert_eq!(class("r\t(ocf:a:b):\t Started n1"), Some("rsc-ok"));
+        assert_eq!(css_class("r\t(ocf:a:b):\t Started n1"), Some("rsc-ok"));
         assert_eq!(
-            class("r\t(ocf:a:b):\t Started [ n1 n2 ]"),
+            css_class("r\t(ocf:a:b):\t Started [ n1 n2 ]"),
             Some("rsc-multiple")
         );
-        assert_eq!(class("Started: [ n1 ]"), None);
+        assert_eq!(css_class("Started: [ n1 ]"), None);
     }
 
     #[test]
@@ -241,11 +246,11 @@ mod tests {
             "Current DC: NONE",
             "3 resource instances configured (1 DISABLED)",
         ];
-        let lines: Vec<Entry> = lines
+        let lines: Vec<PageEntry> = lines
             .iter()
-            .map(|line| Entry::Item((*line).into()))
+            .map(|line| PageEntry::Item((*line).into()))
             .collect();
-        summary(&mut text, &lines);
+        render_summary(&mut text, &lines);
         assert!(
             text.contains("<span class=\"warning\">NONE</span>"),
             "{text}"

@@ -10,20 +10,20 @@ use crate::{
         facts::{Facts, Ticket},
     },
     rpc::ClusterStatus,
-    show::{self, Fencing, Wanted},
+    show::{self, DisplayOptions, FencingHistoryView},
     terms::CrmExit,
     xml::{Element, write},
 };
 
 use super::{
-    html::{self, Head},
-    sections::{Change, Sections, Selection},
-    view::View,
+    html::{self, HtmlHead},
+    sections::{SectionChange, Sections, Selection},
+    view::StatusView,
 };
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Form {
+pub enum MonitorFormat {
     #[default]
     Console,
     Text,
@@ -36,21 +36,21 @@ pub enum Form {
 
 /// What to show, and in which format.
 #[derive(Debug, Default)]
-pub struct Look {
+pub struct MonitorOptions {
     /// The output format.
-    pub form: Form,
+    pub form: MonitorFormat,
     /// List formatting options.
-    pub wanted: Wanted,
+    pub wanted: DisplayOptions,
     /// Show only this node.
     pub node: Option<String>,
     /// Show only this resource.
     pub rsc: Option<String>,
     /// Sections to add to or remove from the default, in order.
-    pub changes: Vec<Change>,
+    pub changes: Vec<SectionChange>,
     /// Show only bans whose ids start with this prefix.
     pub ban_prefix: String,
     /// Settings for the HTML head.
-    pub head: Head,
+    pub head: HtmlHead,
     /// Whether to print a one-line status.
     pub simple: bool,
     /// Whether to show all fencing operations, including those repeated later.
@@ -58,56 +58,56 @@ pub struct Look {
 }
 
 /// The rendered output.
-pub enum Page {
+pub enum RenderedStatus {
     /// Text to print as is.
     Text(String),
     /// Elements for the tools' common XML envelope.
     Elements(Vec<Element>),
 }
 
-impl Look {
+impl MonitorOptions {
     /// Renders the status of a cluster or a CIB file.
     pub fn page(
         &self,
         cib: &Cib,
         cluster: Option<&ClusterStatus>,
-        head: &Head,
-    ) -> Result<Page, Failure> {
+        head: &HtmlHead,
+    ) -> Result<RenderedStatus, Failure> {
         let mut facts = facts_with_tickets(cib);
         let (wanted, chosen) = self.selection(&facts)?;
-        let view = View {
+        let view = StatusView {
             cib,
             instances: show::instances(&facts),
-            facts: freeze(&mut facts, cib, chosen.sections),
+            facts: apply_ticket_freeze(&mut facts, cib, chosen.sections),
             cluster,
             wanted: &wanted,
             chosen: &chosen,
             fencing: self.fencing(cluster),
         };
         Ok(match self.form {
-            Form::Xml => Page::Elements(view.elements()),
-            _ if self.simple => Page::Text(view.simple()),
-            Form::Html => Page::Text(html::page(&view, head)),
-            Form::OldXml => {
+            MonitorFormat::Xml => RenderedStatus::Elements(view.elements()),
+            _ if self.simple => RenderedStatus::Text(view.one_line_status()),
+            MonitorFormat::Html => RenderedStatus::Text(html::render_page(&view, head)),
+            MonitorFormat::OldXml => {
                 let root = Element::new("crm_mon").with("version", "3.0.2");
                 let root = root.with_children(view.elements());
-                Page::Text(write::pretty(&api_version::spoken_here(root)))
+                RenderedStatus::Text(write::pretty(&api_version::adapt_to_local_clients(root)))
             }
-            Form::Console | Form::Text => Page::Text(view.text()),
-            Form::Nothing => Page::Text(String::new()),
+            MonitorFormat::Console | MonitorFormat::Text => RenderedStatus::Text(view.text()),
+            MonitorFormat::Nothing => RenderedStatus::Text(String::new()),
         })
     }
 
     /// Enables the operations and fail count sections.
     pub fn operations(&mut self) {
         let sections = Sections::OPERATIONS | Sections::FAILCOUNTS;
-        self.changes.push(Change::Add(sections));
+        self.changes.push(SectionChange::Add(sections));
     }
 
     /// Enables operations with their timing.
     pub fn timing(&mut self) {
         self.wanted.timing = true;
-        self.changes.push(Change::Add(Sections::OPERATIONS));
+        self.changes.push(SectionChange::Add(Sections::OPERATIONS));
     }
 
     /// Enables all node and resource details.
@@ -115,9 +115,9 @@ impl Look {
         (self.wanted.detail, self.wanted.technical) = (true, true);
     }
 
-    fn fencing(&self, cluster: Option<&ClusterStatus>) -> Fencing {
-        let all = Fencing::of(cluster);
-        if self.all_fencing || matches!(self.form, Form::Xml | Form::OldXml) {
+    fn fencing(&self, cluster: Option<&ClusterStatus>) -> FencingHistoryView {
+        let all = FencingHistoryView::of(cluster);
+        if self.all_fencing || matches!(self.form, MonitorFormat::Xml | MonitorFormat::OldXml) {
             all
         } else {
             all.reduced()
@@ -125,8 +125,8 @@ impl Look {
     }
 
     /// Resolves the filters and sections against the cluster state.
-    fn selection(&self, facts: &Facts) -> Result<(Wanted, Selection), Failure> {
-        let xml = matches!(self.form, Form::Xml | Form::OldXml);
+    fn selection(&self, facts: &Facts) -> Result<(DisplayOptions, Selection), Failure> {
+        let xml = matches!(self.form, MonitorFormat::Xml | MonitorFormat::OldXml);
         let mut wanted = self.wanted.clone();
         wanted.pending = true;
         if xml {
@@ -166,7 +166,7 @@ fn facts_with_tickets(cib: &Cib) -> Facts {
 
 /// If the output reads constraints, shows resources frozen by a lost ticket as unmanaged.
 /// // rules/placement §17
-fn freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts {
+fn apply_ticket_freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts {
     if !sections.has(Sections::BANS | Sections::TICKETS) {
         return facts;
     }
@@ -182,13 +182,13 @@ fn freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts 
 
 /// Renders the full status as `crm_mon --output-as=xml` does.
 pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String {
-    let wanted = Wanted {
+    let wanted = DisplayOptions {
         inactive: true,
         pending: true,
         timing: true,
-        ..Wanted::default()
+        ..DisplayOptions::default()
     };
-    let view = View {
+    let view = StatusView {
         cib,
         instances: show::instances(facts),
         facts,
@@ -198,7 +198,7 @@ pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String 
             sections: Sections::ALL,
             ban_prefix: String::new(),
         },
-        fencing: Fencing::of(cluster),
+        fencing: FencingHistoryView::of(cluster),
     };
     document(view.elements())
 }
@@ -207,5 +207,5 @@ pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String 
 pub fn document(elements: Vec<Element>) -> String {
     let request = "crm_mon --output-as=xml";
     let document = show::xml::envelope(request, elements, CrmExit::OK, &[]);
-    write::pretty(&api_version::spoken_here(document))
+    write::pretty(&api_version::adapt_to_local_clients(document))
 }

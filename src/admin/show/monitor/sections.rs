@@ -35,7 +35,7 @@ impl Sections {
     pub(crate) const ALL: Self = Self((1 << 17) - 1);
 
     /// Returns the default sections.
-    pub(crate) fn default_of(xml: bool) -> Self {
+    pub(crate) fn defaults(xml: bool) -> Self {
         if xml {
             return Self::ALL;
         }
@@ -70,7 +70,7 @@ impl BitOrAssign for Sections {
     }
 }
 
-const NAMES: [(&str, Sections); 19] = [
+const SECTION_NAMES: [(&str, Sections); 19] = [
     ("attributes", Sections::ATTRIBUTES),
     ("bans", Sections::BANS),
     ("counts", Sections::COUNTS),
@@ -94,7 +94,7 @@ const NAMES: [(&str, Sections); 19] = [
 
 /// A command-line change to the set; changes apply in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum SectionChange {
     /// `--include` with a list.
     Include(String),
     /// `--exclude` with a list.
@@ -112,9 +112,9 @@ pub struct Selection {
 
 impl Selection {
     /// Applies changes from left to right.
-    pub fn new(xml: bool, changes: &[Change]) -> Result<Self, Failure> {
+    pub fn new(xml: bool, changes: &[SectionChange]) -> Result<Self, Failure> {
         let mut chosen = Selection {
-            sections: Sections::default_of(xml),
+            sections: Sections::defaults(xml),
             ban_prefix: String::new(),
         };
         // In text output, cluster options are shown only if requested by name.
@@ -125,31 +125,31 @@ impl Selection {
         };
         for change in changes {
             match change {
-                Change::Add(sections) => chosen.sections |= *sections,
-                Change::Include(list) => {
+                SectionChange::Add(sections) => chosen.sections |= *sections,
+                SectionChange::Include(list) => {
                     for word in list.split(',') {
                         match word {
                             "all" => chosen.sections = all,
                             "none" => chosen.sections = Sections::default(),
                             "default" | "defaults" => {
-                                chosen.sections |= Sections::default_of(xml);
+                                chosen.sections |= Sections::defaults(xml);
                             }
                             _ => {
                                 if let Some(prefix) = word.strip_prefix("bans:") {
                                     chosen.ban_prefix = prefix.to_owned();
                                 }
-                                chosen.sections |= section("--include", word)?;
+                                chosen.sections |= parse_section("--include", word)?;
                             }
                         }
                     }
                 }
-                Change::Exclude(list) => {
+                SectionChange::Exclude(list) => {
                     for word in list.split(',') {
                         match word {
                             "all" => chosen.sections = Sections::default(),
                             "none" => chosen.sections = all,
                             _ => {
-                                let gone = section("--exclude", word)?;
+                                let gone = parse_section("--exclude", word)?;
                                 chosen.sections = chosen.sections.without(gone);
                             }
                         }
@@ -161,11 +161,11 @@ impl Selection {
     }
 }
 
-fn section(option: &str, word: &str) -> Result<Sections, Failure> {
+fn parse_section(option: &str, word: &str) -> Result<Sections, Failure> {
     let name = word.split_once(':').map_or(word, |(name, _)| name);
-    let known = NAMES.iter().find(|(known, _)| *known == name);
+    let known = SECTION_NAMES.iter().find(|(known, _)| *known == name);
     known.map(|(_, sections)| *sections).ok_or_else(|| {
-        let names: Vec<&str> = NAMES.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = SECTION_NAMES.iter().map(|(name, _)| *name).collect();
         let text = if word == "list" {
             format!("{option} takes a list of sections")
         } else {
@@ -179,31 +179,31 @@ fn section(option: &str, word: &str) -> Result<Sections, Failure> {
 mod tests {
     use super::*;
 
-    fn chosen(xml: bool, changes: &[Change]) -> Selection {
+    fn chosen(xml: bool, changes: &[SectionChange]) -> Selection {
         Selection::new(xml, changes).expect("sections that exist")
     }
 
     #[test]
     fn lists_are_applied_from_left_to_right() {
         let list = [
-            Change::Exclude("all".into()),
-            Change::Include("nodes,bans:cli-".into()),
+            SectionChange::Exclude("all".into()),
+            SectionChange::Include("nodes,bans:cli-".into()),
         ];
         let found = chosen(false, &list);
         assert_eq!(found.sections, Sections::NODES | Sections::BANS);
         assert_eq!(found.ban_prefix, "cli-");
         let list = [
-            Change::Include("nodes".into()),
-            Change::Exclude("all".into()),
+            SectionChange::Include("nodes".into()),
+            SectionChange::Exclude("all".into()),
         ];
         assert_eq!(chosen(true, &list).sections, Sections::default());
     }
 
     #[test]
     fn all_leaves_options_out_in_text_only() {
-        let all = [Change::Include("all".into())];
+        let all = [SectionChange::Include("all".into())];
         assert!(!chosen(false, &all).sections.has(Sections::OPTIONS));
         assert!(chosen(true, &all).sections.has(Sections::OPTIONS));
-        assert!(Selection::new(true, &[Change::Include("nonsense".into())]).is_err());
+        assert!(Selection::new(true, &[SectionChange::Include("nonsense".into())]).is_err());
     }
 }

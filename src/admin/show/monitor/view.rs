@@ -8,31 +8,31 @@ use crate::{
     ops::cluster,
     policy::facts::Facts,
     rpc::ClusterStatus,
-    show::{self, Entry, Fencing, Page, Wanted},
+    show::{self, DisplayOptions, FencingHistoryView, PageEntry, TextPage},
     terms::{DateTime, span, text},
     xml::Element,
 };
 
 /// The inputs for rendering a status.
-pub(crate) struct View<'v> {
+pub(crate) struct StatusView<'v> {
     pub(crate) cib: &'v Cib,
     pub(crate) facts: &'v Facts,
     /// Numbers of resource instances: total, disabled, and blocked by a failure.
     pub(crate) instances: (usize, usize, usize),
     pub(crate) cluster: Option<&'v ClusterStatus>,
-    pub(crate) wanted: &'v Wanted,
+    pub(crate) wanted: &'v DisplayOptions,
     pub(crate) chosen: &'v Selection,
     /// The fencing history.
-    pub(crate) fencing: Fencing,
+    pub(crate) fencing: FencingHistoryView,
 }
 
 /// A text section: a list, or verbatim lines.
-pub(crate) enum Block {
-    List(Entry),
+pub(crate) enum TextBlock {
+    List(PageEntry),
     Notice([&'static str; 2]),
 }
 
-impl View<'_> {
+impl StatusView<'_> {
     fn has(&self, section: Sections) -> bool {
         self.chosen.sections.has(section)
     }
@@ -82,12 +82,15 @@ impl View<'_> {
     }
 
     /// Returns the sections in display order.
-    pub(crate) fn blocks(&self) -> Vec<Block> {
+    pub(crate) fn blocks(&self) -> Vec<TextBlock> {
         let (facts, wanted) = (self.facts, self.wanted);
         let mut blocks = Vec::new();
         let summary = self.summary_lines();
         if !summary.is_empty() {
-            blocks.push(Block::List(Entry::List("Cluster Summary".into(), summary)));
+            blocks.push(TextBlock::List(PageEntry::List(
+                "Cluster Summary".into(),
+                summary,
+            )));
         }
         if self.has(Sections::MAINT_MODE) {
             blocks.extend(self.notice());
@@ -124,13 +127,13 @@ impl View<'_> {
         } else if self.has(Sections::FENCING_PENDING) {
             lists.extend(self.fencing.pending(wanted));
         }
-        blocks.extend(lists.into_iter().map(Block::List));
+        blocks.extend(lists.into_iter().map(TextBlock::List));
         blocks
     }
 
-    fn notice(&self) -> Option<Block> {
+    fn notice(&self) -> Option<TextBlock> {
         if self.facts.options.maintenance_mode {
-            return Some(Block::Notice([
+            return Some(TextBlock::Notice([
                 "              *** Resource management is DISABLED ***",
                 "  The cluster will not attempt to start, stop or recover services",
             ]));
@@ -138,7 +141,7 @@ impl View<'_> {
         self.facts
             .options
             .stop_all_resources
-            .then_some(Block::Notice([
+            .then_some(TextBlock::Notice([
                 "    *** Resource management is DISABLED ***",
                 "  The cluster will keep all resources stopped",
             ]))
@@ -148,7 +151,7 @@ impl View<'_> {
         cluster::coordinator(self.cib, self.facts, self.cluster)
     }
 
-    fn summary_lines(&self) -> Vec<Entry> {
+    fn summary_lines(&self) -> Vec<PageEntry> {
         let mut lines = Vec::new();
         if self.has(Sections::STACK) {
             let state = self.cluster.map_or("", |_| " (Pacemaker is running)");
@@ -184,7 +187,7 @@ impl View<'_> {
         if self.has(Sections::OPTIONS) {
             lines.extend(self.option_lines());
         }
-        lines.into_iter().map(Entry::Item).collect()
+        lines.into_iter().map(PageEntry::Item).collect()
     }
 
     /// Returns the DC line. A missing DC is always shown, since the cluster does nothing without
@@ -268,12 +271,12 @@ impl View<'_> {
 
     /// Renders the text output.
     pub(crate) fn text(&self) -> String {
-        let mut page = Page::new();
+        let mut page = TextPage::new();
         for block in self.blocks() {
             page.space();
             match block {
-                Block::List(entry) => page.entry(0, &entry),
-                Block::Notice(lines) => lines.iter().for_each(|line| page.line(line)),
+                TextBlock::List(entry) => page.entry(0, &entry),
+                TextBlock::Notice(lines) => lines.iter().for_each(|line| page.line(line)),
             }
         }
         page.into_text()
@@ -393,7 +396,7 @@ impl View<'_> {
     }
 
     /// Renders a one-line status for monitoring systems, which parse its first words.
-    pub(crate) fn simple(&self) -> String {
+    pub(crate) fn one_line_status(&self) -> String {
         if self.dc().is_none() {
             return "CLUSTER WARN: No DC\n".to_owned();
         }

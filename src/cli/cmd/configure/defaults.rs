@@ -2,34 +2,38 @@
 //! from its set, which restores the built-in default.
 
 use crate::{
-    cmd::commit::change,
+    cmd::commit::apply_change,
     failure::Failure,
     language::Document,
-    ops::configuration::{Session, put},
+    ops::configuration::{ConfigSession, add_statements},
     shell::Shell,
     xml::Element,
 };
 
-use super::{line_of, mode, object};
+use super::{define_object, join_statement, overwrite_mode};
 
 /// Sets the names that have a value and deletes the others.
 pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Failure> {
-    let (gone, rest): (Vec<String>, Vec<String>) =
-        words.into_iter().partition(|word| bare(word).is_some());
+    let (gone, rest): (Vec<String>, Vec<String>) = words
+        .into_iter()
+        .partition(|word| name_without_value(word).is_some());
     // A set with a rule is a separate set and is rewritten as a whole.
     if gone.is_empty() || rest.iter().any(|word| word == "rule") {
-        return object(shell, keyword, rest.into_iter().chain(gone).collect());
+        return define_object(shell, keyword, rest.into_iter().chain(gone).collect());
     }
     let set = rest.iter().find_map(|word| word.strip_suffix(':'));
     let set = set.map(str::to_owned);
-    let names: Vec<&str> = gone.iter().filter_map(|word| bare(word)).collect();
+    let names: Vec<&str> = gone
+        .iter()
+        .filter_map(|word| name_without_value(word))
+        .collect();
     let sets = rest.iter().any(|word| word.contains('='));
-    let source = sets.then(|| line_of(keyword, &rest));
-    let mode = mode(shell);
+    let source = sets.then(|| join_statement(keyword, &rest));
+    let mode = overwrite_mode(shell);
     let mut unknown = Vec::new();
-    change(shell, |session| {
+    apply_change(shell, |session| {
         if let Some(source) = &source {
-            put(&mut session.document, source, mode)?;
+            add_statements(&mut session.document, source, mode)?;
         }
         unknown = delete(session, keyword, set.as_deref(), &names);
         Ok(())
@@ -41,7 +45,7 @@ pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Resul
 }
 
 /// Returns the name if `word` has the form `NAME=`.
-fn bare(word: &str) -> Option<&str> {
+fn name_without_value(word: &str) -> Option<&str> {
     let name = word.strip_suffix('=')?;
     (!name.is_empty() && !name.contains(['=', '"', '\''])).then_some(name)
 }
@@ -49,7 +53,7 @@ fn bare(word: &str) -> Option<&str> {
 /// Deletes the names from this set, or from all sets without a rule. Returns the names that were
 /// not found.
 fn delete<'n>(
-    session: &mut Session,
+    session: &mut ConfigSession,
     keyword: &str,
     set: Option<&str>,
     names: &[&'n str],

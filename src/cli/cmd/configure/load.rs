@@ -3,11 +3,11 @@
 use std::{fs, io::Read};
 
 use crate::{
-    args::{Apply, Committing},
+    args::{ApplyArgs, CommitArgs},
     cmd::commit,
     decode,
     failure::Failure,
-    ops::load::{self, How, Language, Text},
+    ops::load::{self, InputFormat, LoadInput, LoadMode},
     shell::Shell,
     terms::CrmExit,
     xml::Limits,
@@ -38,7 +38,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
         )
         .cure("split it, and load the parts one after the other"));
     }
-    let (text, doubt) = decode::text(file, &bytes)?;
+    let (text, doubt) = decode::decode_with_warning(file, &bytes)?;
     if let Some(doubt) = doubt {
         shell.warn(&doubt);
     }
@@ -46,7 +46,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
 }
 
 /// Replaces the configuration with the contents of a file.
-pub(crate) fn apply(shell: &mut Shell, apply: &Apply) -> Result<(), Failure> {
+pub(crate) fn apply(shell: &mut Shell, apply: &ApplyArgs) -> Result<(), Failure> {
     load(
         shell,
         &["replace".to_owned(), apply.file.clone()],
@@ -58,7 +58,7 @@ pub(crate) fn apply(shell: &mut Shell, apply: &Apply) -> Result<(), Failure> {
 pub(super) fn load(
     shell: &mut Shell,
     words: &[String],
-    how_committed: &Committing,
+    how_committed: &CommitArgs,
 ) -> Result<(), Failure> {
     let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
     let said_xml = words.first() == Some(&"xml");
@@ -66,20 +66,20 @@ pub(super) fn load(
         words.remove(0);
     }
     let (how, file) = match words.as_slice() {
-        ["update", file] | [file] => (How::Update, *file),
-        ["replace" | "push", file] => (How::Replace, *file),
+        ["update", file] | [file] => (LoadMode::Update, *file),
+        ["replace" | "push", file] => (LoadMode::Replace, *file),
         _ => {
             return Err(Failure::usage("expected [xml] update|replace|push FILE")
                 .cure("for example: crm configure load update web.crm"));
         }
     };
     let source = read_input(shell, file)?;
-    let text = Text {
+    let text = LoadInput {
         name: file,
         source: &source,
         language: match said_xml {
-            true => Language::Xml,
-            false => Language::of(&source),
+            true => InputFormat::Xml,
+            false => InputFormat::detect(&source),
         },
     };
     let live = shell.access.live();

@@ -8,8 +8,8 @@ use serde_json::json;
 use super::as_text;
 use crate::{
     access,
-    analysis::forecast::{self, Interruption, Verdict},
-    args::Drill,
+    analysis::forecast::{self, DrillResult, Interruption},
+    args::DrillArgs,
     cib::Cib,
     clock::{self, Mono},
     failure::Failure,
@@ -19,21 +19,21 @@ use crate::{
     rpc::AdminRequest,
     shell::Shell,
     terms::{CrmExit, span},
-    waiting::{Borrowed, Waiting},
+    waiting::{DeferredTermination, InterruptibleWait},
     xml::Element,
 };
 
 /// Polling interval.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for the whole drill.
-const PATIENCE_MS: u64 = 600_000;
+const DRILL_TIMEOUT_MS: u64 = 600_000;
 
 /// Runs a live drill on one node. Refuses if a service would be lost, unless forced.
 pub(super) fn run(
     shell: &mut Shell,
-    drill: &Drill,
+    drill: &DrillArgs,
     cib: &Cib,
-    verdicts: &[Verdict],
+    verdicts: &[DrillResult],
 ) -> Result<(), Failure> {
     let (Some(_), [verdict]) = (&drill.node, verdicts) else {
         return Err(
@@ -51,7 +51,7 @@ pub(super) fn run(
     if !drill.json {
         shell.show(&as_text(verdict))?;
     }
-    let lost: Vec<&str> = verdict.lost().collect();
+    let lost: Vec<&str> = verdict.lost_resources().collect();
     if !lost.is_empty() && !shell.force {
         let text = format!("nothing was done: {} would be lost", lost.join(", "));
         return Err(Failure::new(CrmExit::UNSAFE, text).cure("use --force to proceed anyway"));
@@ -72,17 +72,17 @@ pub(super) fn run(
         let text = format!("nothing was done: {node} is in standby already");
         return Err(Failure::new(CrmExit::EXISTS, text).cure(format!("crm node online {node}")));
     }
-    let expected = expected(cib, verdict, &node, drill.fence)?;
+    let expected = expected_downtime(cib, verdict, &node, drill.fence)?;
     let began = Mono::now();
-    let fencing = drill.fence.then(|| Fencing::begin(&node));
+    let fencing = drill.fence.then(|| FencingTask::spawn(&node));
     let lent = !drill.fence && !drill.keep;
-    let borrowed = lent.then(Borrowed::begin);
+    let borrowed = lent.then(DeferredTermination::begin);
     let begun = if drill.fence {
         Ok(())
     } else {
         standby(shell, &node, true)
     };
-    let seen = begun.and_then(|()| watch(shell, cib, began, fencing.as_ref()));
+    let seen = begun.and_then(|()| observe_downtime(shell, cib, began, fencing.as_ref()));
     // Always take the node out of standby, even after an error or if the outcome of the write is
     // unknown.
     let back = if lent {
@@ -93,17 +93,17 @@ pub(super) fn run(
     drop(borrowed);
     let seen = seen?;
     back?;
-    let fenced_ms = fencing.map(Fencing::end).transpose()?;
+    let fenced_ms = fencing.map(FencingTask::join).transpose()?;
     if !drill.fence && !drill.keep {
-        wait::idle(&mut *shell.access, PATIENCE_MS / 1000)?;
+        wait::until_idle(&mut *shell.access, DRILL_TIMEOUT_MS / 1000)?;
     }
     report(shell, drill, verdict, &expected, &seen, fenced_ms)
 }
 
 /// Returns the forecast downtime for putting the node in standby or fencing it.
-fn expected(
+fn expected_downtime(
     cib: &Cib,
-    verdict: &Verdict,
+    verdict: &DrillResult,
     node: &str,
     fence: bool,
 ) -> Result<Vec<Interruption>, Failure> {
@@ -126,14 +126,14 @@ fn in_standby(cib: &Cib, node: &str) -> bool {
 }
 
 fn put_standby(root: &mut Element, node: &str, on: bool) {
-    let id = object::node(root, node).and_then(Element::id);
+    let id = object::find_node_element(root, node).and_then(Element::id);
     let id = id.unwrap_or(node).to_owned();
     object::put_transient(root, &id, node, "standby", on.then_some("on"));
 }
 
 fn standby(shell: &mut Shell, node: &str, on: bool) -> Result<(), Failure> {
     let access = &mut *shell.access;
-    node::known(access, node)?;
+    node::ensure_node_exists(access, node)?;
     match on {
         true => node::standby(access, node, true),
         false => node::online(access, node),
@@ -142,15 +142,15 @@ fn standby(shell: &mut Shell, node: &str, on: bool) -> Result<(), Failure> {
 }
 
 /// Observed downtime of each resource in milliseconds, and whether it recovered.
-type Seen = Vec<(String, u64, bool)>;
+type ObservedDowntime = Vec<(String, u64, bool)>;
 
 /// A fencing request in progress. It blocks until fencing completes, so it runs on its own thread.
-struct Fencing {
+struct FencingTask {
     thread: std::thread::JoinHandle<Result<u64, (CrmExit, String)>>,
 }
 
-impl Fencing {
-    fn begin(node: &str) -> Fencing {
+impl FencingTask {
+    fn spawn(node: &str) -> FencingTask {
         let request = AdminRequest::Fence {
             node: node.to_owned(),
             action: fencer::Action::Reboot,
@@ -163,15 +163,15 @@ impl Fencing {
                 .map(|_| Mono::now().since(began))
                 .map_err(|failure| (failure.exit, failure.message))
         });
-        Fencing { thread }
+        FencingTask { thread }
     }
 
-    fn is_over(&self) -> bool {
+    fn is_finished(&self) -> bool {
         self.thread.is_finished()
     }
 
     /// Waits for the request and returns its duration.
-    fn end(self) -> Result<u64, Failure> {
+    fn join(self) -> Result<u64, Failure> {
         let broken = || {
             Err((
                 CrmExit::SOFTWARE,
@@ -183,13 +183,13 @@ impl Fencing {
     }
 }
 
-fn watch(
+fn observe_downtime(
     shell: &mut Shell,
     before: &Cib,
     began: Mono,
-    fencing: Option<&Fencing>,
-) -> Result<Seen, Failure> {
-    let ran: Vec<String> = forecast::standing(&facts_of(before))
+    fencing: Option<&FencingTask>,
+) -> Result<ObservedDowntime, Failure> {
+    let ran: Vec<String> = forecast::current_placement(&facts_of(before))
         .into_iter()
         .filter(|(_, nodes)| !nodes.is_empty())
         .map(|(rsc, _)| rsc)
@@ -197,12 +197,12 @@ fn watch(
     let mut since: Vec<Option<Mono>> = vec![None; ran.len()];
     let mut total = vec![0; ran.len()];
     let mut quiet = 0;
-    let mut waiting = Waiting::begin();
+    let mut waiting = InterruptibleWait::begin();
     loop {
         let now = Mono::now();
         // Requests fail briefly during a leader change.
         if let Ok(cib) = shell.access.cib() {
-            let there = forecast::standing(&facts_of(&cib));
+            let there = forecast::current_placement(&facts_of(&cib));
             for (at, rsc) in ran.iter().enumerate() {
                 let active = there.get(rsc).is_some_and(|nodes| !nodes.is_empty());
                 match (active, since[at]) {
@@ -214,19 +214,19 @@ fn watch(
                     _ => {}
                 }
             }
-            let over = fencing.is_none_or(Fencing::is_over);
-            match plan::left(&cib) {
+            let over = fencing.is_none_or(FencingTask::is_finished);
+            match plan::describe_remaining_actions(&cib) {
                 None if over => quiet += 1,
                 left => {
                     quiet = 0;
-                    waiting.show(left.as_deref().unwrap_or("the fencing"));
+                    waiting.show_progress(left.as_deref().unwrap_or("the fencing"));
                 }
             }
         }
-        if quiet >= 10 || now.since(began) > PATIENCE_MS {
+        if quiet >= 10 || now.since(began) > DRILL_TIMEOUT_MS {
             break;
         }
-        waiting.pause(LOOK)?;
+        waiting.pause(POLL_INTERVAL)?;
     }
     let seen = ran.into_iter().zip(total).zip(since);
     Ok(seen
@@ -237,10 +237,10 @@ fn watch(
 
 fn report(
     shell: &mut Shell,
-    drill: &Drill,
-    verdict: &Verdict,
+    drill: &DrillArgs,
+    verdict: &DrillResult,
     expected: &[Interruption],
-    seen: &Seen,
+    seen: &ObservedDowntime,
     fenced_ms: Option<u64>,
 ) -> Result<(), Failure> {
     let node = &verdict.failure.nodes[0];
@@ -299,7 +299,7 @@ fn report(
             Some(it) => format!("expected at most {}{plus}", span::readable(it.worst_ms)),
         };
         let seen = match seen {
-            None => format!("less than {}", span::readable(as_ms(LOOK))),
+            None => format!("less than {}", span::readable(as_ms(POLL_INTERVAL))),
             Some((_, ms, true)) => span::readable(*ms),
             Some((.., false)) => "IT DID NOT COME BACK".to_owned(),
         };

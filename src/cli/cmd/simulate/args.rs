@@ -81,7 +81,7 @@ pub(super) enum UsageError {
 }
 
 /// Long option names, their short forms, and whether they take a value.
-const LONG: [(&str, char, bool); 38] = [
+const LONG_OPTIONS: [(&str, char, bool); 38] = [
     ("xml-file", 'x', true),
     ("xml-pipe", 'p', false),
     ("live-check", 'L', false),
@@ -124,7 +124,7 @@ const LONG: [(&str, char, bool); 38] = [
 
 impl Options {
     /// Whether the policy engine needs to run.
-    pub(super) fn process(&self) -> bool {
+    pub(super) fn needs_policy_run(&self) -> bool {
         self.run
             || self.simulate
             || self.scores
@@ -149,7 +149,7 @@ impl Options {
                     None => (name, None),
                 };
                 let unknown = || UsageError::Unknown(format!("--{name}"));
-                let (_, letter, takes) = LONG
+                let (_, letter, takes) = LONG_OPTIONS
                     .iter()
                     .find(|(long, ..)| *long == name)
                     .ok_or_else(unknown)?;
@@ -168,7 +168,7 @@ impl Options {
                 while let Some(letter) = rest.chars().next() {
                     rest = &rest[letter.len_utf8()..];
                     let name = format!("-{letter}");
-                    let known = LONG.iter().find(|(_, short, _)| *short == letter);
+                    let known = LONG_OPTIONS.iter().find(|(_, short, _)| *short == letter);
                     let (.., takes) = known.ok_or_else(|| UsageError::Unknown(name.clone()))?;
                     let value = match (takes, rest.is_empty()) {
                         (false, _) => None,

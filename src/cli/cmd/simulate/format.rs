@@ -39,11 +39,11 @@ pub(super) fn summary_lines(outcome: &Outcome) -> Vec<String> {
 
 /// Score lines, utilization lines, or both.
 pub(super) fn score_lines(outcome: &Outcome, scores: bool, utilization: bool) -> Vec<String> {
-    let shown = wanted_scores(outcome, scores, utilization);
+    let shown = selected_scores(outcome, scores, utilization);
     shown.map(|line| line.text(&outcome.facts)).collect()
 }
 
-fn wanted_scores(
+fn selected_scores(
     outcome: &Outcome,
     scores: bool,
     utilization: bool,
@@ -59,7 +59,7 @@ pub(super) fn scores_element(outcome: &Outcome, scores: bool, utilization: bool)
         (false, true) => "utilizations",
         _ => "allocations",
     };
-    let lines = wanted_scores(outcome, scores, utilization);
+    let lines = selected_scores(outcome, scores, utilization);
     Element::new(tag).with_children(lines.map(|line| score_element(&outcome.facts, line)))
 }
 

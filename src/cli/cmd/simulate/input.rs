@@ -7,7 +7,7 @@ use std::path::Path;
 use thiserror::Error;
 
 use super::args::Source;
-use crate::access::reach;
+use crate::access::open_cluster;
 use crate::cib::{self, Cib, Violation, config::chains};
 use crate::scheduler_inputs;
 use crate::terms::CrmExit;
@@ -22,7 +22,7 @@ pub(super) enum Error {
     NotXml { name: String, error: xml::ReadError },
     #[error("Bad input value provided ({name} holds `{tag}` and not `cib`)")]
     NotACib { name: String, tag: String },
-    #[error("{name} is not a valid CIB: {}", listed(.violations))]
+    #[error("{name} is not a valid CIB: {}", format_violations(.violations))]
     Invalid {
         name: String,
         violations: Vec<Violation>,
@@ -30,14 +30,14 @@ pub(super) enum Error {
     #[error("{name} cannot be scheduled: {chain}")]
     ChainTooLong {
         name: String,
-        chain: chains::TooLong,
+        chain: chains::OverlongChain,
     },
     #[error("failed to query the running cluster ({0}); use -x to read a CIB from a file")]
     NoCluster(crate::failure::Failure),
 }
 
 impl Error {
-    pub(super) fn exit(&self) -> CrmExit {
+    pub(super) fn exit_code(&self) -> CrmExit {
         match self {
             Error::Unreadable { .. } => CrmExit::NO_INPUT,
             Error::NotXml { .. } | Error::NotACib { .. } => CrmExit::DATA,
@@ -48,7 +48,7 @@ impl Error {
 }
 
 /// Lists the first few violations and counts the rest.
-fn listed(violations: &[Violation]) -> String {
+fn format_violations(violations: &[Violation]) -> String {
     const FEW: usize = 5;
     let few = violations.iter().take(FEW).map(ToString::to_string);
     let mut text = few.collect::<Vec<_>>().join("; ");
@@ -59,7 +59,7 @@ fn listed(violations: &[Violation]) -> String {
 }
 
 /// The loaded input.
-pub(super) struct Taken {
+pub(super) struct LoadedCib {
     pub(super) cib: Element,
     /// Warnings for standard error.
     pub(super) notes: Vec<String>,
@@ -68,9 +68,9 @@ pub(super) struct Taken {
 }
 
 /// Loads the input CIB.
-pub(super) fn read(source: &Source) -> Result<Taken, Error> {
+pub(super) fn read(source: &Source) -> Result<LoadedCib, Error> {
     let (name, bytes) = match source {
-        Source::File(path) => (path.display().to_string(), file(path)),
+        Source::File(path) => (path.display().to_string(), read_file(path)),
         Source::Here(cib) => {
             let text = xml::write::pretty(cib);
             ("the configuration".to_owned(), Ok(text.into_bytes()))
@@ -81,9 +81,9 @@ pub(super) fn read(source: &Source) -> Result<Taken, Error> {
             ("standard input".to_owned(), read.map(|_| bytes))
         }
         Source::Live => {
-            let cib = reach(None).deciding().map_err(Error::NoCluster)?;
+            let cib = open_cluster(None).deciding().map_err(Error::NoCluster)?;
             check_chains("the configuration", cib.root())?;
-            return Ok(Taken {
+            return Ok(LoadedCib {
                 cib: cib.into_root(),
                 notes: Vec::new(),
                 sanitized: false,
@@ -104,7 +104,7 @@ fn check_chains(name: &str, cib: &Element) -> Result<(), Error> {
     })
 }
 
-fn file(path: &Path) -> std::io::Result<Vec<u8>> {
+fn read_file(path: &Path) -> std::io::Result<Vec<u8>> {
     let bytes = std::fs::read(path)?;
     if path.extension().is_some_and(|end| end == "bz2") {
         return scheduler_inputs::unpack(&bytes);
@@ -112,7 +112,7 @@ fn file(path: &Path) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
+pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
     // A local file may exceed the size limit for network messages.
     let mut cib = xml::parse(bytes, &Limits::STORED).map_err(|error| Error::NotXml {
         name: name.to_owned(),
@@ -158,7 +158,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
         cib = newest;
     }
     check_chains(name, &cib)?;
-    Ok(Taken {
+    Ok(LoadedCib {
         cib,
         notes,
         // Inputs saved by a coordinator are complete, so that its decision is reproducible.

@@ -22,16 +22,16 @@ use thiserror::Error;
 use self::args::{Options, UsageError};
 use self::report::Report;
 use crate::graph;
-use crate::out::Out;
+use crate::out::OutputWriter;
 use crate::policy::{self, Input, facts};
-use crate::show::Wanted;
-use crate::simulate::{self as what_if, Draft, Ending, Known, OpSpec};
+use crate::show::DisplayOptions;
+use crate::simulate::{self as what_if, KnownResources, OpSpec, TransitionEnd, WorkingCib};
 use crate::terms::{CrmExit, DateTime};
 use crate::xml::{Element, write};
 
 /// Errors that abort a run.
 #[derive(Debug, Error)]
-enum Failure {
+enum SimulateError {
     #[error("{0}\nTry `systole simulate --help`")]
     Usage(#[from] UsageError),
     #[error("{0}")]
@@ -44,22 +44,22 @@ enum Failure {
     Simulate(#[from] what_if::Error),
 }
 
-impl From<input::Error> for Failure {
+impl From<input::Error> for SimulateError {
     fn from(error: input::Error) -> Self {
         match error {
-            input::Error::Invalid { .. } => Failure::Invalid(error),
-            error => Failure::Input(error),
+            input::Error::Invalid { .. } => SimulateError::Invalid(error),
+            error => SimulateError::Input(error),
         }
     }
 }
 
-impl Failure {
-    fn exit(&self) -> CrmExit {
+impl SimulateError {
+    fn exit_code(&self) -> CrmExit {
         match self {
-            Failure::Usage(_) => CrmExit::USAGE,
-            Failure::Input(error) | Failure::Invalid(error) => error.exit(),
-            Failure::Output { .. } => CrmExit::CANNOT_CREATE,
-            Failure::Simulate(_) => CrmExit::SOFTWARE,
+            SimulateError::Usage(_) => CrmExit::USAGE,
+            SimulateError::Input(error) | SimulateError::Invalid(error) => error.exit_code(),
+            SimulateError::Output { .. } => CrmExit::CANNOT_CREATE,
+            SimulateError::Simulate(_) => CrmExit::SOFTWARE,
         }
     }
 }
@@ -79,10 +79,10 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     };
     let words: Vec<OsString> = rest.iter().map(OsString::from).collect();
     let mut left = Vec::new();
-    let exit = run_keeping(
+    let exit = run_deferring_drops(
         &words,
-        &mut Out::on(std::io::stdout().lock()),
-        &mut Out::on(std::io::stderr().lock()),
+        &mut OutputWriter::on(std::io::stdout().lock()),
+        &mut OutputWriter::on(std::io::stderr().lock()),
         &mut left,
     );
     // The process is about to exit. Freeing a large CIB would add about a fifth to the run time.
@@ -91,16 +91,16 @@ pub fn called_as(args: &[String]) -> Option<u8> {
 }
 
 /// Large values that are no longer needed once the output is written.
-type Left = Vec<Box<dyn std::any::Any>>;
+type DeferredDrops = Vec<Box<dyn std::any::Any>>;
 
 /// Runs the command with the given arguments.
 pub fn run(words: &[OsString], out: &mut dyn Write, errors: &mut dyn Write) -> CrmExit {
-    run_keeping(words, out, errors, &mut Left::new())
+    run_deferring_drops(words, out, errors, &mut DeferredDrops::new())
 }
 
 /// Simulation output that other commands can request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shown {
+pub(crate) enum SimulationOutput {
     /// The transition summary.
     Plan,
     /// The transition summary and the resulting state.
@@ -114,53 +114,56 @@ pub(crate) enum Shown {
 /// Prints the requested simulation output.
 pub(crate) fn show(
     source: Source,
-    what: Shown,
+    what: SimulationOutput,
     out: &mut dyn Write,
     errors: &mut dyn Write,
 ) -> CrmExit {
     let options = Options {
         source,
-        run: what == Shown::Plan,
-        simulate: what == Shown::Transition,
-        scores: matches!(what, Shown::Scores | Shown::ScoresAlone),
-        utilization: what == Shown::Scores,
-        quiet: what == Shown::ScoresAlone,
+        run: what == SimulationOutput::Plan,
+        simulate: what == SimulationOutput::Transition,
+        scores: matches!(
+            what,
+            SimulationOutput::Scores | SimulationOutput::ScoresAlone
+        ),
+        utilization: what == SimulationOutput::Scores,
+        quiet: what == SimulationOutput::ScoresAlone,
         ..Options::default()
     };
-    let done = carry_out(&options, "", out, errors, &mut Left::new());
-    ended(done, errors)
+    let done = run_with_options(&options, "", out, errors, &mut DeferredDrops::new());
+    report_exit(done, errors)
 }
 
-fn run_keeping(
+fn run_deferring_drops(
     words: &[OsString],
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    left: &mut Left,
+    left: &mut DeferredDrops,
 ) -> CrmExit {
     let said = words.iter().map(|word| word.to_string_lossy());
     let request: Vec<_> = std::iter::once("crm_simulate".into()).chain(said).collect();
-    let options = Options::parse(words).map_err(Failure::from);
-    let done =
-        options.and_then(|options| carry_out(&options, &request.join(" "), out, errors, left));
-    ended(done, errors)
+    let options = Options::parse(words).map_err(SimulateError::from);
+    let done = options
+        .and_then(|options| run_with_options(&options, &request.join(" "), out, errors, left));
+    report_exit(done, errors)
 }
 
-fn ended(done: Result<CrmExit, Failure>, errors: &mut dyn Write) -> CrmExit {
+fn report_exit(done: Result<CrmExit, SimulateError>, errors: &mut dyn Write) -> CrmExit {
     done.unwrap_or_else(|failure| {
         // A failed write to standard error cannot be reported.
         let _ = writeln!(errors, "crm_simulate: {failure}");
-        failure.exit()
+        failure.exit_code()
     })
 }
 
 /// Runs with the parsed options. XML output includes `request`.
-fn carry_out(
+fn run_with_options(
     options: &Options,
     request: &str,
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    left: &mut Left,
-) -> Result<CrmExit, Failure> {
+    left: &mut DeferredDrops,
+) -> Result<CrmExit, SimulateError> {
     let mut report = Report::new(options);
     let mut exit = CrmExit::OK;
     if options.help {
@@ -175,7 +178,7 @@ fn carry_out(
         exit = match simulate(options, &mut report, left) {
             // In XML mode, errors are reported inside the document.
             Err(failure) if options.format == args::Format::Xml => {
-                let exit = failure.exit();
+                let exit = failure.exit_code();
                 report.errors.push(format!("crm_simulate: {failure}"));
                 exit
             }
@@ -190,7 +193,7 @@ fn carry_out(
         Some(path) => save(path, &text)?,
         None => out
             .write_all(text.as_bytes())
-            .map_err(|error| Failure::Output {
+            .map_err(|error| SimulateError::Output {
                 name: "standard output".into(),
                 error,
             })?,
@@ -198,8 +201,8 @@ fn carry_out(
     Ok(exit)
 }
 
-fn save(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text).map_err(|error| Failure::Output {
+fn save(path: &Path, text: &str) -> Result<(), SimulateError> {
+    std::fs::write(path, text).map_err(|error| SimulateError::Output {
         name: path.display().to_string(),
         error,
     })
@@ -227,8 +230,12 @@ fn effective_time(options: &Options, cib: &Element, wall_s: i64) -> (i64, Option
     }
 }
 
-fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<CrmExit, Failure> {
-    let input::Taken {
+fn simulate(
+    options: &Options,
+    report: &mut Report,
+    left: &mut DeferredDrops,
+) -> Result<CrmExit, SimulateError> {
+    let input::LoadedCib {
         mut cib,
         notes,
         sanitized,
@@ -248,20 +255,20 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
         // XML output is read by scripts, which need no usage warnings.
         report
             .errors
-            .extend(option_warnings::doubts(options, &facts, wall_s));
+            .extend(option_warnings::collect_warnings(options, &facts, wall_s));
     }
-    let wanted = Wanted {
+    let wanted = DisplayOptions {
         inactive: true,
         pending: true,
         technical: true,
         attributes: options.attributes,
         fail_counts: options.failcounts,
         failures: options.failcounts,
-        ..Wanted::default()
+        ..DisplayOptions::default()
     };
     report.status_before(&facts, &wanted);
 
-    let mut draft = Draft::new(&cib, wall_s);
+    let mut draft = WorkingCib::new(&cib, wall_s);
     if !options.injections.is_empty() {
         let (made, complaints) = what_if::inject(&mut draft, &options.injections, &facts)?;
         report.errors.extend(complaints);
@@ -273,7 +280,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
     if let Some(path) = &options.save_input {
         save(path, &write::pretty(&cib))?;
     }
-    if !options.process() {
+    if !options.needs_policy_run() {
         left.push(Box::new((facts, cib)));
         return Ok(CrmExit::OK);
     }
@@ -304,12 +311,12 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
     let executed = what_if::execute(
         &outcome.graph,
         &mut draft,
-        &Known::of(&outcome.facts),
+        &KnownResources::of(&outcome.facts),
         &failures,
     )?;
     report.execution(&executed.steps);
     let mut exit = CrmExit::OK;
-    if executed.ending == Ending::Terminated {
+    if executed.ending == TransitionEnd::Terminated {
         report.errors.push("Transition failed: terminated".into());
         report
             .errors
@@ -321,7 +328,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
         let facts = facts::read(draft.cib(), &policy_input);
         report.status_after(
             &facts,
-            &Wanted {
+            &DisplayOptions {
                 pending: false,
                 ..wanted
             },
@@ -339,7 +346,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
 }
 
 /// Parses and validates a CIB, and upgrades it to the latest schema.
-pub(crate) fn prepared(name: &str, bytes: &[u8]) -> Result<Element, String> {
+pub(crate) fn parse_and_upgrade(name: &str, bytes: &[u8]) -> Result<Element, String> {
     let taken = input::parse(name, bytes).map_err(|error| error.to_string())?;
     Ok(taken.cib)
 }

@@ -7,7 +7,7 @@ use crate::simulate::OpSpec;
 use crate::terms::{DateTime, text};
 
 /// Returns one line per warning.
-pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<String> {
+pub(super) fn collect_warnings(options: &Options, facts: &Facts, wall_s: i64) -> Vec<String> {
     let mut found = Vec::new();
     if facts.is_newer() {
         found.extend(facts.warnings.iter().map(|warning| warning.text.clone()));
@@ -40,19 +40,24 @@ pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<Strin
         for name in names.iter().filter(|name| !is_node(name)) {
             found.push(format!(
                 "--{option} {name}: there is no such node, so one is created; {}",
-                known(facts)
+                known_nodes_hint(facts)
             ));
         }
     }
     for (option, specs) in [("op-inject", &wanted.ops), ("op-fail", &options.op_fail)] {
         for spec in specs {
-            found.extend(of_spec(option, spec, facts, is_node));
+            found.extend(op_spec_warnings(option, spec, facts, is_node));
         }
     }
     found
 }
 
-fn of_spec(option: &str, spec: &str, facts: &Facts, is_node: impl Fn(&str) -> bool) -> Vec<String> {
+fn op_spec_warnings(
+    option: &str,
+    spec: &str,
+    facts: &Facts,
+    is_node: impl Fn(&str) -> bool,
+) -> Vec<String> {
     let mut found = Vec::new();
     let mut say = |why: String| found.push(format!("--{option} {spec}: {why}"));
     // Invalid `--op-inject` specs and their unknown resources are reported during injection.
@@ -62,7 +67,11 @@ fn of_spec(option: &str, spec: &str, facts: &Facts, is_node: impl Fn(&str) -> bo
         Err(_) => {}
         Ok(op) => {
             if !is_node(&op.node) {
-                say(format!("there is no node {}; {}", op.node, known(facts)));
+                say(format!(
+                    "there is no node {}; {}",
+                    op.node,
+                    known_nodes_hint(facts)
+                ));
             }
             let id = op.key.rsc.as_str();
             let whole = id.split(':').next().unwrap_or(id);
@@ -76,7 +85,7 @@ fn of_spec(option: &str, spec: &str, facts: &Facts, is_node: impl Fn(&str) -> bo
     found
 }
 
-fn known(facts: &Facts) -> String {
+fn known_nodes_hint(facts: &Facts) -> String {
     let names = facts.nodes.iter().map(|node| node.name.as_str());
     format!("the nodes are: {}", names.collect::<Vec<_>>().join(", "))
 }

@@ -6,13 +6,17 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::args::{Options, Source};
 use super::report::Report;
-use super::{Failure, effective_time, input};
+use super::{SimulateError, effective_time, input};
 use crate::policy::{self, Input};
-use crate::show::Entry;
+use crate::show::PageEntry;
 
-pub(super) fn run(folder: &Path, options: &Options, report: &mut Report) -> Result<(), Failure> {
+pub(super) fn run(
+    folder: &Path,
+    options: &Options,
+    report: &mut Report,
+) -> Result<(), SimulateError> {
     let unreadable = |error| {
-        Failure::Input(input::Error::Unreadable {
+        SimulateError::Input(input::Error::Unreadable {
             name: folder.display().to_string(),
             error,
         })
@@ -20,12 +24,12 @@ pub(super) fn run(folder: &Path, options: &Options, report: &mut Report) -> Resu
     let entries = std::fs::read_dir(folder).map_err(unreadable)?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|path| counts(path))
+        .filter(|path| is_input_file(path))
         .collect();
     files.sort();
     let mut lines = Vec::new();
     for file in files {
-        let input::Taken {
+        let input::LoadedCib {
             cib,
             notes,
             sanitized,
@@ -37,12 +41,12 @@ pub(super) fn run(folder: &Path, options: &Options, report: &mut Report) -> Resu
             causes: false,
             ..crate::clock::input_at(now_s)
         };
-        let before = cpu_s();
+        let before = cpu_time_s();
         for _ in 0..options.repeat {
             std::hint::black_box(policy::schedule(&cib, &policy_input));
         }
-        let spent = cpu_s() - before;
-        lines.push(Entry::Item(format!(
+        let spent = cpu_time_s() - before;
+        lines.push(PageEntry::Item(format!(
             "Testing {} ... {spent:.2} secs",
             file.display()
         )));
@@ -51,12 +55,12 @@ pub(super) fn run(folder: &Path, options: &Options, report: &mut Report) -> Resu
     Ok(())
 }
 
-fn counts(path: &Path) -> bool {
+fn is_input_file(path: &Path) -> bool {
     let name = path.file_name().map(|name| name.to_string_lossy());
     path.is_file() && name.is_some_and(|name| name.ends_with(".xml") && !name.starts_with('.'))
 }
 
-fn cpu_s() -> f64 {
+fn cpu_time_s() -> f64 {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }

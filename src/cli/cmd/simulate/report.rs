@@ -3,7 +3,7 @@
 use crate::api_version;
 use crate::policy::Outcome;
 use crate::policy::facts::Facts;
-use crate::show::{self, Entry, Page, Wanted, xml};
+use crate::show::{self, DisplayOptions, PageEntry, TextPage, xml};
 use crate::simulate::{Modification, Step, step_text};
 use crate::terms::CrmExit;
 use crate::xml::{Element, write};
@@ -13,7 +13,7 @@ use super::format;
 
 /// Accumulated output and lines for standard error.
 pub(super) struct Report {
-    pub(super) page: Page,
+    pub(super) page: TextPage,
     elements: Vec<Element>,
     pub(super) errors: Vec<String>,
     format: Format,
@@ -24,7 +24,7 @@ pub(super) struct Report {
 impl Report {
     pub(super) fn new(options: &Options) -> Self {
         Report {
-            page: Page::new(),
+            page: TextPage::new(),
             elements: Vec::new(),
             errors: Vec::new(),
             format: options.format,
@@ -38,7 +38,7 @@ impl Report {
             Format::Text => self.page.into_text(),
             Format::Xml => {
                 let document = xml::envelope(request, self.elements, exit, &self.errors);
-                write::pretty(&api_version::spoken_here(document))
+                write::pretty(&api_version::adapt_to_local_clients(document))
             }
             Format::Nothing => String::new(),
         }
@@ -48,7 +48,7 @@ impl Report {
         self.format == Format::Xml
     }
 
-    pub(super) fn section(&mut self, title: &str, entries: &[Entry]) {
+    pub(super) fn section(&mut self, title: &str, entries: &[PageEntry]) {
         self.page.space();
         self.page.line(&format!("{title}:"));
         for entry in entries {
@@ -64,7 +64,7 @@ impl Report {
     }
 
     /// Adds the initial cluster status.
-    pub(super) fn status_before(&mut self, facts: &Facts, wanted: &Wanted) {
+    pub(super) fn status_before(&mut self, facts: &Facts, wanted: &DisplayOptions) {
         if self.quiet {
             return;
         }
@@ -83,7 +83,7 @@ impl Report {
     }
 
     /// Adds the cluster status after the simulated transition.
-    pub(super) fn status_after(&mut self, facts: &Facts, wanted: &Wanted) {
+    pub(super) fn status_after(&mut self, facts: &Facts, wanted: &DisplayOptions) {
         if !self.quiet {
             self.status(
                 "Revised Cluster Status",
@@ -94,7 +94,7 @@ impl Report {
         }
     }
 
-    fn status(&mut self, title: &str, tag: &str, facts: &Facts, wanted: &Wanted) {
+    fn status(&mut self, title: &str, tag: &str, facts: &Facts, wanted: &DisplayOptions) {
         if self.is_xml() {
             let mut element = Element::new(tag).with_child(xml::nodes(facts, wanted));
             let attributes = wanted
@@ -198,15 +198,17 @@ impl Report {
             let text = step_text(step);
             match step {
                 Step::Failed { .. } => self.page.line(&text),
-                _ => self.page.entry(1, &Entry::Item(text)),
+                _ => self.page.entry(1, &PageEntry::Item(text)),
             }
         }
         self.page.space();
     }
 }
 
-fn items<T: ToString>(of: &[T]) -> Vec<Entry> {
-    of.iter().map(|one| Entry::Item(one.to_string())).collect()
+fn items<T: ToString>(of: &[T]) -> Vec<PageEntry> {
+    of.iter()
+        .map(|one| PageEntry::Item(one.to_string()))
+        .collect()
 }
 
 /// Returns the `modifications` element followed by one element per modification.

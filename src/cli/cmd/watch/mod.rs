@@ -22,15 +22,18 @@ use crate::{
     policy::Input,
     shell::Shell,
     terms::CrmExit,
-    watch::{Answer, Case, Difference, Memory, News, Seen, in_older_words},
+    watch::{
+        ComparisonCase, Difference, DifferenceChanges, DifferenceTracker, PlacementObserver,
+        SchedulerResult, in_older_words,
+    },
     xml::{self, Element, Limits, write},
 };
 
-use peer::{Peer, What};
-use source::{Look, Reader};
+use peer::{PacemakerSimulator, RequestedOutput};
+use source::{CibSnapshot, SnapshotReader};
 
 /// Runs `systole watch`.
-pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
+pub fn run(shell: &mut Shell, watch: &args::WatchArgs) -> Result<(), Failure> {
     if !(watch.interval.is_finite() && (0.1..=86_400.0).contains(&watch.interval)) {
         return Err(
             Failure::usage(format!("{} is not a valid interval", watch.interval))
@@ -38,10 +41,10 @@ pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
         );
     }
     let mut watcher = Watcher {
-        peer: Peer::find(watch.peer.as_deref(), watch.no_peer)?,
-        reader: Reader::new(watch)?,
-        memory: Memory::default(),
-        seen: Seen::default(),
+        peer: PacemakerSimulator::find(watch.peer.as_deref(), watch.no_peer)?,
+        reader: SnapshotReader::new(watch)?,
+        memory: DifferenceTracker::default(),
+        seen: PlacementObserver::default(),
         scores: watch.scores,
         json: watch.json,
         unexplained: 0,
@@ -50,7 +53,7 @@ pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
     };
     let mut complained = String::new();
     loop {
-        match watcher.all_there_is(shell, watch.once) {
+        match watcher.process_pending(shell, watch.once) {
             Ok(()) => complained.clear(),
             Err(failure) if watch.once => return Err(failure),
             // The source may recover; report the same error only once.
@@ -61,17 +64,17 @@ pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
             }
         }
         if watch.once {
-            return watcher.verdict();
+            return watcher.exit_result();
         }
         std::thread::sleep(Duration::from_secs_f64(watch.interval));
     }
 }
 
 struct Watcher {
-    peer: Option<Peer>,
-    reader: Reader,
-    memory: Memory,
-    seen: Seen,
+    peer: Option<PacemakerSimulator>,
+    reader: SnapshotReader,
+    memory: DifferenceTracker,
+    seen: PlacementObserver,
     scores: bool,
     json: bool,
     /// Number of CIBs with unexplained differences.
@@ -82,7 +85,7 @@ struct Watcher {
 }
 
 /// Result of the comparison for one CIB.
-struct Verdict {
+struct SchedulerComparison {
     /// Systole's planned actions.
     deeds: Vec<String>,
     differences: Vec<Difference>,
@@ -92,12 +95,12 @@ struct Verdict {
 
 impl Watcher {
     /// Processes all CIBs that have not been processed yet.
-    fn all_there_is(&mut self, shell: &mut Shell, once: bool) -> Result<(), Failure> {
+    fn process_pending(&mut self, shell: &mut Shell, once: bool) -> Result<(), Failure> {
         while let Some(look) = self.reader.next()? {
-            match self.look(shell, &look) {
+            match self.process_snapshot(shell, &look) {
                 Ok(()) => {}
                 // One unreadable CIB among many does not end the run.
-                Err(failure) if !once || self.reader.is_folder() => {
+                Err(failure) if !once || self.reader.is_directory() => {
                     shell.fail(&failure);
                     self.unread += 1;
                 }
@@ -110,8 +113,8 @@ impl Watcher {
         Ok(())
     }
 
-    fn look(&mut self, shell: &mut Shell, look: &Look) -> Result<(), Failure> {
-        let cib = match super::simulate::prepared(&look.name, &look.text) {
+    fn process_snapshot(&mut self, shell: &mut Shell, look: &CibSnapshot) -> Result<(), Failure> {
+        let cib = match super::simulate::parse_and_upgrade(&look.name, &look.text) {
             Ok(cib) => cib,
             Err(why) => {
                 return Err(Failure::new(
@@ -121,17 +124,17 @@ impl Watcher {
                 .cure("crm_verify -V lists all its errors"));
             }
         };
-        let input = input(&cib);
+        let input = policy_input(&cib);
         let verdict = match &self.peer {
-            Some(peer) => compared(peer, look, &cib, &input, self.scores)?,
-            None => self.observed(&cib, &input)?,
+            Some(peer) => compare_with_pacemaker(peer, look, &cib, &input, self.scores)?,
+            None => self.compare_with_cluster(&cib, &input)?,
         };
         match (&verdict.why, verdict.differences.is_empty()) {
             (_, true) => {}
             (Some(_), false) => self.explained += 1,
             (None, false) => self.unexplained += 1,
         }
-        let news = self.memory.learn(verdict.differences);
+        let news = self.memory.update(verdict.differences);
         let (deeds, why) = (verdict.deeds, verdict.why);
         let version = Version::of(&cib).to_string();
         if self.json {
@@ -143,9 +146,9 @@ impl Watcher {
                 &news,
                 self.memory.count(),
             );
-            return say(shell, &line.to_string());
+            return print_and_flush(shell, &line.to_string());
         }
-        say(
+        print_and_flush(
             shell,
             as_text(
                 look,
@@ -160,22 +163,26 @@ impl Watcher {
     }
 
     /// Compares Systole's forecast with what the cluster does next.
-    fn observed(&mut self, cib: &Element, input: &Input) -> Result<Verdict, Failure> {
-        let played = forecast::play(cib, input)
+    fn compare_with_cluster(
+        &mut self,
+        cib: &Element,
+        input: &Input,
+    ) -> Result<SchedulerComparison, Failure> {
+        let played = forecast::simulate_until_stable(cib, input)
             .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
         let deeds = played
             .rounds
             .first()
-            .map(forecast::Round::deeds)
+            .map(forecast::SimulatedTransition::summary_lines)
             .unwrap_or_default();
-        Ok(Verdict {
+        Ok(SchedulerComparison {
             deeds,
-            differences: self.seen.next(played.standing, played.ends),
+            differences: self.seen.observe(played.standing, played.ends),
             why: None,
         })
     }
 
-    fn verdict(&self) -> Result<(), Failure> {
+    fn exit_result(&self) -> Result<(), Failure> {
         match (self.unexplained, self.explained) {
             (0, 0) if self.unread > 0 => {
                 let text = format!("{} could not be compared", self.unread);
@@ -193,7 +200,7 @@ impl Watcher {
 
 /// Builds the policy engine input as crm_simulate does: saved inputs are evaluated at their own
 /// time.
-fn input(cib: &Element) -> Input {
+fn policy_input(cib: &Element) -> Input {
     let date = cib.get("execution-date").and_then(|text| text.parse().ok());
     Input {
         sanitized: true,
@@ -204,24 +211,27 @@ fn input(cib: &Element) -> Input {
 
 /// Compares with Pacemaker's `crm_simulate` on the same CIB. Scores are fetched on request, or to
 /// explain a difference.
-fn compared(
-    peer: &Peer,
-    look: &Look,
+fn compare_with_pacemaker(
+    peer: &PacemakerSimulator,
+    look: &CibSnapshot,
     cib: &Element,
     input: &Input,
     wants_scores: bool,
-) -> Result<Verdict, Failure> {
-    let copy = peer.copy(&look.text)?;
+) -> Result<SchedulerComparison, Failure> {
+    let copy = peer.write_cib_copy(&look.text)?;
     let scores = || -> Result<_, Failure> {
-        let theirs = peer.answer(&copy, What::Scores)?;
-        Ok((theirs.scores, peer::ours(&copy, What::Scores).scores))
+        let theirs = peer.simulate(&copy, RequestedOutput::Scores)?;
+        Ok((
+            theirs.scores,
+            peer::simulate_with_systole(&copy, RequestedOutput::Scores).scores,
+        ))
     };
-    let mut theirs = peer.answer(&copy, What::Summary)?;
-    let mut ours = peer::ours(&copy, What::Summary);
+    let mut theirs = peer.simulate(&copy, RequestedOutput::Summary)?;
+    let mut ours = peer::simulate_with_systole(&copy, RequestedOutput::Summary);
     if wants_scores {
         (theirs.scores, ours.scores) = scores()?;
     }
-    let differences = theirs.against(&ours);
+    let differences = theirs.diff(&ours);
     let deeds = ours.summary.iter();
     let deeds = deeds
         .map(|line| line.trim_start_matches("* ").to_owned())
@@ -231,12 +241,12 @@ fn compared(
         if !wants_scores {
             (theirs.scores, ours.scores) = scores()?;
         }
-        why = match older_words(peer, look, &theirs)? {
+        why = match check_legacy_option_names(peer, look, &theirs)? {
             Some(why) => Some(why),
-            None => Case::new(cib, input, theirs, ours).explained(),
+            None => ComparisonCase::new(cib, input, theirs, ours).explained(),
         };
     }
-    Ok(Verdict {
+    Ok(SchedulerComparison {
         deeds,
         differences,
         why,
@@ -244,14 +254,19 @@ fn compared(
 }
 
 /// Checks whether Pacemaker agrees once options are given their legacy names.
-fn older_words(peer: &Peer, look: &Look, before: &Answer) -> Result<Option<String>, Failure> {
+fn check_legacy_option_names(
+    peer: &PacemakerSimulator,
+    look: &CibSnapshot,
+    before: &SchedulerResult,
+) -> Result<Option<String>, Failure> {
     let parsed = xml::parse(&look.text, &Limits::STORED).ok();
     let Some(older) = parsed.as_ref().and_then(in_older_words) else {
         return Ok(None);
     };
-    let copy = peer.copy(write::pretty(&older).as_bytes())?;
-    let theirs = peer.answer(&copy, What::Summary)?;
-    let same = theirs.summary == peer::ours(&copy, What::Summary).summary;
+    let copy = peer.write_cib_copy(write::pretty(&older).as_bytes())?;
+    let theirs = peer.simulate(&copy, RequestedOutput::Summary)?;
+    let same =
+        theirs.summary == peer::simulate_with_systole(&copy, RequestedOutput::Summary).summary;
     let helps = same && theirs.summary != before.summary;
     Ok(helps.then(|| {
         "options have names that 2.1 does not know and ignores (rules/input §33)".to_owned()
@@ -259,17 +274,17 @@ fn older_words(peer: &Peer, look: &Look, before: &Answer) -> Result<Option<Strin
 }
 
 /// Prints and flushes, since the output may be followed through a pipe.
-fn say(shell: &mut Shell, text: &str) -> Result<(), Failure> {
+fn print_and_flush(shell: &mut Shell, text: &str) -> Result<(), Failure> {
     shell.say(text)?;
     shell.out.flush().map_err(Failure::from)
 }
 
 fn as_text(
-    look: &Look,
+    look: &CibSnapshot,
     version: &str,
     deeds: &[String],
     why: Option<&str>,
-    news: &News,
+    news: &DifferenceChanges,
     count: usize,
 ) -> String {
     let todo = match deeds.len() {
@@ -307,11 +322,11 @@ fn as_text(
 }
 
 fn as_json(
-    look: &Look,
+    look: &CibSnapshot,
     version: &str,
     deeds: &[String],
     why: Option<&str>,
-    news: &News,
+    news: &DifferenceChanges,
     count: usize,
 ) -> Value {
     let difference =

@@ -4,37 +4,37 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     access,
-    cmd::simulate::{self, Shown, Source},
+    cmd::simulate::{self, SimulationOutput, Source},
     failure::Failure,
     terms::CrmExit,
-    watch::Answer,
+    watch::SchedulerResult,
 };
 
 use super::source::run;
 
 /// Default path of Pacemaker's `crm_simulate`.
-const USUAL: &str = "/usr/sbin/crm_simulate";
+const DEFAULT_CRM_SIMULATE_PATH: &str = "/usr/sbin/crm_simulate";
 
 /// Output to request. Pacemaker 2 omits headings when it shows scores, so scores need a separate
 /// run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum RequestedOutput {
     Summary,
     Scores,
 }
 
 /// Pacemaker's `crm_simulate`.
-pub(super) struct Peer {
+pub(super) struct PacemakerSimulator {
     program: PathBuf,
     /// Whether it is Pacemaker 2, whose semantics differ from the current ones.
     older: bool,
     /// Private directory, removed on drop.
-    folder: Folder,
+    folder: ScratchDir,
 }
 
-struct Folder(PathBuf);
+struct ScratchDir(PathBuf);
 
-impl Drop for Folder {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         // A leftover copy in a private directory is harmless.
         let _ = std::fs::remove_dir_all(&self.0);
@@ -42,7 +42,7 @@ impl Drop for Folder {
 }
 
 /// Rejects a program that is a link to this binary, since comparing with it is meaningless.
-pub(super) fn not_us(program: &Path) -> Result<(), Failure> {
+pub(super) fn reject_own_binary(program: &Path) -> Result<(), Failure> {
     let same = |a: PathBuf, b: PathBuf| a == b;
     let (Ok(it), Ok(us)) = (
         program.canonicalize(),
@@ -59,19 +59,19 @@ pub(super) fn not_us(program: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-impl Peer {
+impl PacemakerSimulator {
     /// Finds the named program, or the default one if it exists and is not a link to this binary.
     pub(super) fn find(named: Option<&Path>, none: bool) -> Result<Option<Self>, Failure> {
         if none {
             return Ok(None);
         }
-        let usual = Path::new(USUAL);
+        let usual = Path::new(DEFAULT_CRM_SIMULATE_PATH);
         let program = match named {
             Some(program) => {
-                not_us(program)?;
+                reject_own_binary(program)?;
                 program
             }
-            None if usual.exists() && not_us(usual).is_ok() => usual,
+            None if usual.exists() && reject_own_binary(usual).is_ok() => usual,
             None => return Ok(None),
         };
         let words = [program.display().to_string(), "--version".to_owned()];
@@ -90,10 +90,10 @@ impl Peer {
         }
         let folder = std::env::temp_dir().join(format!("systole-watch-{}", uuid::Uuid::new_v4()));
         std::fs::create_dir(&folder)?;
-        Ok(Some(Peer {
+        Ok(Some(PacemakerSimulator {
             program: program.to_owned(),
             older: version.starts_with("2."),
-            folder: Folder(folder),
+            folder: ScratchDir(folder),
         }))
     }
 
@@ -102,17 +102,25 @@ impl Peer {
     }
 
     /// Writes a copy of the CIB for both schedulers to read.
-    pub(super) fn copy(&self, text: &[u8]) -> Result<PathBuf, Failure> {
+    pub(super) fn write_cib_copy(&self, text: &[u8]) -> Result<PathBuf, Failure> {
         let path = self.folder.0.join("cib.xml");
         let text = String::from_utf8_lossy(text);
-        access::store(&path, &text)?;
+        access::store_atomically(&path, &text)?;
         Ok(path)
     }
 
     /// Returns Pacemaker's result for the copy.
-    pub(super) fn answer(&self, copy: &Path, what: What) -> Result<Answer, Failure> {
+    pub(super) fn simulate(
+        &self,
+        copy: &Path,
+        what: RequestedOutput,
+    ) -> Result<SchedulerResult, Failure> {
         let mut words = vec![self.program.display().to_string()];
-        let options = if what == What::Scores { "-sQR" } else { "-R" };
+        let options = if what == RequestedOutput::Scores {
+            "-sQR"
+        } else {
+            "-R"
+        };
         words.extend([
             "-x".to_owned(),
             copy.display().to_string(),
@@ -135,30 +143,30 @@ impl Peer {
             )
             .cure("compare with what the cluster does next: --no-peer"));
         }
-        Ok(of(&text, what))
+        Ok(parse_output(&text, what))
     }
 }
 
 /// Returns Systole's result, parsed in the same way.
-pub(super) fn ours(copy: &Path, what: What) -> Answer {
+pub(super) fn simulate_with_systole(copy: &Path, what: RequestedOutput) -> SchedulerResult {
     let shown = match what {
-        What::Summary => Shown::Plan,
-        What::Scores => Shown::ScoresAlone,
+        RequestedOutput::Summary => SimulationOutput::Plan,
+        RequestedOutput::Scores => SimulationOutput::ScoresAlone,
     };
     let (mut out, mut errors) = (Vec::new(), Vec::new());
     simulate::show(Source::File(copy.into()), shown, &mut out, &mut errors);
-    of(&String::from_utf8_lossy(&out), what)
+    parse_output(&String::from_utf8_lossy(&out), what)
 }
 
-fn of(text: &str, what: What) -> Answer {
+fn parse_output(text: &str, what: RequestedOutput) -> SchedulerResult {
     match what {
-        What::Summary => Answer {
-            summary: Answer::summary_of(text),
-            ..Answer::default()
+        RequestedOutput::Summary => SchedulerResult {
+            summary: SchedulerResult::parse_summary(text),
+            ..SchedulerResult::default()
         },
-        What::Scores => Answer {
-            scores: Answer::scores_of(text),
-            ..Answer::default()
+        RequestedOutput::Scores => SchedulerResult {
+            scores: SchedulerResult::parse_scores(text),
+            ..SchedulerResult::default()
         },
     }
 }

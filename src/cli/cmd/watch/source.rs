@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::terms::CrmExit;
 use crate::xml::Limits;
 use crate::{args, failure::Failure, scheduler_inputs};
 
 /// Timeout for external commands.
-const LIMIT: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Read-only `cibadmin` options. All others are rejected, so that nothing is written to the
 /// Pacemaker cluster.
-const READING: &[&str] = &[
+const READ_ONLY_OPTIONS: &[&str] = &[
     "-Q",
     "--query",
     "-l",
@@ -29,7 +29,7 @@ const READING: &[&str] = &[
 
 /// One CIB.
 #[derive(Debug)]
-pub(super) struct Look {
+pub(super) struct CibSnapshot {
     /// Name of the source.
     pub(super) name: String,
     /// The CIB as XML.
@@ -37,7 +37,7 @@ pub(super) struct Look {
 }
 
 /// Reads CIBs from a source.
-pub(super) struct Reader {
+pub(super) struct SnapshotReader {
     source: Source,
     /// Hash of the last CIB from a file or command.
     last: Option<u64>,
@@ -53,16 +53,16 @@ enum Source {
     Folder(PathBuf),
 }
 
-impl Reader {
-    pub(super) fn new(watch: &args::Watch) -> Result<Self, Failure> {
+impl SnapshotReader {
+    pub(super) fn new(watch: &args::WatchArgs) -> Result<Self, Failure> {
         let source = if let Some(file) = &watch.file {
             Source::File(file.clone())
         } else if let Some(folder) = &watch.folder {
             Source::Folder(folder.clone())
         } else {
-            Source::Command(command(&watch.command)?)
+            Source::Command(parse_command(&watch.command)?)
         };
-        Ok(Reader {
+        Ok(SnapshotReader {
             source,
             last: None,
             after: None,
@@ -72,22 +72,22 @@ impl Reader {
     }
 
     /// Returns the next unseen CIB, if one is available.
-    pub(super) fn next(&mut self) -> Result<Option<Look>, Failure> {
+    pub(super) fn next(&mut self) -> Result<Option<CibSnapshot>, Failure> {
         let look = match &self.source {
-            Source::Command(words) => Look {
+            Source::Command(words) => CibSnapshot {
                 name: words.join(" "),
-                text: printed(words)?,
+                text: command_output(words)?,
             },
             Source::File(path) => read(path)?,
             Source::Folder(folder) => {
                 if self.waiting.is_empty() {
-                    self.waiting = list(folder, self.after.as_ref())?;
+                    self.waiting = list_new_files(folder, self.after.as_ref())?;
                 }
                 if self.waiting.is_empty() {
                     return match self.after.is_none() && !self.looked {
                         true => {
                             self.looked = true;
-                            empty(folder)
+                            empty_directory_error(folder)
                         }
                         false => Ok(None),
                     };
@@ -98,7 +98,7 @@ impl Reader {
                 return Ok(Some(look));
             }
         };
-        let mark = mark(&look.text);
+        let mark = hash_cib(&look.text);
         if self.last == Some(mark) {
             return Ok(None);
         }
@@ -106,7 +106,7 @@ impl Reader {
         Ok(Some(look))
     }
 
-    pub(super) fn is_folder(&self) -> bool {
+    pub(super) fn is_directory(&self) -> bool {
         matches!(self.source, Source::Folder(_))
     }
 
@@ -116,20 +116,20 @@ impl Reader {
     }
 }
 
-fn empty(folder: &Path) -> Result<Option<Look>, Failure> {
+fn empty_directory_error(folder: &Path) -> Result<Option<CibSnapshot>, Failure> {
     Err(Failure::new(CrmExit::NO_INPUT, format!("there is no CIB in {}", folder.display()))
         .cure("name the folder with pe-input-N.bz2, usually /var/lib/pacemaker/pengine, or wait for one without --once"))
 }
 
 /// Hashes a CIB, so that changes can be detected without keeping megabytes of text.
-fn mark(text: &[u8]) -> u64 {
+fn hash_cib(text: &[u8]) -> u64 {
     use std::hash::{DefaultHasher, Hash, Hasher};
     let mut hasher = DefaultHasher::new();
     text.hash(&mut hasher);
     hasher.finish()
 }
 
-fn read(path: &Path) -> Result<Look, Failure> {
+fn read(path: &Path) -> Result<CibSnapshot, Failure> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).and_then(|bytes| match bytes.starts_with(b"BZh") {
         true => scheduler_inputs::unpack(&bytes),
@@ -139,12 +139,12 @@ fn read(path: &Path) -> Result<Look, Failure> {
         let failure = Failure::from(error);
         Failure::new(failure.exit, format!("failed to read {name}: {failure}"))
     })?;
-    Ok(Look { name, text })
+    Ok(CibSnapshot { name, text })
 }
 
 /// Lists the files newer than `after`, oldest first. Files with the same time are ordered by
 /// number.
-fn list(
+fn list_new_files(
     folder: &Path,
     after: Option<&(SystemTime, PathBuf)>,
 ) -> Result<Vec<(SystemTime, PathBuf)>, Failure> {
@@ -165,16 +165,16 @@ fn list(
         let Ok(data) = path.metadata() else { continue };
         if is_cib && data.is_file() {
             let at = (data.modified().map_err(failed)?, path);
-            if after.is_none_or(|seen| order(&at) > order(seen)) {
+            if after.is_none_or(|seen| sort_key(&at) > sort_key(seen)) {
                 found.push(at);
             }
         }
     }
-    found.sort_by(|a, b| order(a).cmp(&order(b)));
+    found.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
     Ok(found)
 }
 
-fn order(of: &(SystemTime, PathBuf)) -> (SystemTime, u64, &Path) {
+fn sort_key(of: &(SystemTime, PathBuf)) -> (SystemTime, u64, &Path) {
     let name =
         of.1.file_stem()
             .map(|name| name.to_string_lossy().into_owned())
@@ -187,7 +187,7 @@ fn order(of: &(SystemTime, PathBuf)) -> (SystemTime, u64, &Path) {
 }
 
 /// Splits and validates a command that prints a CIB.
-fn command(line: &str) -> Result<Vec<String>, Failure> {
+fn parse_command(line: &str) -> Result<Vec<String>, Failure> {
     let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let Some(program) = words.first().cloned() else {
         return Err(Failure::usage("--command is empty").cure("--command /usr/sbin/cibadmin"));
@@ -200,7 +200,7 @@ fn command(line: &str) -> Result<Vec<String>, Failure> {
             ),
         );
     }
-    super::peer::not_us(Path::new(&program))?;
+    super::peer::reject_own_binary(Path::new(&program))?;
     let name = Path::new(&program)
         .file_name()
         .unwrap_or_default()
@@ -212,7 +212,7 @@ fn command(line: &str) -> Result<Vec<String>, Failure> {
         let writes = words[1..]
             .iter()
             .filter(|word| word.starts_with('-'))
-            .find(|word| !READING.contains(&word.split('=').next().unwrap_or_default()));
+            .find(|word| !READ_ONLY_OPTIONS.contains(&word.split('=').next().unwrap_or_default()));
         if let Some(word) = writes {
             return Err(
                 Failure::usage(format!("{word} may change the other cluster"))
@@ -223,7 +223,7 @@ fn command(line: &str) -> Result<Vec<String>, Failure> {
     Ok(words)
 }
 
-fn printed(words: &[String]) -> Result<Vec<u8>, Failure> {
+fn command_output(words: &[String]) -> Result<Vec<u8>, Failure> {
     let ended = run(words, &[])?;
     match ended {
         (0, out) => Ok(out.into_bytes()),
@@ -239,9 +239,10 @@ fn printed(words: &[String]) -> Result<Vec<u8>, Failure> {
 /// failure.
 pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, String), Failure> {
     let (program, args) = words.split_first().expect("a command has a first word");
-    let mut spec = args
-        .iter()
-        .fold(Spec::new(program).timeout(LIMIT), Spec::arg);
+    let mut spec = args.iter().fold(
+        ProcessSpec::new(program).timeout(COMMAND_TIMEOUT),
+        ProcessSpec::arg,
+    );
     spec.output_limit = 2 * Limits::CIB.bytes;
     for name in ["PATH", "LANG", "HOME"] {
         if let Some(value) = std::env::var_os(name) {
@@ -262,16 +263,17 @@ pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, Stri
         )
     };
     match ended.how {
-        How::Exited(0) => Ok((0, ended.stdout.text())),
-        How::Exited(code) => Ok((
+        ProcessExit::Exited(0) => Ok((0, ended.stdout.text())),
+        ProcessExit::Exited(code) => Ok((
             code,
             format!("{}{}", ended.stderr.text(), ended.stdout.text()),
         )),
-        How::Signaled(signal) => Err(failed(format!("killed by signal {signal}"))),
-        How::TimedOut | How::Stopped => {
-            Err(failed(format!("timed out after {} s", LIMIT.as_secs())))
-        }
-        How::CannotExec(_, why) => {
+        ProcessExit::Signaled(signal) => Err(failed(format!("killed by signal {signal}"))),
+        ProcessExit::TimedOut | ProcessExit::Stopped => Err(failed(format!(
+            "timed out after {} s",
+            COMMAND_TIMEOUT.as_secs()
+        ))),
+        ProcessExit::CannotExec(_, why) => {
             Err(failed(why).cure("name the program of Pacemaker by its full path"))
         }
     }
@@ -283,7 +285,7 @@ mod tests {
 
     #[test]
     fn accepts_only_read_only_commands() {
-        let ok = |line: &str| command(line).map(|words| words.join(" "));
+        let ok = |line: &str| parse_command(line).map(|words| words.join(" "));
         assert_eq!(
             ok("/opt/x/cibadmin").as_deref(),
             Ok("/opt/x/cibadmin --query")
@@ -319,14 +321,16 @@ mod tests {
                 .expect("writable");
         }
         let names = |after: Option<&(SystemTime, PathBuf)>| -> Vec<String> {
-            let found = list(folder.path(), after).expect("readable");
+            let found = list_new_files(folder.path(), after).expect("readable");
             found
                 .iter()
                 .filter_map(|(_, path)| Some(path.file_stem()?.to_string_lossy().into_owned()))
                 .collect()
         };
         assert_eq!(names(None), ["pe-input-9", "pe-input-10", "pe-input-1"]);
-        let seen = list(folder.path(), None).expect("readable").swap_remove(1);
+        let seen = list_new_files(folder.path(), None)
+            .expect("readable")
+            .swap_remove(1);
         assert_eq!(names(Some(&seen)), ["pe-input-1"]);
     }
 }

@@ -9,20 +9,20 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::model::{Host, Instance, SyncGroup};
+use super::model::{HostConfig, Instance, SyncGroup};
 
 /// A virtual router with its instance definition on each host.
 #[derive(Debug)]
 pub(super) struct Router<'m> {
-    pub(super) sides: Vec<(&'m Host, &'m Instance)>,
+    pub(super) sides: Vec<(&'m HostConfig, &'m Instance)>,
 }
 
 /// A sync group: routers that always run on the same host.
 #[derive(Debug)]
-pub(super) struct Together<'m> {
+pub(super) struct MergedSyncGroup<'m> {
     /// Indexes into the list of routers.
     pub(super) members: Vec<usize>,
-    pub(super) sides: Vec<(&'m Host, &'m SyncGroup)>,
+    pub(super) sides: Vec<(&'m HostConfig, &'m SyncGroup)>,
 }
 
 impl<'m> Router<'m> {
@@ -31,22 +31,22 @@ impl<'m> Router<'m> {
         self.sides[0].1
     }
 
-    pub(super) fn on(&self, host: &str) -> Option<&'m Instance> {
+    pub(super) fn instance_on(&self, host: &str) -> Option<&'m Instance> {
         let side = self.sides.iter().find(|(known, _)| known.name == host);
         side.map(|(_, instance)| *instance)
     }
 }
 
 /// Merges the instances of all hosts into routers.
-pub(super) fn routers(hosts: &[Host]) -> Vec<Router<'_>> {
+pub(super) fn merge_routers(hosts: &[HostConfig]) -> Vec<Router<'_>> {
     let mut routers: Vec<Router<'_>> = Vec::new();
     for host in hosts {
         let mut rest: Vec<&Instance> = host.instances.iter().collect();
         // Match by name first, regardless of position; then match the rest by router id.
-        for same in [by_name, by_mark] {
+        for same in [matches_by_name, matches_by_router_id] {
             rest.retain(|instance| {
                 let fits = |router: &&mut Router<'_>| {
-                    router.on(&host.name).is_none()
+                    router.instance_on(&host.name).is_none()
                         && router.sides.iter().any(|(_, known)| same(known, instance))
                 };
                 let found = routers.iter_mut().find(fits);
@@ -67,19 +67,19 @@ pub(super) fn routers(hosts: &[Host]) -> Vec<Router<'_>> {
 
 /// Matches by name, unless router id and addresses both differ: some pairs name the first instance
 /// on each host VI_1.
-fn by_name(a: &Instance, b: &Instance) -> bool {
+fn matches_by_name(a: &Instance, b: &Instance) -> bool {
     let other_id = a.router_id.is_some() && b.router_id.is_some() && a.router_id != b.router_id;
     let both = !a.addresses.is_empty() && !b.addresses.is_empty();
-    a.name == b.name && !(other_id && both && !share(a, b))
+    a.name == b.name && !(other_id && both && !share_address(a, b))
 }
 
 /// Matches by router id. Ids are separate for IPv4 and IPv6, and for each network, identified by
 /// interface or address.
-fn by_mark(a: &Instance, b: &Instance) -> bool {
+fn matches_by_router_id(a: &Instance, b: &Instance) -> bool {
     a.router_id.is_some()
         && a.router_id == b.router_id
         && is_ipv6(a) == is_ipv6(b)
-        && (a.nic == b.nic || share(a, b))
+        && (a.nic == b.nic || share_address(a, b))
 }
 
 fn is_ipv6(instance: &Instance) -> bool {
@@ -87,19 +87,22 @@ fn is_ipv6(instance: &Instance) -> bool {
     first.is_some_and(|address| address.ip.is_ipv6())
 }
 
-fn share(a: &Instance, b: &Instance) -> bool {
+fn share_address(a: &Instance, b: &Instance) -> bool {
     let of = |it: &Instance| -> BTreeSet<IpAddr> { it.addresses.iter().map(|a| a.ip).collect() };
     !of(a).is_disjoint(&of(b))
 }
 
 /// Merges the sync groups of all hosts that have the same name or a common member.
-pub(super) fn groups<'m>(hosts: &'m [Host], routers: &[Router<'m>]) -> Vec<Together<'m>> {
-    let mut found: Vec<Together<'m>> = Vec::new();
+pub(super) fn merge_sync_groups<'m>(
+    hosts: &'m [HostConfig],
+    routers: &[Router<'m>],
+) -> Vec<MergedSyncGroup<'m>> {
+    let mut found: Vec<MergedSyncGroup<'m>> = Vec::new();
     for host in hosts {
         for group in &host.groups {
             let place = |name: &String| {
                 let is_it = |router: &Router<'_>| {
-                    let instance = router.on(&host.name);
+                    let instance = router.instance_on(&host.name);
                     instance.is_some_and(|it| it.name == *name)
                 };
                 routers.iter().position(is_it)
@@ -110,7 +113,7 @@ pub(super) fn groups<'m>(hosts: &'m [Host], routers: &[Router<'m>]) -> Vec<Toget
                     || known.sides.iter().any(|(_, it)| it.name == group.name)
             });
             let at = same.unwrap_or_else(|| {
-                found.push(Together {
+                found.push(MergedSyncGroup {
                     members: Vec::new(),
                     sides: Vec::new(),
                 });

@@ -1,7 +1,7 @@
 //! Imports `keepalived.conf`, where priorities decide which host holds which addresses. The files
 //! of all hosts together form one configuration.
 //! Inputs: files, each for one node, or with `@host` lines for several.
-//! Outputs: crm shell statements in a `Draft`, and a note for every line.
+//! Outputs: crm shell statements in a `ImportBuilder`, and a note for every line.
 //! Side effects: none; pure.
 //!
 //! ```text
@@ -13,34 +13,36 @@ mod model;
 mod read;
 mod write;
 
-use super::draft::Draft;
-use super::note::{Broken, Place};
-use super::{Source, Surroundings};
+use super::draft::ImportBuilder;
+use super::note::{BlockSyntaxError, SourceLocation};
+use super::{ImportContext, Source};
 use crate::blocks;
 
 /// Imports all keepalived files.
 pub(super) fn read(
     sources: &[&Source],
-    around: &Surroundings<'_>,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
+    around: &ImportContext<'_>,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     if sources.is_empty() {
         return Ok(());
     }
     let mut hosts = Vec::new();
     let mut spoken: Vec<(String, &str)> = Vec::new();
     for source in sources {
-        for host in speaks_for(source, around)? {
+        for host in hosts_for_source(source, around)? {
             if let Some((_, other)) = spoken.iter().find(|(known, _)| *known == host.name) {
                 let text = format!("both {other} and this file apply to node {}", host.name);
-                return Err(Broken::new(&source.file, host.line, text).cure(format!(
-                    "specify the node of each file: crm import NODE1={other} NODE2={}",
-                    source.file
-                )));
+                return Err(
+                    BlockSyntaxError::new(&source.file, host.line, text).cure(format!(
+                        "specify the node of each file: crm import NODE1={other} NODE2={}",
+                        source.file
+                    )),
+                );
             }
             let tree = blocks::read(&source.file, &source.text, Some(&host.name), around.include)?;
-            let at = Place::new(&source.file, host.line);
-            draft.became(
+            let at = SourceLocation::new(&source.file, host.line);
+            draft.note_converted(
                 &at,
                 host.what,
                 format!("the priorities apply to node {}", host.name),
@@ -48,14 +50,14 @@ pub(super) fn read(
             for (at, pattern) in &tree.missing {
                 let text = "no matching file was found, so its content is missing: copy the included \
                      directory too, and import again";
-                draft.nothing(at, format!("include {pattern}"), text);
+                draft.note_no_equivalent(at, format!("include {pattern}"), text);
             }
             for at in &tree.guessed {
-                draft.guessed(at);
+                draft.note_guessed_encoding(at);
             }
             for (at, folder) in &tree.folders {
                 let new = format!("{folder}: the files referenced there must exist on every node");
-                draft.became(at, "${_PWD}", new);
+                draft.note_converted(at, "${_PWD}", new);
             }
             let mut read = read::read(&tree.items, &host.name, around.is_mixed, draft)?;
             read.is_here = host.name == around.here;
@@ -67,14 +69,14 @@ pub(super) fn read(
 }
 
 /// A node that a file applies to, and how that was determined.
-struct Host {
+struct SourceHost {
     name: String,
     line: u32,
     what: &'static str,
 }
 
 /// Router ids from sample configurations, which are not host names.
-const SAMPLES: &[&str] = &[
+const SAMPLE_ROUTER_IDS: &[&str] = &[
     "LVS_DEVEL",
     "LVS_MAIN",
     "LVS_MASTER",
@@ -82,8 +84,11 @@ const SAMPLES: &[&str] = &[
     "router",
 ];
 
-fn speaks_for(source: &Source, around: &Surroundings<'_>) -> Result<Vec<Host>, Broken> {
-    let host = |name: &str, line, what| Host {
+fn hosts_for_source(
+    source: &Source,
+    around: &ImportContext<'_>,
+) -> Result<Vec<SourceHost>, BlockSyntaxError> {
+    let host = |name: &str, line, what| SourceHost {
         name: name.to_owned(),
         line,
         what,
@@ -103,7 +108,7 @@ fn speaks_for(source: &Source, around: &Surroundings<'_>) -> Result<Vec<Host>, B
         .flat_map(|globals| globals.block.iter().flatten())
         .find(|item| item.is("router_id"));
     let named = id.and_then(|item| Some((item.words.get(1)?, item.at.line)));
-    let usable = |name: &str| crate::language::is_id(name) && !SAMPLES.contains(&name);
+    let usable = |name: &str| crate::language::is_id(name) && !SAMPLE_ROUTER_IDS.contains(&name);
     Ok(match named.filter(|(name, _)| usable(name)) {
         Some((name, line)) => vec![host(name, line, "router_id")],
         None => vec![host(around.here, 1, "no node specified; using this host")],

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::blocks::Item;
-use crate::import::note::Place;
+use crate::import::note::SourceLocation;
 
 /// Agent parameters by name.
-pub(super) type Named = BTreeMap<&'static str, String>;
+pub(super) type NamedParams = BTreeMap<&'static str, String>;
 
 /// The configuration of one host.
 #[derive(Debug, Default)]
-pub(super) struct Host {
+pub(super) struct HostConfig {
     pub(super) name: String,
     /// Whether VRRP is used because another host still runs keepalived.
     pub(super) is_mixed: bool,
@@ -21,49 +21,51 @@ pub(super) struct Host {
     pub(super) instances: Vec<Instance>,
     pub(super) groups: Vec<SyncGroup>,
     pub(super) scripts: Vec<Script>,
-    pub(super) servers: Vec<Server>,
+    pub(super) servers: Vec<VirtualServerBlock>,
 }
 
-impl Host {
+impl HostConfig {
     /// Finds the definition of a check. A tracked file is matched by name, regardless of its
     /// factor.
-    pub(super) fn script(&self, test: &Test) -> Option<&Script> {
-        self.scripts.iter().find(|script| script.test.is(test))
+    pub(super) fn script(&self, test: &TrackedCheck) -> Option<&Script> {
+        self.scripts
+            .iter()
+            .find(|script| script.test.is_same_check(test))
     }
 }
 
 /// `global_defs`.
 #[derive(Debug, Default)]
 pub(super) struct Globals {
-    pub(super) mails: Vec<(Place, String)>,
+    pub(super) mails: Vec<(SourceLocation, String)>,
     /// Mail agent parameters: sender, server and HELO name.
-    pub(super) mail: BTreeMap<&'static str, (Place, String)>,
+    pub(super) mail: BTreeMap<&'static str, (SourceLocation, String)>,
     /// The default interface for instances.
     pub(super) nic: Option<String>,
     /// The network namespace of the addresses.
     pub(super) namespace: Option<String>,
-    pub(super) announcing: Announcing,
+    pub(super) announcing: GarpOptions,
     /// Default parameters for VRRP speakers; instances can override them.
-    pub(super) spoken: Named,
+    pub(super) spoken: NamedParams,
     /// The default user for scripts.
     pub(super) user: Option<String>,
     /// The FIFO that receives all state changes.
-    pub(super) fifo: Option<(Place, String)>,
+    pub(super) fifo: Option<(SourceLocation, String)>,
     /// The script that reads `fifo`.
-    pub(super) fifo_reader: Option<(Place, String)>,
+    pub(super) fifo_reader: Option<(SourceLocation, String)>,
     /// Parameters common to all virtual servers.
-    pub(super) balancing: Named,
+    pub(super) balancing: NamedParams,
     /// The instance whose state determines whether IPVS connections are synced to peers.
     pub(super) sync_instance: Option<String>,
     /// The FIFO that receives only virtual server changes.
     pub(super) server_fifo: Option<String>,
     /// The script that reads `server_fifo`.
-    pub(super) server_fifo_reader: Option<(Place, String)>,
+    pub(super) server_fifo_reader: Option<(SourceLocation, String)>,
 }
 
 /// Gratuitous ARP settings; unset values use the agent's defaults.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Announcing {
+pub(super) struct GarpOptions {
     pub(super) again_s: Option<u32>,
     pub(super) count: Option<u32>,
     pub(super) refresh_s: Option<u32>,
@@ -72,31 +74,31 @@ pub(super) struct Announcing {
 /// `vrrp_instance`.
 #[derive(Debug)]
 pub(super) struct Instance {
-    pub(super) at: Place,
+    pub(super) at: SourceLocation,
     pub(super) name: String,
     pub(super) router_id: Option<u32>,
     pub(super) nic: Option<String>,
     pub(super) addresses: Vec<Address>,
-    pub(super) paths: Vec<Path>,
-    pub(super) priority: (Place, i32),
+    pub(super) paths: Vec<RouteOrRule>,
+    pub(super) priority: (SourceLocation, i32),
     /// Location of the `state` line, and whether it is MASTER.
-    pub(super) state: Option<(Place, bool)>,
+    pub(super) state: Option<(SourceLocation, bool)>,
     /// Location of the `nopreempt` line.
-    pub(super) nopreempt: Option<Place>,
+    pub(super) nopreempt: Option<SourceLocation>,
     /// Delay before preempting a lower-priority master.
-    pub(super) delay_s: Option<(Place, f64)>,
+    pub(super) delay_s: Option<(SourceLocation, f64)>,
     pub(super) dont_track_primary: bool,
     pub(super) tracks: Vec<Track>,
     pub(super) notify: Notify,
-    pub(super) announcing: Announcing,
+    pub(super) announcing: GarpOptions,
     /// Parameters for its VRRP speaker.
-    pub(super) spoken: Named,
+    pub(super) spoken: NamedParams,
 }
 
 /// One line of `virtual_ipaddress`.
 #[derive(Debug, PartialEq)]
 pub(super) struct Address {
-    pub(super) at: Place,
+    pub(super) at: SourceLocation,
     pub(super) ip: IpAddr,
     pub(super) prefix: u8,
     pub(super) dev: Option<String>,
@@ -113,8 +115,8 @@ pub(super) struct Address {
 
 /// One line of `virtual_routes` or `virtual_rules`, in `ip` syntax.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Path {
-    pub(super) at: Place,
+pub(super) struct RouteOrRule {
+    pub(super) at: SourceLocation,
     /// The parameter of our agent: `routes` or `rules`.
     pub(super) parameter: &'static str,
     pub(super) words: String,
@@ -122,7 +124,7 @@ pub(super) struct Path {
 
 /// A tracked health check.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Test {
+pub(super) enum TrackedCheck {
     /// A script that succeeds or fails.
     Script(String),
     /// A process that must be running.
@@ -134,11 +136,11 @@ pub(super) enum Test {
     Link(String),
 }
 
-impl Test {
+impl TrackedCheck {
     /// Whether both check the same object.
-    pub(super) fn is(&self, other: &Test) -> bool {
+    pub(super) fn is_same_check(&self, other: &TrackedCheck) -> bool {
         match (self, other) {
-            (Test::File(name, _), Test::File(other, _)) => name == other,
+            (TrackedCheck::File(name, _), TrackedCheck::File(other, _)) => name == other,
             _ => self == other,
         }
     }
@@ -146,19 +148,20 @@ impl Test {
     /// Returns the name used in the configuration file.
     pub(super) fn name(&self) -> &str {
         match self {
-            Test::Script(name) | Test::Process(name) | Test::File(name, _) | Test::Link(name) => {
-                name
-            }
+            TrackedCheck::Script(name)
+            | TrackedCheck::Process(name)
+            | TrackedCheck::File(name, _)
+            | TrackedCheck::Link(name) => name,
         }
     }
 
     /// Returns the keyword of the defining block.
-    pub(super) fn word(&self) -> &'static str {
+    pub(super) fn keyword(&self) -> &'static str {
         match self {
-            Test::Script(_) => "vrrp_script",
-            Test::Process(_) => "vrrp_track_process",
-            Test::File(..) => "track_file",
-            Test::Link(_) => "track_interface",
+            TrackedCheck::Script(_) => "vrrp_script",
+            TrackedCheck::Process(_) => "vrrp_track_process",
+            TrackedCheck::File(..) => "track_file",
+            TrackedCheck::Link(_) => "track_interface",
         }
     }
 }
@@ -166,8 +169,8 @@ impl Test {
 /// A line of `track_script` or a similar block.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Track {
-    pub(super) at: Place,
-    pub(super) test: Test,
+    pub(super) at: SourceLocation,
+    pub(super) test: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
 }
@@ -175,18 +178,18 @@ pub(super) struct Track {
 /// `vrrp_script`, `vrrp_track_process` or `track_file`.
 #[derive(Debug)]
 pub(super) struct Script {
-    pub(super) at: Place,
-    pub(super) test: Test,
+    pub(super) at: SourceLocation,
+    pub(super) test: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
-    pub(super) run: Run,
+    pub(super) run: ScriptRunSettings,
     /// The file whose number is read.
     pub(super) file: Option<String>,
 }
 
 /// How a script is run.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Run {
+pub(super) struct ScriptRunSettings {
     pub(super) command: String,
     pub(super) interval: String,
     pub(super) timeout: Option<String>,
@@ -197,9 +200,9 @@ pub(super) struct Run {
     pub(super) user: Option<String>,
 }
 
-impl Run {
+impl ScriptRunSettings {
     pub(super) fn new() -> Self {
-        Run {
+        ScriptRunSettings {
             command: String::new(),
             interval: "1".to_owned(),
             timeout: None,
@@ -215,13 +218,13 @@ impl Run {
 #[derive(Debug, Default)]
 pub(super) struct Notify {
     /// Scripts keyed by alert agent parameter.
-    pub(super) commands: BTreeMap<&'static str, Program>,
+    pub(super) commands: BTreeMap<&'static str, NotifyScript>,
 }
 
 /// A notification script.
 #[derive(Debug, Clone)]
-pub(super) struct Program {
-    pub(super) at: Place,
+pub(super) struct NotifyScript {
+    pub(super) at: SourceLocation,
     pub(super) command: String,
     pub(super) user: Option<String>,
 }
@@ -229,7 +232,7 @@ pub(super) struct Program {
 /// `vrrp_sync_group`.
 #[derive(Debug)]
 pub(super) struct SyncGroup {
-    pub(super) at: Place,
+    pub(super) at: SourceLocation,
     pub(super) name: String,
     pub(super) members: Vec<String>,
     pub(super) tracks: Vec<Track>,
@@ -238,8 +241,8 @@ pub(super) struct SyncGroup {
 
 /// `virtual_server`.
 #[derive(Debug)]
-pub(super) struct Server {
-    pub(super) at: Place,
+pub(super) struct VirtualServerBlock {
+    pub(super) at: SourceLocation,
     /// The resource name, derived from its address, firewall mark or group name.
     pub(super) name: String,
     /// Each entry is `ADDRESS PORT` or `fwmark N`.
@@ -253,7 +256,7 @@ pub(super) struct Server {
 }
 
 impl Instance {
-    pub(super) fn new(at: &Place, name: &str) -> Self {
+    pub(super) fn new(at: &SourceLocation, name: &str) -> Self {
         Instance {
             at: at.clone(),
             name: name.to_owned(),
@@ -268,8 +271,8 @@ impl Instance {
             dont_track_primary: false,
             tracks: Vec::new(),
             notify: Notify::default(),
-            announcing: Announcing::default(),
-            spoken: Named::new(),
+            announcing: GarpOptions::default(),
+            spoken: NamedParams::new(),
         }
     }
 
@@ -278,12 +281,12 @@ impl Instance {
     }
 
     /// Whether `nopreempt` is in effect. keepalived clears it if the state is MASTER.
-    pub(super) fn stays_away(&self) -> bool {
+    pub(super) fn is_nopreempt(&self) -> bool {
         self.nopreempt.is_some() && !self.is_master()
     }
 
     /// Returns the effective `preempt_delay`, which also applies only if the state is not MASTER.
-    pub(super) fn waits_s(&self) -> Option<f64> {
+    pub(super) fn effective_preempt_delay_s(&self) -> Option<f64> {
         let (_, delay_s) = self.delay_s.as_ref()?;
         (!self.is_master() && self.nopreempt.is_none() && *delay_s > 0.0).then_some(*delay_s)
     }

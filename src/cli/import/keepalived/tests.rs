@@ -4,11 +4,11 @@ mod servers;
 mod tracks;
 
 use crate::import::tests::{around, broken, imported, source, text, told};
-use crate::import::{Kind, Source, Surroundings, import};
+use crate::import::{ImportContext, ImportFormat, Source, import};
 
 fn of(node: Option<&str>, file: &str, text: &str) -> Source {
     Source {
-        kind: Some(Kind::Keepalived),
+        kind: Some(ImportFormat::Keepalived),
         node: node.map(str::to_owned),
         ..source(file, text)
     }
@@ -173,13 +173,13 @@ fn files_are_included() {
         assert_eq!(from, "k.conf");
         assert_eq!(pattern, "conf.d/*.conf");
         let text = "vrrp_instance A {\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n";
-        Ok(vec![crate::blocks::Text {
+        Ok(vec![crate::blocks::IncludedFile {
             file: "conf.d/a.conf".to_owned(),
             text: text.to_owned(),
             guessed_from_line: None,
         }])
     };
-    let around = Surroundings {
+    let around = ImportContext {
         include: &include,
         ..around()
     };
@@ -244,7 +244,7 @@ fn errors_report_line_numbers() {
         ("{\n}\n", "f:1: { without a block name"),
         ("vrrp_instance A {\n}\n~SEQ(A, 2, 1, 1) $A\n", "f:3: ~SEQ("),
     ] {
-        let told = broken(text, Kind::Keepalived);
+        let told = broken(text, ImportFormat::Keepalived);
         assert!(told.starts_with(says), "{told}");
     }
     let both = [
@@ -290,7 +290,7 @@ fn omits_lines_that_keepalived_ignores() {
 }
 
 /// Imports one file for two hosts: `@a` lines apply to the first, `@b` lines to the second.
-fn two(lines: &str) -> (String, crate::import::Import) {
+fn two(lines: &str) -> (String, crate::import::ImportResult) {
     let conf = format!(
         "vrrp_instance V {{\n@a priority 100\n@b priority 90\n virtual_ipaddress {{\n 10.0.0.1/8\n }}\n{lines}}}\n"
     );
@@ -466,7 +466,7 @@ fn accepts_cr_line_endings() {
 #[test]
 fn reports_include_without_matches() {
     let nothing = |_: &str, _: &str| Ok(Vec::new());
-    let around = Surroundings {
+    let around = ImportContext {
         include: &nothing,
         ..around()
     };

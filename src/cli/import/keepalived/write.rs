@@ -20,17 +20,21 @@ mod vip;
 
 use std::collections::BTreeSet;
 
-use crate::import::draft::Draft;
-use crate::import::note::{Broken, Place};
+use crate::import::draft::ImportBuilder;
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::is_id;
 
-use super::merge::{self, Router, Together};
-use super::model::{Host, Instance, Notify, Track};
+use super::merge::{self, MergedSyncGroup, Router};
+use super::model::{HostConfig, Instance, Notify, Track};
 use check::Checks;
 
 /// Generates all statements.
-pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(), Broken> {
-    let routers = merge::routers(hosts);
+pub(super) fn write(
+    hosts: &[HostConfig],
+    alerts: &str,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let routers = merge::merge_routers(hosts);
     for router in &routers {
         let first = router.first();
         for (_, instance) in &router.sides {
@@ -39,50 +43,53 @@ pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(
                 false => format!("the same as {} in {}", first.name, first.at),
             };
             let what = format!("vrrp_instance {}", instance.name);
-            draft.became(&instance.at, what, new);
+            draft.note_converted(&instance.at, what, new);
         }
     }
-    let groups = merge::groups(hosts, &routers);
-    let targets = targets(&routers, &groups);
+    let groups = merge::merge_sync_groups(hosts, &routers);
+    let targets = failover_units(&routers, &groups);
     let is_mixed = hosts.iter().any(|host| host.is_mixed);
     let mut written = BTreeSet::new();
     let mut checks = Checks::default();
-    let mut told = alert::Told::default();
+    let mut told = alert::MailSubjects::default();
     let mut placed = Vec::new();
     for target in &targets {
         let (name, ids) = match is_mixed {
-            true => speaker::resources(target, &mut written, draft)?,
-            false => vip::resources(target, &mut written, draft)?,
+            true => speaker::write_speakers(target, &mut written, draft)?,
+            false => vip::write_vip_resources(target, &mut written, draft)?,
         };
-        placement::priorities(target, &name, hosts, draft)?;
-        checks.tracked(target, &name, draft)?;
+        placement::write_priorities(target, &name, hosts, draft)?;
+        checks.write_location_rules(target, &name, draft)?;
         if !is_mixed {
-            alert::notify(target, &name, &ids, alerts, draft)?;
+            alert::write_notify_alerts(target, &name, &ids, alerts, draft)?;
         }
-        told.moves(target, &ids);
+        told.add_target(target, &ids);
         placed.push((target, name));
     }
     checks.write(hosts, draft)?;
-    placement::settled(&targets, hosts, draft)?;
+    placement::write_uptime_checks(&targets, hosts, draft)?;
     let clones = server::write(hosts, &placed, &mut told, draft)?;
     fifo_reader::write(hosts, &placed, &clones, alerts, draft)?;
-    alert::mail(hosts, &told, alerts, draft)?;
+    alert::write_mail_alert(hosts, &told, alerts, draft)?;
     if let Some(at) = targets.first().map(|target| target.at) {
-        unfenced(at, hosts, draft)?;
+        disable_fencing_without_device(at, hosts, draft)?;
     }
     if is_mixed && let Some(target) = targets.first() {
-        speaker::promise(target.at, draft);
+        speaker::warn_mixed_mode(target.at, draft);
     }
     Ok(())
 }
 
 /// Returns the sync groups and the instances that are not in one.
-fn targets<'m>(routers: &'m [Router<'m>], groups: &'m [Together<'m>]) -> Vec<Target<'m>> {
+fn failover_units<'m>(
+    routers: &'m [Router<'m>],
+    groups: &'m [MergedSyncGroup<'m>],
+) -> Vec<FailoverUnit<'m>> {
     let mut targets = Vec::new();
     for group in groups {
         let (_, first) = group.sides[0];
         let sides = group.sides.iter();
-        targets.push(Target {
+        targets.push(FailoverUnit {
             at: &first.at,
             name: &first.name,
             kind: "GROUP",
@@ -96,11 +103,11 @@ fn targets<'m>(routers: &'m [Router<'m>], groups: &'m [Together<'m>]) -> Vec<Tar
         if groups.iter().any(|group| group.members.contains(&at)) {
             continue;
         }
-        let mut sides: Vec<(&Host, &[Track], &Notify)> = Vec::new();
+        let mut sides: Vec<(&HostConfig, &[Track], &Notify)> = Vec::new();
         for (host, it) in &router.sides {
             sides.push((host, &[], &it.notify));
         }
-        targets.push(Target {
+        targets.push(FailoverUnit {
             at: &router.first().at,
             name: &router.first().name,
             kind: "INSTANCE",
@@ -112,19 +119,19 @@ fn targets<'m>(routers: &'m [Router<'m>], groups: &'m [Together<'m>]) -> Vec<Tar
 }
 
 /// A unit of failover: a sync group or a single instance.
-struct Target<'m> {
-    at: &'m Place,
+struct FailoverUnit<'m> {
+    at: &'m SourceLocation,
     name: &'m str,
     /// The type passed to notification scripts.
     kind: &'static str,
     /// Each host's settings for the target as a whole.
-    sides: Vec<(&'m Host, &'m [Track], &'m Notify)>,
+    sides: Vec<(&'m HostConfig, &'m [Track], &'m Notify)>,
     routers: Vec<&'m Router<'m>>,
 }
 
-impl<'m> Target<'m> {
+impl<'m> FailoverUnit<'m> {
     /// Returns every host's definition of each instance.
-    fn instances(&self) -> impl Iterator<Item = (&'m Host, &'m Instance)> {
+    fn instances(&self) -> impl Iterator<Item = (&'m HostConfig, &'m Instance)> {
         self.routers
             .iter()
             .flat_map(|router| router.sides.iter().copied())
@@ -142,7 +149,7 @@ impl<'m> Target<'m> {
     }
 }
 
-fn plain(name: &str) -> String {
+fn sanitize_name(name: &str) -> String {
     let plain = |c: char| match c.is_ascii_alphanumeric() || "-_.".contains(c) {
         true => c,
         false => '-',
@@ -160,8 +167,8 @@ fn operations(interval_s: Option<u32>) -> String {
 }
 
 /// Derives a valid, unused id from a name.
-fn id(name: &str, draft: &Draft) -> String {
-    let mut id = plain(name);
+fn unique_id(name: &str, draft: &ImportBuilder) -> String {
+    let mut id = sanitize_name(name);
     if !is_id(&id) {
         id.insert_str(0, "vrrp-");
     }
@@ -175,13 +182,17 @@ fn id(name: &str, draft: &Draft) -> String {
 
 /// Disables fencing if there is no fence device: keepalived does not fence, and with our default
 /// nothing would start.
-fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken> {
-    if draft.has_device() {
+fn disable_fencing_without_device(
+    at: &SourceLocation,
+    hosts: &[HostConfig],
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    if draft.has_fence_device() {
         return Ok(());
     }
     if hosts.len() == 2 {
         let names = format!("{} and {}", hosts[0].name, hosts[1].name);
-        draft.nothing(
+        draft.note_no_equivalent(
             at,
             "two machines",
             format!(
@@ -191,7 +202,7 @@ fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken>
                  cluster two-node on"
             ),
         );
-        draft.first_step(
+        draft.prepend_step(
             "systole token --role witness --short   # two hosts without fence devices need a \
              third vote: run systole join on the witness",
         );
@@ -199,12 +210,12 @@ fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken>
     if draft.has_option(&["stonith-enabled", "fencing-enabled"]) {
         return Ok(());
     }
-    draft.nothing(
+    draft.note_no_equivalent(
         at,
         "fencing",
         "keepalived has no fencing, so it is disabled: a failed host's addresses move after its \
          lease has expired and it has released them. With a fence device they move sooner: crm \
          configure primitive ... stonith:..., then crm configure property stonith-enabled=true",
     );
-    draft.statement(at, "property stonith-enabled=false")
+    draft.add_statement(at, "property stonith-enabled=false")
 }

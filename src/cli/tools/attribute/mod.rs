@@ -13,14 +13,14 @@ use regex::Regex;
 use crate::{
     failure::Failure,
     ops::{
-        attribute::{self, Found, Place, known},
+        attribute::{self, AttributeLocation, AttributeMatch, resolve_node},
         attribute_manager,
         node::attribute_node,
-        object::{self, Set},
+        object::{self, AttributeSetKind},
     },
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
@@ -60,7 +60,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// The parsed request for one or more attributes.
 #[derive(Default)]
-pub(super) struct Asked {
+pub(super) struct AttributeArgs {
     pub(super) name: Option<String>,
     pub(super) node: Option<String>,
     pub(super) value: Option<String>,
@@ -82,12 +82,16 @@ pub(super) struct Asked {
 
 /// `crm_attribute`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    beginning_with(Asked::default(), tool, args)
+    run_with_presets(AttributeArgs::default(), tool, args)
 }
 
 /// Applies the command line on top of the presets in `asked`, then runs the request.
-fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args).with_optional(&["promotion"]);
+fn run_with_presets(
+    mut asked: AttributeArgs,
+    tool: &mut Tool,
+    args: &[String],
+) -> Result<(), Failure> {
+    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["promotion"]);
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => {
@@ -110,7 +114,7 @@ fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<
             "default" => asked.default = Some(value),
             "promotion" => {
                 asked.promotion = true;
-                asked.resource = options.optional().or(asked.resource);
+                asked.resource = options.take_optional().or(asked.resource);
             }
             "resource" => asked.resource = Some(value),
             "set-name" => asked.set = Some(value),
@@ -119,7 +123,7 @@ fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<
             "utilization" => asked.utilization = true,
             "list-options" => asked.list = Some(value),
             "all" => asked.all = true,
-            "output-as" => tool.output_as(&value)?,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
@@ -127,32 +131,32 @@ fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<
         return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
     }
     match asked.list.take() {
-        Some(kind) => list::options(tool, &kind, asked.all),
-        None => one(tool, &asked),
+        Some(kind) => list::list_options(tool, &kind, asked.all),
+        None => execute_request(tool, &asked),
     }
 }
 
 /// `crm_master`: the promotion score of the calling agent's resource.
 pub fn master(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     // Quirk: the attribute is permanent unless `-l reboot` is given, as agents do.
-    let asked = Asked {
+    let asked = AttributeArgs {
         promotion: true,
         lifetime: Some("forever".to_owned()),
-        ..Asked::default()
+        ..AttributeArgs::default()
     };
-    beginning_with(asked, tool, args)
+    run_with_presets(asked, tool, args)
 }
 
 /// Selects attributes by name.
-enum Names {
+enum NameSelector {
     /// An exact name.
     One(String),
     /// A name pattern.
     Like(Regex),
 }
 
-impl Names {
-    fn of(asked: &Asked) -> Result<Names, Failure> {
+impl NameSelector {
+    fn from_args(asked: &AttributeArgs) -> Result<NameSelector, Failure> {
         if asked.promotion {
             let instance = asked.resource.clone().filter(|name| !name.is_empty());
             let instance = instance
@@ -162,33 +166,35 @@ impl Names {
                     Failure::usage("no resource specified, and OCF_RESOURCE_INSTANCE is not set")
                         .cure("say --promotion=RESOURCE")
                 })?;
-            return Ok(Names::One(format!("master-{instance}")));
+            return Ok(NameSelector::One(format!("master-{instance}")));
         }
         match (&asked.pattern, &asked.name) {
-            (Some(pattern), _) => Regex::new(pattern).map(Names::Like).map_err(|error| {
-                Failure::usage(format!(
-                    "{pattern:?} is not a valid regular expression: {error}"
-                ))
-            }),
-            (None, Some(name)) => Ok(Names::One(name.clone())),
+            (Some(pattern), _) => Regex::new(pattern)
+                .map(NameSelector::Like)
+                .map_err(|error| {
+                    Failure::usage(format!(
+                        "{pattern:?} is not a valid regular expression: {error}"
+                    ))
+                }),
+            (None, Some(name)) => Ok(NameSelector::One(name.clone())),
             // A query without a name lists all attributes.
-            (None, None) if asked.query || (asked.value.is_none() && !asked.delete) => {
-                Ok(Names::Like(Regex::new("").expect("it matches everything")))
-            }
+            (None, None) if asked.query || (asked.value.is_none() && !asked.delete) => Ok(
+                NameSelector::Like(Regex::new("").expect("it matches everything")),
+            ),
             (None, None) => Err(Failure::usage("no attribute specified").cure("specify -n NAME")),
         }
     }
 
-    fn fit(&self, name: &str) -> bool {
+    fn matches(&self, name: &str) -> bool {
         match self {
-            Names::One(own) => own == name,
-            Names::Like(pattern) => pattern.is_match(name),
+            NameSelector::One(own) => own == name,
+            NameSelector::Like(pattern) => pattern.is_match(name),
         }
     }
 }
 
 /// Returns the selected section, under the name shown in the output.
-fn section(asked: &Asked) -> &str {
+fn section(asked: &AttributeArgs) -> &str {
     let lifetime = match asked.lifetime.as_deref() {
         None if asked.promotion => Some("reboot"),
         other => other,
@@ -203,8 +209,8 @@ fn section(asked: &Asked) -> &str {
 }
 
 /// Runs the query, update or deletion.
-pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let names = Names::of(asked)?;
+pub(super) fn execute_request(tool: &mut Tool, asked: &AttributeArgs) -> Result<(), Failure> {
+    let names = NameSelector::from_args(asked)?;
     let section = section(asked);
     let root = tool.access.cib()?.into_root();
     let owner = match section {
@@ -213,27 +219,31 @@ pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
                 Some(name) if !matches!(name.as_str(), "auto" | "localhost" | "") => name.clone(),
                 _ => attribute_node(&mut *tool.access)?,
             };
-            Some(known(&root, &name)?)
+            Some(resolve_node(&root, &name)?)
         }
         _ => None,
     };
     let set = if asked.utilization {
-        Set::Utilization
+        AttributeSetKind::Utilization
     } else {
-        Set::Params
+        AttributeSetKind::Params
     };
     let transient_of = owner
         .as_ref()
         .filter(|_| section == "status")
         .map(|(uname, _)| uname.clone());
     // Only remote nodes can lack a node entry.
-    let has_entry = |(uname, _): &(String, String)| object::node(&root, uname).is_some();
+    let has_entry =
+        |(uname, _): &(String, String)| object::find_node_element(&root, uname).is_some();
     let new_remote = !owner.as_ref().is_none_or(has_entry);
-    let place = Place::new(section, owner, set, asked.set.clone())?.of_new_remote(new_remote);
+    let place =
+        AttributeLocation::new(section, owner, set, asked.set.clone())?.with_remote(new_remote);
     let mut found = place.find(&root);
-    found.retain(|pair| names.fit(&pair.name) && asked.id.as_ref().is_none_or(|id| *id == pair.id));
-    if let (Some(uname), Names::One(name)) = (&transient_of, &names)
-        && managed(tool, asked, uname, name, &found)?
+    found.retain(|pair| {
+        names.matches(&pair.name) && asked.id.as_ref().is_none_or(|id| *id == pair.id)
+    });
+    if let (Some(uname), NameSelector::One(name)) = (&transient_of, &names)
+        && try_attribute_manager(tool, asked, uname, name, &found)?
     {
         return Ok(());
     }
@@ -249,12 +259,12 @@ pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 /// Handles a transient attribute through the attribute manager, which alone knows private ones.
 /// Returns false if the CIB must be used instead: for a file, or to query a value that is already
 /// in the CIB.
-fn managed(
+fn try_attribute_manager(
     tool: &mut Tool,
-    asked: &Asked,
+    asked: &AttributeArgs,
     uname: &str,
     name: &str,
-    found: &[Found],
+    found: &[AttributeMatch],
 ) -> Result<bool, Failure> {
     let set = asked.set.as_deref();
     match (&asked.value, asked.delete) {
@@ -264,7 +274,7 @@ fn managed(
         }
         _ if found.is_empty() => match attribute_manager::get(&mut *tool.access, uname, name) {
             Some(value) => {
-                said(tool, "status", name, &value, asked)?;
+                print_value(tool, "status", name, &value, asked)?;
                 Ok(true)
             }
             None => Ok(false),
@@ -276,32 +286,34 @@ fn managed(
 fn query(
     tool: &mut Tool,
     section: &str,
-    names: &Names,
-    found: &[Found],
-    asked: &Asked,
+    names: &NameSelector,
+    found: &[AttributeMatch],
+    asked: &AttributeArgs,
 ) -> Result<(), Failure> {
     let mut shown: Vec<(&str, &str)> = found
         .iter()
         .map(|pair| (pair.name.as_str(), pair.value.as_str()))
         .collect();
-    if let (true, Names::One(name), Some(default)) = (shown.is_empty(), names, &asked.default) {
+    if let (true, NameSelector::One(name), Some(default)) =
+        (shown.is_empty(), names, &asked.default)
+    {
         shown.push((name, default));
     }
     if shown.is_empty() {
-        return Err(no_attribute(asked, names));
+        return Err(missing_attribute_error(asked, names));
     }
     for (name, value) in shown {
-        said(tool, section, name, value, asked)?;
+        print_value(tool, section, name, value, asked)?;
     }
     Ok(())
 }
 
-fn said(
+fn print_value(
     tool: &mut Tool,
     section: &str,
     name: &str,
     value: &str,
-    asked: &Asked,
+    asked: &AttributeArgs,
 ) -> Result<(), Failure> {
     tool.element(
         Element::new("attribute")
@@ -316,10 +328,10 @@ fn said(
     }
 }
 
-fn no_attribute(asked: &Asked, names: &Names) -> Failure {
+fn missing_attribute_error(asked: &AttributeArgs, names: &NameSelector) -> Failure {
     let name = match names {
-        Names::One(name) => name,
-        Names::Like(_) => asked.pattern.as_deref().unwrap_or_default(),
+        NameSelector::One(name) => name,
+        NameSelector::Like(_) => asked.pattern.as_deref().unwrap_or_default(),
     };
     Failure::new(
         CrmExit::NO_SUCH,
@@ -329,52 +341,56 @@ fn no_attribute(asked: &Asked, names: &Names) -> Failure {
     )
 }
 
-fn tell_doubles(tool: &mut Tool, name: &str, found: &[Found]) -> Result<(), Failure> {
-    let lines = attribute::doubles(name, found);
+fn print_ambiguous_matches(
+    tool: &mut Tool,
+    name: &str,
+    found: &[AttributeMatch],
+) -> Result<(), Failure> {
+    let lines = attribute::ambiguous_match_lines(name, found);
     lines.iter().try_for_each(|line| tool.line(line))
 }
 
 fn update(
     tool: &mut Tool,
-    place: &Place,
-    names: &Names,
-    found: &[Found],
+    place: &AttributeLocation,
+    names: &NameSelector,
+    found: &[AttributeMatch],
     id: Option<&str>,
     value: &str,
 ) -> Result<(), Failure> {
-    let Names::One(name) = names else {
+    let NameSelector::One(name) = names else {
         for pair in found {
-            tool.access.write(place.update(pair, value))?;
+            tool.access.write(place.update_command(pair, value))?;
         }
         return Ok(());
     };
-    tell_doubles(tool, name, found)?;
+    print_ambiguous_matches(tool, name, found)?;
     attribute::set(&mut *tool.access, place, found, name, id, value)
 }
 
 fn delete(
     tool: &mut Tool,
     quiet: bool,
-    place: &Place,
-    names: &Names,
-    found: &[Found],
+    place: &AttributeLocation,
+    names: &NameSelector,
+    found: &[AttributeMatch],
 ) -> Result<(), Failure> {
-    let gone: Vec<&Found> = match names {
-        Names::One(name) => {
-            tell_doubles(tool, name, found)?;
-            attribute::single(name, found)?.into_iter().collect()
+    let gone: Vec<&AttributeMatch> = match names {
+        NameSelector::One(name) => {
+            print_ambiguous_matches(tool, name, found)?;
+            attribute::single_match(name, found)?.into_iter().collect()
         }
-        Names::Like(_) => found.iter().collect(),
+        NameSelector::Like(_) => found.iter().collect(),
     };
     for pair in gone {
-        tool.access.write(place.delete(pair))?;
+        tool.access.write(place.delete_command(pair))?;
         if quiet {
             continue;
         }
         tool.line(&format!(
             "Deleted {} {}: id={}{} name={}",
             place.section(),
-            if place.of_a_node() {
+            if place.is_node_location() {
                 "attribute"
             } else {
                 "option"

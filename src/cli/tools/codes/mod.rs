@@ -6,16 +6,16 @@
 mod table;
 
 use crate::{
-    failure::{Failure, system_text},
+    failure::{Failure, errno_message},
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::Element,
 };
 
-use table::{EXITS, LEGACY, RETURNS, SYSTEM};
+use table::{ERRNO_NAMES, EXIT_CODES, LEGACY_RETURN_CODES, RETURN_CODES};
 
 const OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
@@ -31,7 +31,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// The numbering scheme of a code.
 #[derive(Clone, Copy)]
-enum Numbering {
+enum CodeScheme {
     Legacy,
     Return,
     Exit,
@@ -39,8 +39,8 @@ enum Numbering {
 
 /// Runs `crm_error`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let (mut names, mut list, mut numbering) = (false, false, Numbering::Legacy);
+    let mut options = OptionParser::new(OPTIONS, args);
+    let (mut names, mut list, mut numbering) = (false, false, CodeScheme::Legacy);
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => {
@@ -50,15 +50,15 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "version" => return version(tool),
             "name" => names = true,
             "list" => list = true,
-            "exit" => numbering = Numbering::Exit,
-            "rc" => numbering = Numbering::Return,
-            "output-as" => tool.output_as(&value)?,
+            "exit" => numbering = CodeScheme::Exit,
+            "rc" => numbering = CodeScheme::Return,
+            "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
     if list || options.free.is_empty() {
         for code in numbering.codes() {
-            let (name, text) = numbering.meaning(code);
+            let (name, text) = numbering.describe(code);
             show(tool, code, names.then_some(name), &text);
             if names {
                 tool.line(&format!("{code:5}: {name:27} {text}"))?;
@@ -73,7 +73,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             Failure::usage(format!("{word:?} is not a valid code"))
                 .cure("codes are numbers; see --list")
         })?;
-        let (name, text) = numbering.meaning(code);
+        let (name, text) = numbering.describe(code);
         show(tool, code, names.then_some(name), &text);
         if names {
             tool.line(&format!("{name} - {text}"))?;
@@ -93,39 +93,44 @@ fn show(tool: &mut Tool, code: i32, name: Option<&str>, text: &str) {
     );
 }
 
-impl Numbering {
+impl CodeScheme {
     /// Returns all known codes.
     fn codes(self) -> Vec<i32> {
-        let system = SYSTEM.iter().map(|(code, _)| *code);
+        let system = ERRNO_NAMES.iter().map(|(code, _)| *code);
         match self {
-            Numbering::Exit => EXITS.iter().map(|(code, _)| *code).collect(),
-            Numbering::Legacy => system.chain(LEGACY.iter().map(|row| row.0)).collect(),
-            Numbering::Return => RETURNS.iter().map(|row| row.0).chain(system).collect(),
+            CodeScheme::Exit => EXIT_CODES.iter().map(|(code, _)| *code).collect(),
+            CodeScheme::Legacy => system
+                .chain(LEGACY_RETURN_CODES.iter().map(|row| row.0))
+                .collect(),
+            CodeScheme::Return => RETURN_CODES.iter().map(|row| row.0).chain(system).collect(),
         }
     }
 
     /// Returns the name and description of a code.
-    fn meaning(self, code: i32) -> (&'static str, String) {
+    fn describe(self, code: i32) -> (&'static str, String) {
         let system = |code: i32| {
-            let name = SYSTEM.iter().find(|(known, _)| *known == code);
-            (name.map_or("Unknown", |(_, name)| *name), system_text(code))
+            let name = ERRNO_NAMES.iter().find(|(known, _)| *known == code);
+            (
+                name.map_or("Unknown", |(_, name)| *name),
+                errno_message(code),
+            )
         };
         match self {
-            Numbering::Exit => {
-                let name = EXITS.iter().find(|(known, _)| *known == code);
+            CodeScheme::Exit => {
+                let name = EXIT_CODES.iter().find(|(known, _)| *known == code);
                 let name = name.map_or("CRM_EX_UNKNOWN", |(_, name)| *name);
                 (name, CrmExit(code).text().to_owned())
             }
-            Numbering::Legacy => {
+            CodeScheme::Legacy => {
                 // Failing functions return the negated code.
                 let code = code.saturating_abs();
-                match LEGACY.iter().find(|row| row.0 == code) {
+                match LEGACY_RETURN_CODES.iter().find(|row| row.0 == code) {
                     Some((_, name, text)) => (*name, (*text).to_owned()),
                     None if code == 0 => ("pcmk_ok", "OK".to_owned()),
                     None => system(code),
                 }
             }
-            Numbering::Return => match RETURNS.iter().find(|row| row.0 == code) {
+            CodeScheme::Return => match RETURN_CODES.iter().find(|row| row.0 == code) {
                 Some((_, name, text)) => (*name, (*text).to_owned()),
                 None if code < 0 => ("Unknown", "Error".to_owned()),
                 None => system(code),
@@ -140,19 +145,19 @@ mod tests {
 
     #[test]
     fn resolves_codes_in_each_numbering() {
-        let of = |numbering: Numbering, code| {
-            let (name, text) = numbering.meaning(code);
+        let of = |numbering: CodeScheme, code| {
+            let (name, text) = numbering.describe(code);
             format!("{name} - {text}")
         };
-        assert_eq!(of(Numbering::Exit, 105), "CRM_EX_NOSUCH - No such object");
-        assert_eq!(of(Numbering::Legacy, -205), of(Numbering::Legacy, 205));
-        assert_eq!(of(Numbering::Legacy, 5), "EIO - Input/output error");
+        assert_eq!(of(CodeScheme::Exit, 105), "CRM_EX_NOSUCH - No such object");
+        assert_eq!(of(CodeScheme::Legacy, -205), of(CodeScheme::Legacy, 205));
+        assert_eq!(of(CodeScheme::Legacy, 5), "EIO - Input/output error");
         assert_eq!(
-            of(Numbering::Return, -1005),
+            of(CodeScheme::Return, -1005),
             "pcmk_rc_node_unknown - Node not found"
         );
-        assert_eq!(of(Numbering::Return, -9), "Unknown - Error");
-        for numbering in [Numbering::Exit, Numbering::Legacy, Numbering::Return] {
+        assert_eq!(of(CodeScheme::Return, -9), "Unknown - Error");
+        for numbering in [CodeScheme::Exit, CodeScheme::Legacy, CodeScheme::Return] {
             let codes = numbering.codes();
             assert!(codes.windows(2).all(|two| two[0] < two[1]), "{codes:?}");
         }

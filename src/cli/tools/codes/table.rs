@@ -1,7 +1,7 @@
 //! Pacemaker's result codes in their three numbering schemes.
 
 /// Exit codes; their descriptions come from `CrmExit`.
-pub(super) const EXITS: &[(i32, &str)] = &[
+pub(super) const EXIT_CODES: &[(i32, &str)] = &[
     (0, "CRM_EX_OK"),
     (1, "CRM_EX_ERROR"),
     (2, "CRM_EX_INVALID_PARAM"),
@@ -49,7 +49,7 @@ pub(super) const EXITS: &[(i32, &str)] = &[
 ];
 
 /// Legacy return codes; lower values are errno values.
-pub(super) const LEGACY: &[(i32, &str, &str)] = &[
+pub(super) const LEGACY_RETURN_CODES: &[(i32, &str, &str)] = &[
     (201, "pcmk_err_generic", "Error"),
     (202, "pcmk_err_no_quorum", "Operation requires quorum"),
     (
@@ -106,7 +106,7 @@ pub(super) const LEGACY: &[(i32, &str, &str)] = &[
 
 /// Standard return codes; positive values are errno values.
 /// Gap: the names of the three newest codes are unknown.
-pub(super) const RETURNS: &[(i32, &str, &str)] = &[
+pub(super) const RETURN_CODES: &[(i32, &str, &str)] = &[
     (-1043, "Unknown", "Error"),
     (-1042, "Unknown", "Error"),
     (-1041, "Unknown", "Error"),
@@ -250,7 +250,7 @@ pub(super) const RETURNS: &[(i32, &str, &str)] = &[
 ];
 
 /// Names of the errno values.
-pub(super) const SYSTEM: &[(i32, &str)] = &[
+pub(super) const ERRNO_NAMES: &[(i32, &str)] = &[
     (1, "EPERM"),
     (2, "ENOENT"),
     (3, "ESRCH"),

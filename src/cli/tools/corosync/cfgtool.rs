@@ -2,12 +2,12 @@
 
 use crate::{
     failure::Failure,
-    ops::membership::Ring,
+    ops::membership::MembershipView,
     raft::Member,
     rpc::AdminRequest,
     terms::{CrmExit, NodeId},
     tools::{
-        options::{Options, help},
+        options::{OptionParser, help},
         tool::Tool,
     },
 };
@@ -28,7 +28,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `corosync-cfgtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     let (mut command, mut only, mut brief) = (None, None, false);
     while let Some((name, value)) = options.next()? {
         match name {
@@ -50,9 +50,9 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return Err(Failure::usage("no command specified").cure("one of -s, -n, -a, -H"));
     };
     match command {
-        "status" => links(tool, only.as_deref(), brief),
-        "nodes" => nodes(tool),
-        "addresses" => addresses(tool, &given),
+        "status" => print_links(tool, only.as_deref(), brief),
+        "nodes" => print_nodes(tool),
+        "addresses" => print_addresses(tool, &given),
         "shutdown" => tool.access.ask(AdminRequest::Shutdown).map(drop),
         // Nothing to do: logging is set up by the daemon's parent process, and no log file is held
         // open.
@@ -70,31 +70,41 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn peers(ring: &Ring) -> impl Iterator<Item = &Member> {
-    ring.members().iter().filter(|member| !ring.is_me(member))
+fn peers(ring: &MembershipView) -> impl Iterator<Item = &Member> {
+    ring.members()
+        .iter()
+        .filter(|member| !ring.is_local(member))
 }
 
 /// `-s`: a link is faulty if a reachable node does not respond over it, or if all peers are lost. A
 /// single node that is down does not make it faulty.
-fn links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure> {
-    let ring = Ring::read(&mut *tool.access)?;
+fn print_links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure> {
+    let ring = MembershipView::fetch(&mut *tool.access)?;
     let all = peers(&ring).count();
-    let reached = peers(&ring).filter(|peer| ring.is_here(peer)).count();
+    let reached = peers(&ring)
+        .filter(|peer| ring.is_in_partition(peer))
+        .count();
     tool.line(&format!("Local node ID {}, transport tls", ring.status.me))?;
-    let own = ring.me().map(|me| me.addresses.clone()).unwrap_or_default();
+    let own = ring
+        .local_member()
+        .map(|me| me.addresses.clone())
+        .unwrap_or_default();
     let mut faulty = false;
     for (number, address) in own.iter().enumerate() {
         let ip = address.ip().to_string();
         if only.is_some_and(|only| only != ip && only != number.to_string()) {
             continue;
         }
-        let lost = peers(&ring).filter(|it| ring.is_here(it) && !ring.is_linked(it, number));
+        let lost =
+            peers(&ring).filter(|it| ring.is_in_partition(it) && !ring.is_linked(it, number));
         let lost: Vec<String> = lost.map(|peer| peer.id.to_string()).collect();
         faulty |= !lost.is_empty();
         let status = match (brief, reached) {
             (true, _) => {
                 let digits = ring.members().iter();
-                digits.map(|it| digit(&ring, it, number)).collect()
+                digits
+                    .map(|it| link_status_char(&ring, it, number))
+                    .collect()
             }
             (false, 0) if all > 0 => format!("FAULTY: none of {all} nodes can be reached"),
             (false, _) if !lost.is_empty() => {
@@ -113,8 +123,8 @@ fn links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure
 }
 
 /// Returns the brief status character: local node, connected or disconnected.
-fn digit(ring: &Ring, member: &Member, number: usize) -> char {
-    match (ring.is_me(member), ring.is_linked(member, number)) {
+fn link_status_char(ring: &MembershipView, member: &Member, number: usize) -> char {
+    match (ring.is_local(member), ring.is_linked(member, number)) {
         (true, _) => 'n',
         (false, true) => '3',
         (false, false) => '1',
@@ -122,11 +132,14 @@ fn digit(ring: &Ring, member: &Member, number: usize) -> char {
 }
 
 /// `-n`: lists the reachable nodes and their links.
-fn nodes(tool: &mut Tool) -> Result<(), Failure> {
-    let ring = Ring::read(&mut *tool.access)?;
+fn print_nodes(tool: &mut Tool) -> Result<(), Failure> {
+    let ring = MembershipView::fetch(&mut *tool.access)?;
     tool.line(&format!("Local node ID {}, transport tls", ring.status.me))?;
-    let own = ring.me().map(|me| me.addresses.clone()).unwrap_or_default();
-    for peer in peers(&ring).filter(|peer| ring.is_here(peer)) {
+    let own = ring
+        .local_member()
+        .map(|me| me.addresses.clone())
+        .unwrap_or_default();
+    for peer in peers(&ring).filter(|peer| ring.is_in_partition(peer)) {
         tool.line(&format!("nodeid: {} reachable", peer.id))?;
         for (number, address) in peer.addresses.iter().enumerate() {
             let link = ring.link(peer, number);
@@ -146,8 +159,8 @@ fn nodes(tool: &mut Tool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn addresses(tool: &mut Tool, given: &str) -> Result<(), Failure> {
-    let ring = Ring::read(&mut *tool.access)?;
+fn print_addresses(tool: &mut Tool, given: &str) -> Result<(), Failure> {
+    let ring = MembershipView::fetch(&mut *tool.access)?;
     let id = given.parse().ok().map(NodeId);
     let member = ring.members().iter().find(|member| Some(member.id) == id);
     let member = member.ok_or_else(|| {

@@ -2,11 +2,11 @@
 
 use crate::{
     failure::Failure,
-    ops::membership::Ring,
+    ops::membership::MembershipView,
     raft::Member,
     terms::CrmExit,
     tools::{
-        options::{Options, help},
+        options::{OptionParser, help},
         tool::Tool,
     },
 };
@@ -27,11 +27,11 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 /// A key, its value type and its value.
-type Entry = (String, &'static str, String);
+type CmapEntry = (String, &'static str, String);
 
 /// Runs `corosync-cmapctl`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
+    let mut options = OptionParser::new(OPTIONS, args);
     let (mut get, mut quiet, mut stats) = (false, false, false);
     while let Some((name, value)) = options.next()? {
         match name {
@@ -49,7 +49,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
         }
     }
-    let ring = Ring::read(&mut *tool.access)?;
+    let ring = MembershipView::fetch(&mut *tool.access)?;
     let entries = if stats { Vec::new() } else { entries(&ring) };
     let words = std::mem::take(&mut options.free);
     if !get {
@@ -76,14 +76,14 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn entries(ring: &Ring) -> Vec<Entry> {
+fn entries(ring: &MembershipView) -> Vec<CmapEntry> {
     let status = &ring.status;
-    let mut all: Vec<Entry> = Vec::new();
+    let mut all: Vec<CmapEntry> = Vec::new();
     let mut add = |name: String, kind, value: String| all.push((name, kind, value));
     // fence_scsi derives a node's reservation key from its index, which therefore must not shift
     // when another node is removed. Node ids start at 1 and are never reused.
     let index = |member: &Member| member.id.0.saturating_sub(1);
-    let me = ring.me().map(index);
+    let me = ring.local_member().map(index);
     for member in ring.members() {
         let node = format!("nodelist.node.{}", index(member));
         add(format!("{node}.name"), "str", member.name.to_string());
@@ -96,7 +96,7 @@ fn entries(ring: &Ring) -> Vec<Entry> {
         let ips = member.addresses.iter().enumerate();
         let ips = ips.map(|(number, address)| format!("r({number}) ip({}) ", address.ip()));
         add(format!("{runtime}.ip"), "str", ips.collect());
-        let here = if ring.is_here(member) {
+        let here = if ring.is_in_partition(member) {
             "joined"
         } else {
             "left"
@@ -149,7 +149,7 @@ mod tests {
             members: vec![member(1), member(3)],
             ..ClusterStatus::default()
         };
-        let all = entries(&Ring { status });
+        let all = entries(&MembershipView { status });
         let get = |key: &str| all.iter().find(|it| it.0 == key).map(|it| it.2.as_str());
         assert_eq!(get("nodelist.node.0.name"), Some("h1"));
         assert_eq!(get("nodelist.node.1.name"), None);

@@ -35,7 +35,7 @@ pub fn text<'m>(
 
 /// Parses the name and first address of each node from such a file.
 #[must_use]
-pub(crate) fn nodes(text: &str) -> Vec<(String, String)> {
+pub(crate) fn parse_nodes(text: &str) -> Vec<(String, String)> {
     let (mut nodes, mut address) = (Vec::new(), String::new());
     for line in text.lines() {
         match line.trim().split_once(": ") {
@@ -70,6 +70,9 @@ mod tests {
                     name: n3\n        nodeid: 3\n    }\n";
         assert!(text.contains(node), "{text}");
         assert!(text.contains("cluster_name: web\n"), "{text}");
-        assert_eq!(nodes(&text), [("n3".to_owned(), "192.0.2.3".to_owned())]);
+        assert_eq!(
+            parse_nodes(&text),
+            [("n3".to_owned(), "192.0.2.3".to_owned())]
+        );
     }
 }

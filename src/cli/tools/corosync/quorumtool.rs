@@ -5,11 +5,11 @@ use std::io::Write as _;
 
 use crate::{
     failure::Failure,
-    ops::membership::Ring,
-    show::quorum::{self, Order, Style},
+    ops::membership::MembershipView,
+    show::quorum::{self, MemberListStyle, MemberSortKey},
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
 };
@@ -33,8 +33,8 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `corosync-quorumtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut style = Style::default();
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut style = MemberListStyle::default();
     let mut command = "";
     while let Some((name, value)) = options.next()? {
         match name {
@@ -53,27 +53,27 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "all" => style.all = true,
             "order" => {
                 style.by = match value.as_str() {
-                    "a" => Order::Address,
-                    "n" => Order::Name,
-                    "i" => Order::Id,
+                    "a" => MemberSortKey::Address,
+                    "n" => MemberSortKey::Name,
+                    "i" => MemberSortKey::Id,
                     other => {
                         let text = format!("unknown sort order `{other}`");
                         return Err(Failure::usage(text).cure("-o a, n or i"));
                     }
                 }
             }
-            "votes" | "node" | "expected" | "forget-device" => return Err(fixed()),
+            "votes" | "node" | "expected" | "forget-device" => return Err(votes_read_only_error()),
             name => command = name,
         }
     }
     match command {
         "list" => {
-            let ring = Ring::read(&mut *tool.access)?;
+            let ring = MembershipView::fetch(&mut *tool.access)?;
             tool.line(&quorum::members(&ring, &style))
         }
         "monitor" => monitor(tool, &style),
         asked => {
-            let ring = Ring::read(&mut *tool.access)?;
+            let ring = MembershipView::fetch(&mut *tool.access)?;
             tool.line(&quorum::status(&ring, &style))?;
             match asked {
                 "status" => quorum::result(&ring),
@@ -83,7 +83,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn fixed() -> Failure {
+fn votes_read_only_error() -> Failure {
     Failure::new(
         CrmExit::ERROR,
         "votes cannot be set; they are derived from the member roles",
@@ -92,10 +92,10 @@ fn fixed() -> Failure {
 }
 
 /// Prints the status whenever the membership changes.
-fn monitor(tool: &mut Tool, style: &Style) -> Result<(), Failure> {
+fn monitor(tool: &mut Tool, style: &MemberListStyle) -> Result<(), Failure> {
     let mut seen = None;
     loop {
-        let ring = Ring::read(&mut *tool.access)?;
+        let ring = MembershipView::fetch(&mut *tool.access)?;
         if seen.as_ref() != Some(&quorum::members(&ring, style)) {
             tool.line(&quorum::status(&ring, style))?;
             tool.out.flush()?;

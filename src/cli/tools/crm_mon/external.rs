@@ -10,20 +10,20 @@ use crate::{
         status::history::{self, Entry},
     },
     fencer::{Record, State},
-    process::{self, How, Spec},
-    show::Fencing,
+    process::{self, ProcessExit, ProcessSpec},
+    show::FencingHistoryView,
     terms::{CrmExit, ExecStatus, OcfExit},
 };
 
 /// Timeout for the program.
-const PATIENCE: Duration = Duration::from_secs(60);
+const AGENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The exit status and execution status of a pending operation.
-const PENDING: i32 = -1;
+const PENDING_STATUS: i32 = -1;
 
 /// Detects new events by comparing successive histories.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct ExternalNotifier {
     program: String,
     recipient: String,
     /// Whether to report fencing instead of resource operations.
@@ -32,10 +32,10 @@ pub(super) struct Watch {
     seen: Option<BTreeSet<String>>,
 }
 
-impl Watch {
+impl ExternalNotifier {
     /// Creates a watcher. Events already present at the first poll are not reported.
     pub(super) fn new(program: &str, recipient: &str, fencing_only: bool) -> Self {
-        Watch {
+        ExternalNotifier {
             program: program.to_owned(),
             recipient: recipient.to_owned(),
             fencing_only,
@@ -44,22 +44,26 @@ impl Watch {
     }
 
     /// Runs the program for each event since the last poll. Returns its errors.
-    pub(super) fn look(&mut self, cib: &Cib, fencing: &Fencing) -> std::io::Result<Vec<String>> {
+    pub(super) fn poll(
+        &mut self,
+        cib: &Cib,
+        fencing: &FencingHistoryView,
+    ) -> std::io::Result<Vec<String>> {
         let mut wrong = Vec::new();
         if self.fencing_only {
-            for record in self.fenced(fencing) {
+            for record in self.new_fencing_records(fencing) {
                 wrong.extend(self.call_for_fencing(&record)?);
             }
             return Ok(wrong);
         }
-        for (node, entry) in self.news(cib) {
-            wrong.extend(self.call(&node, &entry)?);
+        for (node, entry) in self.new_operations(cib) {
+            wrong.extend(self.call_for_operation(&node, &entry)?);
         }
         Ok(wrong)
     }
 
     /// Returns the fencing operations completed since the last poll.
-    fn fenced(&mut self, fencing: &Fencing) -> Vec<Record> {
+    fn new_fencing_records(&mut self, fencing: &FencingHistoryView) -> Vec<Record> {
         let (mut now, mut news) = (BTreeSet::new(), Vec::new());
         let ended = fencing.records().iter();
         for record in ended.filter(|record| matches!(record.state, State::Done | State::Failed)) {
@@ -90,7 +94,7 @@ impl Watch {
         );
         let rc = if done { CrmExit::OK } else { CrmExit::ERROR };
         self.run(
-            Spec::new(&self.program)
+            ProcessSpec::new(&self.program)
                 .env("CRM_notify_node", target.as_str())
                 .env("CRM_notify_task", action.as_str())
                 .env("CRM_notify_desc", desc)
@@ -99,14 +103,14 @@ impl Watch {
     }
 
     /// Returns the resource operations completed since the last poll.
-    fn news(&mut self, cib: &Cib) -> Vec<(String, Entry)> {
+    fn new_operations(&mut self, cib: &Cib) -> Vec<(String, Entry)> {
         let (mut now, mut news) = (BTreeSet::new(), Vec::new());
         let states = cib.status().into_iter().flat_map(|s| s.children());
         for state in states.filter(|state| state.is("node_state")) {
             let id = state.id().unwrap_or_default();
             let node = state.get("uname").unwrap_or(id);
             for entry in history::of_node(cib, id) {
-                if entry.status == PENDING {
+                if entry.status == PENDING_STATUS {
                     continue;
                 }
                 let mark = format!(
@@ -125,7 +129,7 @@ impl Watch {
         news
     }
 
-    fn call(&self, node: &str, entry: &Entry) -> std::io::Result<Option<String>> {
+    fn call_for_operation(&self, node: &str, entry: &Entry) -> std::io::Result<Option<String>> {
         let target_rc = entry.key.target_rc;
         let done = entry.status == ExecStatus::Done.code();
         if done && entry.rc == target_rc && entry.rc == OcfExit::NOT_RUNNING.0 {
@@ -141,7 +145,7 @@ impl Watch {
             ),
         };
         self.run(
-            Spec::new(&self.program)
+            ProcessSpec::new(&self.program)
                 .env("CRM_notify_node", node)
                 .env("CRM_notify_rsc", entry.op.rsc.as_str())
                 .env("CRM_notify_task", entry.op.task.as_str())
@@ -152,20 +156,20 @@ impl Watch {
         )
     }
 
-    fn run(&self, spec: Spec) -> std::io::Result<Option<String>> {
+    fn run(&self, spec: ProcessSpec) -> std::io::Result<Option<String>> {
         let spec = spec
             .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
             .env("CRM_notify_recipient", &self.recipient)
-            .timeout(PATIENCE);
+            .timeout(AGENT_TIMEOUT);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         let ended = runtime.block_on(process::run(spec, std::future::pending()));
         let program = &self.program;
         Ok(match ended.how {
-            How::Exited(0) => None,
-            How::Exited(code) => Some(format!("{program} exited with status {code}")),
-            How::CannotExec(_, why) => Some(format!("failed to run {program}: {why}")),
+            ProcessExit::Exited(0) => None,
+            ProcessExit::Exited(code) => Some(format!("{program} exited with status {code}")),
+            ProcessExit::CannotExec(_, why) => Some(format!("failed to run {program}: {why}")),
             other => Some(format!("{program} was terminated: {other:?}")),
         })
     }
@@ -194,22 +198,25 @@ mod tests {
 
     #[test]
     fn reports_each_completed_operation_once() {
-        let mut watch = Watch::new("/bin/true", "me", false);
+        let mut watch = ExternalNotifier::new("/bin/true", "me", false);
         let start = op("d_last_0", "start", 3, 0, 0);
-        assert!(watch.news(&cib(&start)).is_empty(), "it was there before");
+        assert!(
+            watch.new_operations(&cib(&start)).is_empty(),
+            "it was there before"
+        );
         assert!(
             watch
-                .news(&cib(&op("d_last_0", "stop", -1, 193, -1)))
+                .new_operations(&cib(&op("d_last_0", "stop", -1, 193, -1)))
                 .is_empty()
         );
         let failed = op("d_last_0", "stop", 4, 1, 0) + &op("d_last_failure_0", "stop", 4, 1, 0);
-        let news = watch.news(&cib(&failed));
+        let news = watch.new_operations(&cib(&failed));
         assert_eq!(news.len(), 1);
         assert_eq!(
             (news[0].0.as_str(), news[0].1.op.to_string().as_str()),
             ("n1", "d_stop_0")
         );
-        assert!(watch.news(&cib(&failed)).is_empty());
+        assert!(watch.new_operations(&cib(&failed)).is_empty());
     }
 
     #[test]
@@ -223,10 +230,10 @@ mod tests {
         );
         std::fs::write(&program, text).expect("a file");
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
-        let mut watch = Watch::new(&program.display().to_string(), "me", false);
-        let fencing = Fencing::default();
-        watch.look(&cib(""), &fencing).expect("nothing is new");
-        let wrong = watch.look(&cib(&op("d_last_0", "start", 3, 1, 0)), &fencing);
+        let mut watch = ExternalNotifier::new(&program.display().to_string(), "me", false);
+        let fencing = FencingHistoryView::default();
+        watch.poll(&cib(""), &fencing).expect("nothing is new");
+        let wrong = watch.poll(&cib(&op("d_last_0", "start", 3, 1, 0)), &fencing);
         assert_eq!(wrong.expect("it can be run"), Vec::<String>::new());
         let told = std::fs::read_to_string(told).expect("it was called");
         for line in [
@@ -256,14 +263,21 @@ mod tests {
             state,
             reason: None,
         };
-        let mut watch = Watch::new("/bin/true", "me", true);
+        let mut watch = ExternalNotifier::new("/bin/true", "me", true);
         let old = vec![record(1, State::Done)];
-        assert!(watch.fenced(&Fencing::new(old.clone())).is_empty());
+        assert!(
+            watch
+                .new_fencing_records(&FencingHistoryView::new(old.clone()))
+                .is_empty()
+        );
         let mut now = old;
         now.extend([record(2, State::Executing), record(3, State::Failed)]);
-        let news = watch.fenced(&Fencing::new(now.clone()));
+        let news = watch.new_fencing_records(&FencingHistoryView::new(now.clone()));
         assert_eq!(news, [record(3, State::Failed)]);
         now[1].state = State::Done;
-        assert_eq!(watch.fenced(&Fencing::new(now)), [record(2, State::Done)]);
+        assert_eq!(
+            watch.new_fencing_records(&FencingHistoryView::new(now)),
+            [record(2, State::Done)]
+        );
     }
 }

@@ -3,8 +3,8 @@
 use crate::{
     failure::Failure,
     show::{
-        Wanted,
-        monitor::{Change, Sections, Selection},
+        DisplayOptions,
+        monitor::{SectionChange, Sections, Selection},
     },
     terminal::keyboard,
 };
@@ -27,7 +27,7 @@ const KEYS: &[(char, &str)] = &[
 
 /// The action bound to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pressed {
+pub(super) enum KeyAction {
     /// Toggle a part of the display.
     Toggle(char),
     /// Show the key list.
@@ -38,14 +38,14 @@ pub(super) enum Pressed {
     Refresh,
 }
 
-impl Pressed {
+impl KeyAction {
     /// Maps an input byte to its action.
-    pub(super) fn of(byte: u8) -> Self {
+    pub(super) fn from_byte(byte: u8) -> Self {
         match char::from(byte) {
-            _ if keyboard::ends(byte) => Pressed::Quit,
-            '?' | 'h' => Pressed::Help,
-            key if KEYS.iter().any(|(known, _)| *known == key) => Pressed::Toggle(key),
-            _ => Pressed::Refresh,
+            _ if keyboard::is_quit_key(byte) => KeyAction::Quit,
+            '?' | 'h' => KeyAction::Help,
+            key if KEYS.iter().any(|(known, _)| *known == key) => KeyAction::Toggle(key),
+            _ => KeyAction::Refresh,
         }
     }
 }
@@ -53,8 +53,8 @@ impl Pressed {
 /// Toggles a part of the display.
 pub(super) fn toggle(
     key: char,
-    wanted: &mut Wanted,
-    changes: &mut Vec<Change>,
+    wanted: &mut DisplayOptions,
+    changes: &mut Vec<SectionChange>,
 ) -> Result<(), Failure> {
     let (section, name) = match key {
         'n' => return flip(&mut wanted.by_node),
@@ -67,7 +67,7 @@ pub(super) fn toggle(
         't' => {
             wanted.timing = !wanted.timing;
             if wanted.timing {
-                changes.push(Change::Add(Sections::OPERATIONS));
+                changes.push(SectionChange::Add(Sections::OPERATIONS));
             }
             return Ok(());
         }
@@ -81,8 +81,8 @@ pub(super) fn toggle(
     };
     let shown = Selection::new(false, changes)?.sections.has(section);
     changes.push(match shown {
-        true => Change::Exclude(name.to_owned()),
-        false => Change::Include(name.to_owned()),
+        true => SectionChange::Exclude(name.to_owned()),
+        false => SectionChange::Include(name.to_owned()),
     });
     Ok(())
 }
@@ -109,17 +109,17 @@ mod tests {
     #[test]
     fn a_key_pressed_twice_changes_nothing() {
         for (key, _) in KEYS {
-            let (mut wanted, mut changes) = (Wanted::default(), Vec::new());
+            let (mut wanted, mut changes) = (DisplayOptions::default(), Vec::new());
             let before = Selection::new(false, &changes).expect("sections that exist");
             toggle(*key, &mut wanted, &mut changes).expect("it is a key");
             let between = Selection::new(false, &changes).expect("sections that exist");
-            let moved =
-                before != between || format!("{wanted:?}") != format!("{:?}", Wanted::default());
+            let moved = before != between
+                || format!("{wanted:?}") != format!("{:?}", DisplayOptions::default());
             assert!(moved, "{key}");
             toggle(*key, &mut wanted, &mut changes).expect("it is a key");
             assert_eq!(
                 format!("{wanted:?}"),
-                format!("{:?}", Wanted::default()),
+                format!("{:?}", DisplayOptions::default()),
                 "{key}"
             );
             if *key != 't' && *key != 'm' {
@@ -132,10 +132,10 @@ mod tests {
     #[test]
     fn maps_keys_to_actions() {
         for byte in [b'q', 3, 4] {
-            assert_eq!(Pressed::of(byte), Pressed::Quit);
+            assert_eq!(KeyAction::from_byte(byte), KeyAction::Quit);
         }
-        assert_eq!(Pressed::of(b'?'), Pressed::Help);
-        assert_eq!(Pressed::of(b'n'), Pressed::Toggle('n'));
-        assert_eq!(Pressed::of(b' '), Pressed::Refresh);
+        assert_eq!(KeyAction::from_byte(b'?'), KeyAction::Help);
+        assert_eq!(KeyAction::from_byte(b'n'), KeyAction::Toggle('n'));
+        assert_eq!(KeyAction::from_byte(b' '), KeyAction::Refresh);
     }
 }

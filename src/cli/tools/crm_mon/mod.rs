@@ -9,20 +9,22 @@ mod keys;
 
 use std::{io::IsTerminal, io::Write, path::PathBuf, time::Duration};
 
-use self::keys::Pressed;
+use self::keys::KeyAction;
 use crate::{
     access,
     failure::Failure,
-    out::Out,
+    out::OutputWriter,
     process,
     show::{
-        self, Fencing,
-        monitor::{Change, Form, Head, Look, Page, Sections},
+        self, FencingHistoryView,
+        monitor::{
+            HtmlHead, MonitorFormat, MonitorOptions, RenderedStatus, SectionChange, Sections,
+        },
     },
     terminal::{self, keyboard::Keyboard},
     terms::{CrmExit, span},
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
     xml::{Element, write},
@@ -81,8 +83,8 @@ const OPTIONS: &[(char, &str, bool)] = &[
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-struct Asked {
-    look: Look,
+struct CrmMonArgs {
+    look: MonitorOptions,
     output_to: Option<PathBuf>,
     interval: Option<Duration>,
     once: bool,
@@ -98,9 +100,9 @@ struct Asked {
 
 /// Runs `crm_mon`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut asked = Asked::default();
-    let words = with_values(args);
-    let mut options = Options::new(OPTIONS, &words);
+    let mut asked = CrmMonArgs::default();
+    let words = insert_empty_values(args);
+    let mut options = OptionParser::new(OPTIONS, &words);
     while let Some((name, value)) = options.next()? {
         match name {
             "help" | "help-all" => {
@@ -108,45 +110,45 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
             "version" => return version(tool),
             "xml-file" => {
-                tool.access = Box::new(access::File::new(value));
+                tool.access = Box::new(access::FileAccess::new(value));
                 asked.once = true;
             }
-            name => asked.take(name, value)?,
+            name => asked.apply_option(name, value)?,
         }
     }
     if let Some(word) = options.free.first() {
         return Err(Failure::usage(format!("unexpected argument `{word}`")).cure("see --help"));
     }
     match asked.look.form {
-        Form::Xml => tool.output_as("xml")?,
-        Form::Nothing => tool.output_as("none")?,
+        MonitorFormat::Xml => tool.set_output_format("xml")?,
+        MonitorFormat::Nothing => tool.set_output_format("none")?,
         _ => {}
     }
     if asked.daemonize {
         // The document goes to the file, so print none to the caller.
-        tool.output_as("text")?;
+        tool.set_output_format("text")?;
     }
     if asked.daemonize && !asked.foreground {
         return detach(tool, &asked, args);
     }
-    let xml = matches!(asked.look.form, Form::Xml | Form::OldXml);
-    let again = asked.daemonize && asked.look.form == Form::Xml;
+    let xml = matches!(asked.look.form, MonitorFormat::Xml | MonitorFormat::OldXml);
+    let again = asked.daemonize && asked.look.form == MonitorFormat::Xml;
     let once = asked.once || asked.look.simple || (xml && !again) || !tool.access.live();
     if let Some(path) = asked.output_to.clone().filter(|_| once) {
-        tool.out = Out::to(std::fs::File::create(&path).map_err(|error| {
+        tool.out = OutputWriter::to(std::fs::File::create(&path).map_err(|error| {
             let text = format!("failed to write {}: {error}", path.display());
             Failure::new(CrmExit::CANNOT_CREATE, text)
         })?);
     }
     if once {
-        return look(tool, &asked);
+        return print_once(tool, &asked);
     }
-    again_and_again(tool, &mut asked)
+    refresh_loop(tool, &mut asked)
 }
 
 /// Inserts an empty value after `-m`, `-L` and their long forms if none follows, since the option
 /// parser requires one.
-fn with_values(args: &[String]) -> Vec<String> {
+fn insert_empty_values(args: &[String]) -> Vec<String> {
     let mut words = Vec::with_capacity(args.len());
     let mut rest = args.iter().peekable();
     while let Some(word) = rest.next() {
@@ -173,18 +175,18 @@ fn is_switch(flag: char) -> bool {
     known.is_some_and(|(.., value)| !value)
 }
 
-impl Asked {
-    fn take(&mut self, name: &str, value: String) -> Result<(), Failure> {
+impl CrmMonArgs {
+    fn apply_option(&mut self, name: &str, value: String) -> Result<(), Failure> {
         let wanted = &mut self.look.wanted;
-        let add = Change::Add;
+        let add = SectionChange::Add;
         match name {
             "output-as" => {
                 self.look.form = match value.as_str() {
-                    "console" => Form::Console,
-                    "text" => Form::Text,
-                    "html" => Form::Html,
-                    "xml" => Form::Xml,
-                    "none" => Form::Nothing,
+                    "console" => MonitorFormat::Console,
+                    "text" => MonitorFormat::Text,
+                    "html" => MonitorFormat::Html,
+                    "xml" => MonitorFormat::Xml,
+                    "none" => MonitorFormat::Nothing,
                     other => {
                         let text = format!("unknown output format `{other}`");
                         return Err(Failure::usage(text)
@@ -196,21 +198,21 @@ impl Asked {
                 self.output_to = (value != "-").then(|| PathBuf::from(value));
             }
             "as-html" => {
-                self.look.form = Form::Html;
+                self.look.form = MonitorFormat::Html;
                 self.output_to = Some(PathBuf::from(value));
             }
-            "as-xml" => self.look.form = Form::OldXml,
-            "disable-ncurses" => self.look.form = Form::Text,
+            "as-xml" => self.look.form = MonitorFormat::OldXml,
+            "disable-ncurses" => self.look.form = MonitorFormat::Text,
             "web-cgi" => {
-                self.look.form = Form::Html;
+                self.look.form = MonitorFormat::Html;
                 self.look.head.cgi = true;
                 self.once = true;
             }
             "html-cgi" => self.look.head.cgi = true,
             "html-stylesheet" => self.look.head.stylesheet = Some(value),
             "html-title" => self.look.head.title = Some(value),
-            "include" => self.look.changes.push(Change::Include(value)),
-            "exclude" => self.look.changes.push(Change::Exclude(value)),
+            "include" => self.look.changes.push(SectionChange::Include(value)),
+            "exclude" => self.look.changes.push(SectionChange::Exclude(value)),
             "node" => self.look.node = Some(value),
             "resource" => self.look.rsc = Some(value),
             "group-by-node" => wanted.by_node = true,
@@ -228,10 +230,15 @@ impl Asked {
             }
             "show-node-attributes" => self.look.changes.push(add(Sections::ATTRIBUTES)),
             "hide-headers" | "hide-summary" => {
-                self.look.changes.push(Change::Exclude("summary".into()));
+                self.look
+                    .changes
+                    .push(SectionChange::Exclude("summary".into()));
             }
-            "quiet" => self.look.changes.push(Change::Exclude("times".into())),
-            "fence-history" => self.fence_history(&value)?,
+            "quiet" => self
+                .look
+                .changes
+                .push(SectionChange::Exclude("times".into())),
+            "fence-history" => self.set_fence_history(&value)?,
             "one-shot" => self.once = true,
             "simple-status" => self.look.simple = true,
             "interval" => {
@@ -253,12 +260,12 @@ impl Asked {
         Ok(())
     }
 
-    fn fence_history(&mut self, level: &str) -> Result<(), Failure> {
+    fn set_fence_history(&mut self, level: &str) -> Result<(), Failure> {
         self.look.all_fencing = level == "3";
         self.look.changes.push(match level {
-            "0" => Change::Exclude("fencing".into()),
-            "1" => Change::Add(Sections::FENCING_FAILED | Sections::FENCING_PENDING),
-            "" | "2" | "3" => Change::Include("fencing".into()),
+            "0" => SectionChange::Exclude("fencing".into()),
+            "1" => SectionChange::Add(Sections::FENCING_FAILED | Sections::FENCING_PENDING),
+            "" | "2" | "3" => SectionChange::Include("fencing".into()),
             other => {
                 let text = format!("invalid fence history level `{other}`");
                 return Err(Failure::usage(text).cure("--fence-history=0, 1, 2 or 3"));
@@ -269,39 +276,39 @@ impl Asked {
 }
 
 /// Fetches and prints the status once.
-fn look(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+fn print_once(tool: &mut Tool, asked: &CrmMonArgs) -> Result<(), Failure> {
     let (cib, cluster) = tool.access.whole()?;
     match asked.look.page(&cib, cluster.as_ref(), &asked.look.head)? {
-        Page::Text(text) => write!(tool.out, "{text}")?,
-        Page::Elements(elements) => elements.into_iter().for_each(|it| tool.element(it)),
+        RenderedStatus::Text(text) => write!(tool.out, "{text}")?,
+        RenderedStatus::Elements(elements) => elements.into_iter().for_each(|it| tool.element(it)),
     }
     Ok(())
 }
 
 /// Default refresh interval.
-const INTERVAL: Duration = Duration::from_secs(5);
+const DEFAULT_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Polling interval with an external agent; short, so that an operation is seen before another
 /// replaces it in the history.
 const AGENT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Refreshes the status periodically, redrawing the terminal or replacing the output file.
-fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
+fn refresh_loop(tool: &mut Tool, asked: &mut CrmMonArgs) -> Result<(), Failure> {
     let pause = match asked.agent {
         Some(_) => AGENT_INTERVAL,
-        None => asked.interval.unwrap_or(INTERVAL),
+        None => asked.interval.unwrap_or(DEFAULT_REFRESH_INTERVAL),
     };
     let mut watch = asked
         .agent
         .as_ref()
-        .map(|agent| external::Watch::new(agent, &asked.recipient, asked.watch_fencing));
-    let terminal = asked.look.form == Form::Console
+        .map(|agent| external::ExternalNotifier::new(agent, &asked.recipient, asked.watch_fencing));
+    let terminal = asked.look.form == MonitorFormat::Console
         && asked.output_to.is_none()
         && std::io::stdout().is_terminal();
     if let Some(path) = &asked.pid_file {
-        access::store(path, &format!("{}\n", std::process::id()))?;
+        access::store_atomically(path, &format!("{}\n", std::process::id()))?;
     }
-    let mut head = Head {
+    let mut head = HtmlHead {
         refresh_s: asked.output_to.as_ref().map(|_| pause.as_secs().max(1)),
         title: asked.look.head.title.clone(),
         stylesheet: asked.look.head.stylesheet.clone(),
@@ -310,21 +317,21 @@ fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
     let mut known = false;
     let keyboard = terminal.then(Keyboard::open);
     loop {
-        let text = match one_page(tool, asked, &head, &mut watch) {
+        let text = match render_once(tool, asked, &head, &mut watch) {
             Ok(text) => text,
             // A failure on the first poll is an error; after that, the cluster may come back.
             Err(failure) if !known => return Err(failure),
-            Err(failure) if asked.look.form == Form::Xml => {
-                framed(tool, Vec::new(), failure.exit, &[failure.message])
+            Err(failure) if asked.look.form == MonitorFormat::Xml => {
+                wrap_in_envelope(tool, Vec::new(), failure.exit, &[failure.message])
             }
             Err(failure) => format!("Not connected to CIB: {failure}\n"),
         };
         known = true;
         head.cgi = false;
         match &asked.output_to {
-            Some(path) => access::store(path, &text)?,
+            Some(path) => access::store_atomically(path, &text)?,
             None if terminal => {
-                tool.out.paint(&terminal::painted(&text))?;
+                tool.out.write_styled(&terminal::redraw_sequence(&text))?;
             }
             None => writeln!(tool.out, "{text}")?,
         }
@@ -333,15 +340,18 @@ fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
             std::thread::sleep(pause);
             continue;
         };
-        let mut pressed = keyboard.wait(pause).map(Pressed::of);
-        if pressed == Some(Pressed::Help) {
-            tool.out.paint(&format!("\x1b[H\x1b[J{}", keys::help()))?;
+        let mut pressed = keyboard.wait_for_key(pause).map(KeyAction::from_byte);
+        if pressed == Some(KeyAction::Help) {
+            tool.out
+                .write_styled(&format!("\x1b[H\x1b[J{}", keys::help()))?;
             tool.out.flush()?;
-            pressed = keyboard.wait(Duration::from_secs(3600)).map(Pressed::of);
+            pressed = keyboard
+                .wait_for_key(Duration::from_secs(3600))
+                .map(KeyAction::from_byte);
         }
         match pressed {
-            Some(Pressed::Quit) => return Ok(()),
-            Some(Pressed::Toggle(key)) => {
+            Some(KeyAction::Quit) => return Ok(()),
+            Some(KeyAction::Toggle(key)) => {
                 keys::toggle(key, &mut asked.look.wanted, &mut asked.look.changes)?;
             }
             _ => {}
@@ -349,39 +359,44 @@ fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
     }
 }
 
-fn one_page(
+fn render_once(
     tool: &mut Tool,
-    asked: &Asked,
-    head: &Head,
-    watch: &mut Option<external::Watch>,
+    asked: &CrmMonArgs,
+    head: &HtmlHead,
+    watch: &mut Option<external::ExternalNotifier>,
 ) -> Result<String, Failure> {
     let (cib, cluster) = tool.access.whole()?;
-    let fencing = Fencing::of(cluster.as_ref());
-    for wrong in watch.iter_mut().map(|watch| watch.look(&cib, &fencing)) {
+    let fencing = FencingHistoryView::of(cluster.as_ref());
+    for wrong in watch.iter_mut().map(|watch| watch.poll(&cib, &fencing)) {
         wrong?.iter().for_each(|wrong| tool.error(wrong));
     }
     Ok(match asked.look.page(&cib, cluster.as_ref(), head)? {
-        Page::Text(text) => text,
-        Page::Elements(elements) => framed(tool, elements, CrmExit::OK, &[]),
+        RenderedStatus::Text(text) => text,
+        RenderedStatus::Elements(elements) => wrap_in_envelope(tool, elements, CrmExit::OK, &[]),
     })
 }
 
 /// Wraps elements in the XML result envelope.
-fn framed(tool: &Tool, elements: Vec<Element>, exit: CrmExit, errors: &[String]) -> String {
+fn wrap_in_envelope(
+    tool: &Tool,
+    elements: Vec<Element>,
+    exit: CrmExit,
+    errors: &[String],
+) -> String {
     let document = show::xml::envelope(&tool.answer.request, elements, exit, errors);
-    write::pretty(&crate::api_version::spoken_here(document))
+    write::pretty(&crate::api_version::adapt_to_local_clients(document))
 }
 
 /// Continues in a background process. Startup errors are reported first, and the output and pid
 /// files exist when this returns.
-fn detach(tool: &mut Tool, asked: &Asked, args: &[String]) -> Result<(), Failure> {
+fn detach(tool: &mut Tool, asked: &CrmMonArgs, args: &[String]) -> Result<(), Failure> {
     if asked.output_to.is_none() && asked.agent.is_none() {
         let text = "--daemonize requires an output file";
         return Err(Failure::usage(text).cure("add --output-to=FILE"));
     }
-    let text = one_page(tool, asked, &asked.look.head, &mut None)?;
+    let text = render_once(tool, asked, &asked.look.head, &mut None)?;
     if let Some(path) = &asked.output_to {
-        access::store(path, &text)?;
+        access::store_atomically(path, &text)?;
     }
     let program = std::env::current_exe()?;
     let words = std::iter::once("crm_mon")
@@ -390,7 +405,7 @@ fn detach(tool: &mut Tool, asked: &Asked, args: &[String]) -> Result<(), Failure
     let words: Vec<&std::ffi::OsStr> = words.map(std::ffi::OsStr::new).collect();
     let child = process::detach_silent(&program, &words)?;
     match &asked.pid_file {
-        Some(path) => access::store(path, &format!("{child}\n")),
+        Some(path) => access::store_atomically(path, &format!("{child}\n")),
         None => Ok(()),
     }
 }

@@ -10,20 +10,20 @@ use regex::Regex;
 use crate::{
     failure::Failure,
     ops::node::local_node,
-    process::{self, How, Spec},
+    process::{self, ProcessExit, ProcessSpec},
     rpc::{NodeConfig, Paths},
     scheduler_inputs,
     tools::tool::Tool,
     xml::{self, Limits, write},
 };
 
-use super::{Asked, mask::Masks, period::Period};
+use super::{ReportArgs, mask::ReportMasker, period::Period};
 
 /// Timeout for each command.
-const PATIENCE: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum output size of each command, in bytes.
-const MOST: usize = 64 << 20;
+const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
 /// Report file names and the built-in tool commands that produce them.
 const TOOLS: &[(&str, &[&str])] = &[
@@ -52,7 +52,7 @@ const TOOLS: &[(&str, &[&str])] = &[
 ];
 
 /// System information files.
-const FILES: &[&str] = &[
+const SYSTEM_FILES: &[&str] = &[
     "/etc/os-release",
     "/proc/version",
     "/proc/uptime",
@@ -63,7 +63,7 @@ const FILES: &[&str] = &[
 
 /// The collected files, named relative to the report root.
 #[derive(Debug)]
-pub(super) struct Collected {
+pub(super) struct CollectedFiles {
     pub(super) files: Vec<(String, Vec<u8>)>,
 }
 
@@ -82,14 +82,14 @@ pub(super) fn own_name(tool: &mut Tool, paths: &Paths) -> String {
 }
 
 /// Collects the local node's files.
-pub(super) fn all(
+pub(super) fn collect_local(
     node: &str,
-    asked: &Asked,
+    asked: &ReportArgs,
     period: &Period,
-    masks: &Masks,
+    masks: &ReportMasker,
     paths: &Paths,
-) -> Result<Collected, Failure> {
-    let mut report = Report {
+) -> Result<CollectedFiles, Failure> {
+    let mut report = ReportBuilder {
         node: node.to_owned(),
         masks,
         period,
@@ -102,31 +102,31 @@ pub(super) fn all(
     // This path works even after the binary was replaced by an upgrade.
     let program = Path::new("/proc/self/exe");
     for (file, words) in TOOLS {
-        match runtime.block_on(output(program, words)) {
-            Ok(text) => report.add(file, &text),
+        match runtime.block_on(command_output(program, words)) {
+            Ok(text) => report.add_text(file, &text),
             Err(why) => report.missing.push(format!("{file}: {why}")),
         }
     }
-    for path in FILES {
+    for path in SYSTEM_FILES {
         let name = format!("machine/{}", path.rsplit('/').next().unwrap_or(path));
-        report.copy(&name, Path::new(path));
+        report.add_file(&name, Path::new(path));
     }
     for name in ["node.toml", "corosync.conf"] {
-        report.copy(name, &paths.data.join(name));
+        report.add_file(name, &paths.data.join(name));
     }
-    report.inputs(&paths.data);
-    let logs = report.logs(asked, &runtime);
-    report.analysis(asked, &logs)?;
-    report.summary();
+    report.add_scheduler_inputs(&paths.data);
+    let logs = report.add_logs(asked, &runtime);
+    report.add_analysis(asked, &logs)?;
+    report.add_summary();
     let files = report.files;
-    Ok(Collected { files })
+    Ok(CollectedFiles { files })
 }
 
 /// Runs a program under the name in `words[0]` and returns its standard output, plus standard error
 /// if it failed.
-async fn output(program: &Path, words: &[&str]) -> Result<String, String> {
+async fn command_output(program: &Path, words: &[&str]) -> Result<String, String> {
     let args = words.iter().skip(1);
-    let mut spec = args.fold(Spec::new(program), |spec, word| spec.arg(*word));
+    let mut spec = args.fold(ProcessSpec::new(program), |spec, word| spec.arg(*word));
     // The binary selects the tool by its invocation name, and the file may have any tool's name.
     spec.called = words.first().map(Into::into);
     for name in ["SYSTOLE_DIR", "CIB_file", "TZ"] {
@@ -136,55 +136,55 @@ async fn output(program: &Path, words: &[&str]) -> Result<String, String> {
     }
     spec = spec
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-        .timeout(PATIENCE);
-    spec.output_limit = MOST;
+        .timeout(COMMAND_TIMEOUT);
+    spec.output_limit = MAX_OUTPUT_BYTES;
     let ended = process::run(spec, std::future::pending()).await;
     let (out, err) = (ended.stdout.text(), ended.stderr.text());
     match ended.how {
-        How::Exited(0) => Ok(out),
-        How::Exited(code) if !out.is_empty() => {
+        ProcessExit::Exited(0) => Ok(out),
+        ProcessExit::Exited(code) if !out.is_empty() => {
             Ok(format!("{out}\n{err}(exited with status {code})\n"))
         }
-        How::Exited(code) => Err(format!("exited with status {code}: {}", err.trim())),
-        How::CannotExec(_, why) => Err(why),
+        ProcessExit::Exited(code) => Err(format!("exited with status {code}: {}", err.trim())),
+        ProcessExit::CannotExec(_, why) => Err(why),
         other => Err(format!("{other:?}")),
     }
 }
 
-struct Report<'r> {
+struct ReportBuilder<'r> {
     node: String,
-    masks: &'r Masks,
+    masks: &'r ReportMasker,
     period: &'r Period,
     files: Vec<(String, Vec<u8>)>,
     missing: Vec<String>,
 }
 
-impl Report<'_> {
-    fn add(&mut self, name: &str, text: &str) {
+impl ReportBuilder<'_> {
+    fn add_text(&mut self, name: &str, text: &str) {
         let text = match xml::parse(text, &Limits::STORED) {
             Ok(mut root) if name.ends_with(".xml") => {
-                self.masks.element(&mut root);
+                self.masks.mask_element(&mut root);
                 write::pretty(&root)
             }
-            _ => self.masks.text(text),
+            _ => self.masks.mask_text(text),
         };
-        self.put(name, text.into_bytes());
+        self.add_bytes(name, text.into_bytes());
     }
 
-    fn put(&mut self, name: &str, content: Vec<u8>) {
+    fn add_bytes(&mut self, name: &str, content: Vec<u8>) {
         self.files.push((format!("{}/{name}", self.node), content));
     }
 
-    fn copy(&mut self, name: &str, path: &Path) {
+    fn add_file(&mut self, name: &str, path: &Path) {
         match std::fs::read(path) {
-            Ok(bytes) => self.add(name, &String::from_utf8_lossy(&bytes)),
+            Ok(bytes) => self.add_text(name, &String::from_utf8_lossy(&bytes)),
             Err(error) => self.missing.push(format!("{}: {error}", path.display())),
         }
     }
 
     /// Adds the scheduler inputs in the time range. One with masked values is rewritten without the
     /// DC's marker that it is complete.
-    fn inputs(&mut self, data: &Path) {
+    fn add_scheduler_inputs(&mut self, data: &Path) {
         let names = match scheduler_inputs::list(data) {
             Ok(names) => names,
             Err(error) => {
@@ -197,17 +197,17 @@ impl Report<'_> {
         };
         for name in names {
             let path = scheduler_inputs::file(data, name);
-            if !self.is_of_the_time(&path) {
+            if !self.is_in_period(&path) {
                 continue;
             }
-            match self.input(&path) {
-                Ok(bytes) => self.put(&format!("pengine/{name}.bz2"), bytes),
+            match self.read_scheduler_input(&path) {
+                Ok(bytes) => self.add_bytes(&format!("pengine/{name}.bz2"), bytes),
                 Err(error) => self.missing.push(format!("{}: {error}", path.display())),
             }
         }
     }
 
-    fn is_of_the_time(&self, path: &Path) -> bool {
+    fn is_in_period(&self, path: &Path) -> bool {
         let modified = std::fs::metadata(path).and_then(|data| data.modified());
         let since = modified
             .ok()
@@ -216,11 +216,11 @@ impl Report<'_> {
         at_s.is_some_and(|at_s| (self.period.from_s..=self.period.to_s).contains(&at_s))
     }
 
-    fn input(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+    fn read_scheduler_input(&self, path: &Path) -> std::io::Result<Vec<u8>> {
         let packed = std::fs::read(path)?;
         let text = scheduler_inputs::unpack(&packed)?;
         let mut root = xml::parse(&text, &Limits::STORED).map_err(std::io::Error::other)?;
-        if self.masks.element(&mut root) == 0 {
+        if self.masks.mask_element(&mut root) == 0 {
             return Ok(packed);
         }
         let mut out = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
@@ -229,7 +229,11 @@ impl Report<'_> {
     }
 
     /// Adds the daemon's journal and the requested log files.
-    fn logs(&mut self, asked: &Asked, runtime: &tokio::runtime::Runtime) -> Vec<(String, String)> {
+    fn add_logs(
+        &mut self,
+        asked: &ReportArgs,
+        runtime: &tokio::runtime::Runtime,
+    ) -> Vec<(String, String)> {
         let mut logs = Vec::new();
         if asked.search {
             let since = format!("--since=@{}", self.period.from_s);
@@ -242,7 +246,7 @@ impl Report<'_> {
                 &until,
                 "_COMM=systole",
             ];
-            match runtime.block_on(output(Path::new("/usr/bin/journalctl"), &words)) {
+            match runtime.block_on(command_output(Path::new("/usr/bin/journalctl"), &words)) {
                 Ok(text) => logs.push(("journal.log".to_owned(), text)),
                 Err(why) => self.missing.push(format!("the journal: {why}")),
             }
@@ -251,20 +255,24 @@ impl Report<'_> {
             let name = log_name(path);
             match std::fs::read(path) {
                 Ok(bytes) => {
-                    let text = self.period.lines(&String::from_utf8_lossy(&bytes));
+                    let text = self.period.filter_log(&String::from_utf8_lossy(&bytes));
                     logs.push((format!("logs/{name}"), text));
                 }
                 Err(error) => self.missing.push(format!("{}: {error}", path.display())),
             }
         }
         for (name, text) in &logs {
-            self.add(name, text);
+            self.add_text(name, text);
         }
         logs
     }
 
     /// Extracts the log lines that indicate errors.
-    fn analysis(&mut self, asked: &Asked, logs: &[(String, String)]) -> Result<(), Failure> {
+    fn add_analysis(
+        &mut self,
+        asked: &ReportArgs,
+        logs: &[(String, String)],
+    ) -> Result<(), Failure> {
         let mut words = vec!["CRIT".to_owned(), "ERROR".to_owned()];
         words.extend(asked.patterns.iter().cloned());
         let pattern =
@@ -275,13 +283,13 @@ impl Report<'_> {
                 text.push_str(&format!("{name}: {line}\n"));
             }
         }
-        let text = self.masks.text(&text);
+        let text = self.masks.mask_text(&text);
         self.files
             .push(("analysis.txt".to_owned(), text.into_bytes()));
         Ok(())
     }
 
-    fn summary(&mut self) {
+    fn add_summary(&mut self) {
         let mut text = format!(
             "Report of {} by systole {}\n{}",
             self.node,

@@ -10,13 +10,13 @@ const MASK: &str = "****";
 
 /// Returns the pattern of names that are always masked. Reports are sent to third parties, so it
 /// has one more keyword than on-screen masking.
-fn names() -> String {
+fn default_name_pattern() -> String {
     format!("[a-z_-]*(?:{SECRET_WORDS}|private)[a-z0-9_-]*")
 }
 
 /// The patterns of what to mask.
 #[derive(Debug)]
-pub(super) struct Masks {
+pub(super) struct ReportMasker {
     names: Regex,
     /// Matches `name=value` and similar forms, up to the value.
     assigned: Regex,
@@ -26,10 +26,10 @@ pub(super) struct Masks {
     pair: Regex,
 }
 
-impl Masks {
+impl ReportMasker {
     /// Creates the masks with additional name patterns.
     pub(super) fn new(more: &[String]) -> Result<Self, Failure> {
-        let mut names = names();
+        let mut names = default_name_pattern();
         for pattern in more {
             Regex::new(pattern).map_err(|error| {
                 Failure::usage(format!("-p {pattern}: {error}"))
@@ -39,7 +39,7 @@ impl Masks {
         }
         let regex =
             |text: &str| Regex::new(text).map_err(|error| Failure::usage(format!("-p: {error}")));
-        Ok(Masks {
+        Ok(ReportMasker {
             names: regex(&format!("(?i)^(?:{names})$"))?,
             assigned: regex("([A-Za-z0-9_.-]+)[\"']?\\s*[=:]\\s*")?,
             value: regex("^(?:\"[^\"\n]*\"?|'[^'\n]*'?|[^\\s\"',;]+)")?,
@@ -48,7 +48,7 @@ impl Masks {
     }
 
     /// Masks values in an XML document. Returns how many were masked.
-    pub(super) fn element(&self, element: &mut Element) -> usize {
+    pub(super) fn mask_element(&self, element: &mut Element) -> usize {
         let mut count = 0;
         let secret = element
             .get("name")
@@ -69,12 +69,12 @@ impl Masks {
         count
             + element
                 .children_mut()
-                .map(|child| self.element(child))
+                .map(|child| self.mask_element(child))
                 .sum::<usize>()
     }
 
     /// Masks values in plain text.
-    pub(super) fn text(&self, text: &str) -> String {
+    pub(super) fn mask_text(&self, text: &str) -> String {
         let text = self.pair.replace_all(text, |found: &Captures<'_>| {
             match self.names.is_match(&found[2]) {
                 true => format!("{}\"{MASK}\"", &found[1]),
@@ -104,16 +104,16 @@ mod tests {
 
     #[test]
     fn masks_values_of_secret_names() {
-        let masks = Masks::new(&["pin.*".to_owned()]).expect("a pattern");
+        let masks = ReportMasker::new(&["pin.*".to_owned()]).expect("a pattern");
         let text = "<a><nvpair name=\"passwd\" value=\"x1\"/><nvpair name=\"ip\" value=\"x2\"/>\
                     <nvpair name=\"pincode\" value=\"x3\"/><b password=\"x4\"/></a>";
         let mut element = parse(text, &Limits::CIB).expect("XML");
-        assert_eq!(masks.element(&mut element), 3);
+        assert_eq!(masks.mask_element(&mut element), 3);
         let text = write::compact(&element);
         for (word, there) in [("x1", false), ("x2", true), ("x3", false), ("x4", false)] {
             assert_eq!(text.contains(word), there, "{word}: {text}");
         }
-        let of = |text: &str| masks.text(text);
+        let of = |text: &str| masks.mask_text(text);
         let line = of("fence: login=root passwd=hunter2 pincode: 4711, ip=1.2.3.4");
         assert_eq!(
             line,
@@ -123,6 +123,6 @@ mod tests {
         assert_eq!(of("{\"passwd\": \"a\"}"), "{\"passwd\": ****}");
         let logged = "<nvpair id=\"i\" name=\"passwd\" value=\"x y\"/>";
         assert_eq!(of(logged), logged.replace("x y", "****"));
-        assert!(Masks::new(&["(".to_owned()]).is_err());
+        assert!(ReportMasker::new(&["(".to_owned()]).is_err());
     }
 }

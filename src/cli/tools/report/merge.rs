@@ -1,24 +1,24 @@
 //! Merges the parts of several nodes into one report: a directory per node, with the summary and
 //! analysis at the top level.
 
-use super::{collect::Collected, peers::Part, period::Period};
+use super::{collect::CollectedFiles, peers::NodeFiles, period::Period};
 
 /// The file that summarizes a node's part.
-const SUMMARY: &str = "report.summary";
+const SUMMARY_FILE: &str = "report.summary";
 /// The file with the errors found in a node's logs.
-const ANALYSIS: &str = "analysis.txt";
+const ANALYSIS_FILE: &str = "analysis.txt";
 
 /// Merges the parts. Missing nodes are listed in the top-level summary.
-pub(super) fn of(
-    own: Option<Collected>,
-    parts: &[(String, Part)],
+pub(super) fn merge_parts(
+    own: Option<CollectedFiles>,
+    parts: &[(String, NodeFiles)],
     here: &str,
     period: &Period,
-) -> Collected {
+) -> CollectedFiles {
     let mut files = Vec::new();
     for (name, content) in own.into_iter().flat_map(|own| own.files) {
         match name.as_str() {
-            SUMMARY | ANALYSIS => files.push((format!("{here}/{name}"), content)),
+            SUMMARY_FILE | ANALYSIS_FILE => files.push((format!("{here}/{name}"), content)),
             _ => files.push((name, content)),
         }
     }
@@ -37,7 +37,9 @@ pub(super) fn of(
     }
     let analysis = files
         .iter()
-        .filter_map(|(name, content)| Some((name.strip_suffix(&format!("/{ANALYSIS}"))?, content)))
+        .filter_map(|(name, content)| {
+            Some((name.strip_suffix(&format!("/{ANALYSIS_FILE}"))?, content))
+        })
         .flat_map(|(node, content)| {
             let text = String::from_utf8_lossy(content).into_owned();
             let lines: Vec<String> = text.lines().map(|it| format!("{node}/{it}\n")).collect();
@@ -51,7 +53,7 @@ pub(super) fn of(
         period.text(),
     );
     summary.push_str(&format!(
-        "\nEach node's {SUMMARY} lists the items that it could not collect.\n"
+        "\nEach node's {SUMMARY_FILE} lists the items that it could not collect.\n"
     ));
     if !missing.is_empty() {
         summary.push_str("\nNot collected:\n");
@@ -59,9 +61,9 @@ pub(super) fn of(
             summary.push_str(&format!("  {missing}\n"));
         }
     }
-    files.push((ANALYSIS.to_owned(), analysis.into_bytes()));
-    files.push((SUMMARY.to_owned(), summary.into_bytes()));
-    Collected { files }
+    files.push((ANALYSIS_FILE.to_owned(), analysis.into_bytes()));
+    files.push((SUMMARY_FILE.to_owned(), summary.into_bytes()));
+    CollectedFiles { files }
 }
 
 #[cfg(test)]
@@ -71,10 +73,10 @@ mod tests {
     #[test]
     fn summary_lists_missing_nodes() {
         let file = |name: &str, text: &str| (name.to_owned(), text.as_bytes().to_vec());
-        let own = Collected {
+        let own = CollectedFiles {
             files: vec![
                 file("n1/cib.xml", "<cib/>"),
-                file(ANALYSIS, "journal.log: ERROR a\n"),
+                file(ANALYSIS_FILE, "journal.log: ERROR a\n"),
             ],
         };
         let second = vec![file("n2/analysis.txt", "journal.log: ERROR b\n")];
@@ -83,15 +85,15 @@ mod tests {
             ("n3".to_owned(), Err("no answer".to_owned())),
         ];
         let period = Period { from_s: 0, to_s: 1 };
-        let whole = of(Some(own), &parts, "n1", &period);
+        let whole = merge_parts(Some(own), &parts, "n1", &period);
         let text = |name: &str| {
             let found = whole.files.iter().find(|(known, _)| known == name);
             String::from_utf8_lossy(&found.expect("it is there").1).into_owned()
         };
         assert_eq!(text("n1/cib.xml"), "<cib/>");
         let errors = "n1/journal.log: ERROR a\nn2/journal.log: ERROR b\n";
-        assert_eq!(text(ANALYSIS), errors);
-        let summary = text(SUMMARY);
+        assert_eq!(text(ANALYSIS_FILE), errors);
+        let summary = text(SUMMARY_FILE);
         assert!(summary.contains("Report of n1, n2,"), "{summary}");
         assert!(summary.contains("  n3: no answer"), "{summary}");
     }

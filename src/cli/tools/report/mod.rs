@@ -18,15 +18,15 @@ use std::path::{Path, PathBuf};
 use crate::{
     clock,
     failure::Failure,
-    rpc::{PartWanted, Paths},
+    rpc::{Paths, ReportPartSpec},
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::Tool,
     },
 };
 
-use self::{collect::Collected, mask::Masks, period::Period};
+use self::{collect::CollectedFiles, mask::ReportMasker, period::Period};
 
 const OPTIONS: &[(char, &str, bool)] = &[
     ('h', "help", false),
@@ -58,7 +58,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// The parsed command line.
 #[derive(Debug, Default)]
-struct Asked {
+struct ReportArgs {
     from: Option<String>,
     to: Option<String>,
     nodes: Vec<String>,
@@ -76,10 +76,10 @@ struct Asked {
 
 /// Runs `crm_report`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = Options::new(OPTIONS, args);
-    let mut asked = Asked {
+    let mut options = OptionParser::new(OPTIONS, args);
+    let mut asked = ReportArgs {
         search: true,
-        ..Asked::default()
+        ..ReportArgs::default()
     };
     while let Some((name, value)) = options.next()? {
         match name {
@@ -122,20 +122,20 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     report(tool, &asked)
 }
 
-fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+fn report(tool: &mut Tool, asked: &ReportArgs) -> Result<(), Failure> {
     let now_s = clock::wall_s();
     let Some(from) = &asked.from else {
         return Err(Failure::usage("no start time specified")
             .cure("use --from \"YYYY-M-D H:M:S\" with a time before the problem began"));
     };
     let period = Period {
-        from_s: period::moment(from, now_s)?,
+        from_s: period::parse_local_time(from, now_s)?,
         to_s: match &asked.to {
-            Some(to) => period::moment(to, now_s)?,
+            Some(to) => period::parse_local_time(to, now_s)?,
             None => now_s,
         },
     };
-    let masks = Masks::new(&asked.masks)?;
+    let masks = ReportMasker::new(&asked.masks)?;
     let paths = Paths::from_env();
     let named = !asked.nodes.is_empty() || asked.single;
     if !paths.config().exists() && !named && tool.access.live() {
@@ -150,20 +150,20 @@ fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         )));
     }
     let (target, top) = destination(asked, now_s)?;
-    let collected = everything(tool, asked, &period, &masks, &paths)?;
+    let collected = collect_all_nodes(tool, asked, &period, &masks, &paths)?;
     let failed = |error: std::io::Error| {
         let text = format!("failed to write {}: {error}", target.display());
         Failure::new(Failure::from(error).exit, text)
     };
     if asked.stdout {
         let mut bytes = Vec::new();
-        as_archive(&mut bytes, &top, &collected, now_s).map_err(failed)?;
+        write_archive(&mut bytes, &top, &collected, now_s).map_err(failed)?;
         return Ok(tool.out.write_all(&bytes)?);
     }
     match asked.directory {
-        true => as_directory(&target, &collected),
-        false => private(&target).and_then(|mut file| {
-            as_archive(&mut file, &top, &collected, now_s)?;
+        true => write_directory(&target, &collected),
+        false => create_private_file(&target).and_then(|mut file| {
+            write_archive(&mut file, &top, &collected, now_s)?;
             file.sync_all()
         }),
     }
@@ -175,7 +175,7 @@ fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// Returns the output path and the name of the report's top directory.
-fn destination(asked: &Asked, now_s: i64) -> Result<(PathBuf, String), Failure> {
+fn destination(asked: &ReportArgs, now_s: i64) -> Result<(PathBuf, String), Failure> {
     let dest = asked.dest.clone().unwrap_or_else(|| {
         let now = crate::terms::DateTime::from_epoch(now_s).to_string();
         format!("pcmk-{}", now.replace([' ', ':'], "-"))
@@ -195,16 +195,16 @@ fn destination(asked: &Asked, now_s: i64) -> Result<(PathBuf, String), Failure> 
 }
 
 /// Collects the local part while the other nodes collect theirs, then merges them.
-fn everything(
+fn collect_all_nodes(
     tool: &mut Tool,
-    asked: &Asked,
+    asked: &ReportArgs,
     period: &Period,
-    masks: &Masks,
+    masks: &ReportMasker,
     paths: &Paths,
-) -> Result<Collected, Failure> {
+) -> Result<CollectedFiles, Failure> {
     let own = collect::own_name(tool, paths);
     let text = |path: &PathBuf| path.display().to_string();
-    let wanted = PartWanted {
+    let wanted = ReportPartSpec {
         from_s: period.from_s,
         to_s: period.to_s,
         search: asked.search,
@@ -212,10 +212,10 @@ fn everything(
         masks: asked.masks.clone(),
         patterns: asked.patterns.clone(),
     };
-    let others = peers::begin(tool, asked, &wanted, &own, paths);
+    let others = peers::start_collection(tool, asked, &wanted, &own, paths);
     let also_own = asked.single || asked.nodes.is_empty() || asked.nodes.contains(&own);
     let collected = match also_own || others.is_empty() {
-        true => Some(collect::all(&own, asked, period, masks, paths)?),
+        true => Some(collect::collect_local(&own, asked, period, masks, paths)?),
         false => None,
     };
     let parts = peers::fetch(tool, asked, &wanted, &others)?;
@@ -231,25 +231,25 @@ fn everything(
     }
     Ok(match (collected, parts.as_slice()) {
         (Some(collected), []) => collected,
-        (collected, parts) => merge::of(collected, parts, &own, period),
+        (collected, parts) => merge::merge_parts(collected, parts, &own, period),
     })
 }
 
-fn as_directory(target: &Path, collected: &Collected) -> std::io::Result<()> {
+fn write_directory(target: &Path, collected: &CollectedFiles) -> std::io::Result<()> {
     let mut folders = std::fs::DirBuilder::new();
     folders.recursive(true).mode(0o700);
     for (name, content) in &collected.files {
         let path = target.join(name);
         folders.create(path.parent().unwrap_or(target))?;
-        private(&path)?.write_all(content)?;
+        create_private_file(&path)?.write_all(content)?;
     }
     Ok(())
 }
 
-fn as_archive(
+fn write_archive(
     to: &mut impl Write,
     top: &str,
-    collected: &Collected,
+    collected: &CollectedFiles,
     now_s: i64,
 ) -> std::io::Result<()> {
     let packed = bzip2::write::BzEncoder::new(to, bzip2::Compression::default());
@@ -266,7 +266,7 @@ fn as_archive(
 }
 
 /// Creates a new file that only its owner can read.
-fn private(path: &Path) -> std::io::Result<std::fs::File> {
+fn create_private_file(path: &Path) -> std::io::Result<std::fs::File> {
     std::fs::OpenOptions::new()
         .write(true)
         .create_new(true)

@@ -20,11 +20,11 @@ impl Period {
 
     /// Returns the log lines in the range. A line without a timestamp belongs to the previous one;
     /// a log without timestamps is kept whole.
-    pub(super) fn lines(&self, log: &str) -> String {
+    pub(super) fn filter_log(&self, log: &str) -> String {
         let mut inside = true;
         let mut kept = String::new();
         for line in log.lines() {
-            if let Some(at) = time_of(line) {
+            if let Some(at) = parse_log_timestamp(line) {
                 inside = (self.from_s..=self.to_s).contains(&at);
             }
             if inside {
@@ -37,7 +37,7 @@ impl Period {
 }
 
 /// Parses the timestamp that starts Systole's log lines, such as `2026-11-27T03:44:02.123Z`.
-fn time_of(line: &str) -> Option<i64> {
+fn parse_log_timestamp(line: &str) -> Option<i64> {
     let word = line.split_whitespace().next()?;
     let at: Timestamp = word.parse().ok()?;
     Some(at.as_second())
@@ -45,28 +45,30 @@ fn time_of(line: &str) -> Option<i64> {
 
 /// Parses a local time as `YYYY-M-D H:M:S`. The seconds, the time (midnight) or the date (today)
 /// may be omitted.
-pub(super) fn moment(text: &str, now_s: i64) -> Result<i64, Failure> {
+pub(super) fn parse_local_time(text: &str, now_s: i64) -> Result<i64, Failure> {
     if text == "now" {
         return Ok(now_s);
     }
     // Nodes exchange epoch times, since they may be in different time zones.
     let exact = text.strip_prefix('@').and_then(|text| text.parse().ok());
-    exact.or_else(|| read(text, now_s)).ok_or_else(|| {
-        Failure::usage(format!("`{text}` is not a valid time"))
-            .cure("use \"YYYY-M-D H:M:S\"; the seconds, the time or the date may be omitted")
-    })
+    exact
+        .or_else(|| try_parse_local_time(text, now_s))
+        .ok_or_else(|| {
+            Failure::usage(format!("`{text}` is not a valid time"))
+                .cure("use \"YYYY-M-D H:M:S\"; the seconds, the time or the date may be omitted")
+        })
 }
 
-fn read(text: &str, now_s: i64) -> Option<i64> {
+fn try_parse_local_time(text: &str, now_s: i64) -> Option<i64> {
     let (mut date, mut time) = (None, None);
     for word in text.split_whitespace() {
         if word.contains(':') {
-            let parts: Vec<i8> = numbers(word, ':')?;
+            let parts: Vec<i8> = split_numbers(word, ':')?;
             let (hour, minute) = (*parts.first()?, *parts.get(1)?);
             let second = parts.get(2).copied().unwrap_or(0);
             time = Some(civil::Time::new(hour, minute, second, 0).ok()?);
         } else {
-            let parts: Vec<i16> = numbers(word, '-')?;
+            let parts: Vec<i16> = split_numbers(word, '-')?;
             let [year, month, day] = parts.as_slice() else {
                 return None;
             };
@@ -89,7 +91,7 @@ fn read(text: &str, now_s: i64) -> Option<i64> {
     Some(utc_s - i64::from(clock::utc_offset_s(utc_s)))
 }
 
-fn numbers<T: std::str::FromStr>(text: &str, by: char) -> Option<Vec<T>> {
+fn split_numbers<T: std::str::FromStr>(text: &str, by: char) -> Option<Vec<T>> {
     text.split(by).map(|word| word.parse().ok()).collect()
 }
 
@@ -103,13 +105,13 @@ mod tests {
         let now_s = 1_795_780_800;
         let day_s = now_s / 86_400 * 86_400;
         let offset = i64::from(clock::utc_offset_s(now_s));
-        let of = |text| moment(text, now_s).expect("a time") + offset;
+        let of = |text| parse_local_time(text, now_s).expect("a time") + offset;
         assert_eq!(of("2026-11-27 3:4:5"), day_s + 3 * 3600 + 4 * 60 + 5);
         assert_eq!(of("2026-11-27"), day_s);
-        assert_eq!(moment("now", now_s), Ok(now_s));
-        assert_eq!(moment("@1795780800", 0), Ok(now_s));
+        assert_eq!(parse_local_time("now", now_s), Ok(now_s));
+        assert_eq!(parse_local_time("@1795780800", 0), Ok(now_s));
         for wrong in ["", "yesterday", "2026-13-01", "2026-11", "25:00"] {
-            assert!(moment(wrong, now_s).is_err(), "{wrong}");
+            assert!(parse_local_time(wrong, now_s).is_err(), "{wrong}");
         }
     }
 
@@ -120,7 +122,10 @@ mod tests {
             to_s: 1_795_780_860,
         };
         let log = "2026-11-27T11:59:59Z a\n2026-11-27T12:00:00.5Z b\n  more of b\n2026-11-27T12:05:00Z c\nmore of c\n";
-        assert_eq!(period.lines(log), "2026-11-27T12:00:00.5Z b\n  more of b\n");
-        assert_eq!(period.lines("no times\nat all"), "no times\nat all\n");
+        assert_eq!(
+            period.filter_log(log),
+            "2026-11-27T12:00:00.5Z b\n  more of b\n"
+        );
+        assert_eq!(period.filter_log("no times\nat all"), "no times\nat all\n");
     }
 }

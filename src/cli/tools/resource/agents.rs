@@ -33,7 +33,7 @@ pub(super) fn providers(tool: &mut Tool) -> Result<(), Failure> {
 
 /// `--list-ocf-alternatives`: providers that have an agent of this name.
 pub(super) fn alternatives(tool: &mut Tool, kind: &str) -> Result<(), Failure> {
-    let names = agents::without_ours(agents::alternatives(kind)?);
+    let names = agents::without_builtin_provider(agents::alternatives(kind)?);
     names.iter().try_for_each(|name| tool.line(name))?;
     tool.element(provider_list(&names).with("for", kind));
     Ok(())
@@ -50,9 +50,9 @@ pub(super) fn agents(tool: &mut Tool, wanted: &str) -> Result<(), Failure> {
         Some((standard, provider)) => (standard, Some(provider)),
         None => (wanted, None),
     };
-    let mut names = agents::of(standard, provider)?;
+    let mut names = agents::list_agents(standard, provider)?;
     if let ("ocf", Some(provider)) = (standard, provider) {
-        names = agents::without_doubles(provider, names);
+        names = agents::without_duplicate_builtins(provider, names);
     }
     names.iter().try_for_each(|name| tool.line(name))?;
     let list = names.iter().map(|name| text_element("agent", name));

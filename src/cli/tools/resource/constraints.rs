@@ -5,34 +5,34 @@ use std::collections::BTreeSet;
 
 use crate::{
     failure::Failure,
-    ops::facts::{facts_of, found},
+    ops::facts::{facts_of, require_resource},
     policy::{
         ColIdx, RscIdx,
         causes::Cause,
         constraints::{self, Colocation, Constraints},
         facts::Facts,
     },
-    show::{Entry, Page},
+    show::{PageEntry, TextPage},
     terms::Role,
     tools::tool::Tool,
     xml::Element,
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
 /// Prints the constraints.
-pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let given = found(&facts, &cib, id)?;
+    let given = require_resource(&facts, &cib, id)?;
     // Use the top-level resource: constraints usually refer to it rather than to a member.
     let rsc = if asked.force {
         given
     } else {
         facts.top_of(given)
     };
-    let mut walk = Walk {
+    let mut walk = ColocationWalk {
         constraints: constraints::read(&facts, cib.root()),
         written: cib.root().descend(&["configuration", "constraints"]),
         facts: &facts,
@@ -40,13 +40,13 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         seen: BTreeSet::new(),
         elements: Vec::new(),
     };
-    let mut entries: Vec<Entry> = walk.locations(rsc).into_iter().collect();
+    let mut entries: Vec<PageEntry> = walk.locations(rsc).into_iter().collect();
     // Track visited resources separately for each direction.
     entries.extend(walk.colocations(rsc, false));
     walk.seen.clear();
     entries.extend(walk.colocations(rsc, true));
     for entry in &entries {
-        let mut page = Page::new();
+        let mut page = TextPage::new();
         page.entry(0, entry);
         tool.line(page.text().trim_end())?;
     }
@@ -55,7 +55,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// A traversal of the colocation graph.
-struct Walk<'a> {
+struct ColocationWalk<'a> {
     facts: &'a Facts,
     constraints: Constraints,
     /// The constraints as configured.
@@ -67,12 +67,12 @@ struct Walk<'a> {
     elements: Vec<Element>,
 }
 
-impl Walk<'_> {
+impl ColocationWalk<'_> {
     fn id(&self, rsc: RscIdx) -> &str {
         self.facts.rscs[rsc].printable_id().as_str()
     }
 
-    fn locations(&mut self, rsc: RscIdx) -> Option<Entry> {
+    fn locations(&mut self, rsc: RscIdx) -> Option<PageEntry> {
         let name = self.id(rsc).to_owned();
         let mut entries = Vec::new();
         // The last configured constraint is applied and listed first.
@@ -84,7 +84,7 @@ impl Walk<'_> {
             for (node, score) in location.nodes.iter().rev() {
                 let node = self.facts.nodes[*node].name.as_str();
                 let (id, score) = (shown_id(self.written, &location.id), score.to_string());
-                entries.push(Entry::Item(format!(
+                entries.push(PageEntry::Item(format!(
                     "Node {node} (score={score}, id={id}, rsc={name})"
                 )));
                 self.elements.push(
@@ -96,15 +96,15 @@ impl Walk<'_> {
                 );
             }
         }
-        (!entries.is_empty()).then(|| Entry::List("Locations".into(), entries))
+        (!entries.is_empty()).then(|| PageEntry::List("Locations".into(), entries))
     }
 
     /// What is colocated with the resource, or (`upward`) what the resource is colocated with.
-    fn colocations(&mut self, rsc: RscIdx, upward: bool) -> Option<Entry> {
+    fn colocations(&mut self, rsc: RscIdx, upward: bool) -> Option<PageEntry> {
         self.seen.insert(rsc);
         let name = self.id(rsc).to_owned();
         let mut entries = Vec::new();
-        for index in self.listed(rsc, upward) {
+        for index in self.configured_colocations(rsc, upward) {
             let colocation = self.constraints.colocations[index].clone();
             let other = if upward {
                 colocation.primary
@@ -114,20 +114,20 @@ impl Walk<'_> {
             self.elements.push(self.element(&colocation));
             let other_name = self.id(other).to_owned();
             if self.seen.contains(&other) {
-                entries.push(Entry::Item(format!(
+                entries.push(PageEntry::Item(format!(
                     "{other_name} (id={} - loop)",
                     colocation.id
                 )));
                 continue;
             }
             let line = format!("{other_name} ({})", notes(&colocation, upward));
-            let mut below: Vec<Entry> = self.locations(other).into_iter().collect();
+            let mut below: Vec<PageEntry> = self.locations(other).into_iter().collect();
             if self.recursive {
                 below.extend(self.colocations(other, upward));
             }
-            entries.push(Entry::Item(line));
+            entries.push(PageEntry::Item(line));
             if !below.is_empty() {
-                entries.push(Entry::List(String::new(), below));
+                entries.push(PageEntry::List(String::new(), below));
             }
         }
         let title = if upward {
@@ -135,11 +135,11 @@ impl Walk<'_> {
         } else {
             format!("Resources colocated with {name}")
         };
-        (!entries.is_empty()).then_some(Entry::List(title, entries))
+        (!entries.is_empty()).then_some(PageEntry::List(title, entries))
     }
 
     /// Returns the explicitly configured colocations on one side of a resource.
-    fn listed(&self, rsc: RscIdx, upward: bool) -> Vec<ColIdx> {
+    fn configured_colocations(&self, rsc: RscIdx, upward: bool) -> Vec<ColIdx> {
         let list = if upward {
             &self.constraints.this_with[rsc]
         } else {
@@ -195,7 +195,11 @@ fn notes(colocation: &Colocation, upward: bool) -> String {
 
 /// Returns a resource and those that follow it through colocations, nearest first, without
 /// duplicates.
-pub(super) fn followers(facts: &Facts, constraints: &Constraints, rsc: RscIdx) -> Vec<RscIdx> {
+pub(super) fn colocation_dependents(
+    facts: &Facts,
+    constraints: &Constraints,
+    rsc: RscIdx,
+) -> Vec<RscIdx> {
     fn add(facts: &Facts, constraints: &Constraints, rsc: RscIdx, out: &mut Vec<RscIdx>) {
         out.push(rsc);
         let mut next: Vec<RscIdx> = constraints.with_this[rsc]

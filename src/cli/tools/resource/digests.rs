@@ -3,7 +3,7 @@
 
 use crate::{
     failure::Failure,
-    ops::facts::{facts_of, found, known_node},
+    ops::facts::{facts_of, require_node, require_resource},
     policy::{
         NodeIdx, NvTable, RscIdx,
         facts::{
@@ -16,19 +16,19 @@ use crate::{
     xml::{Element, digest},
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
 const TIMEOUT: &str = "CRM_meta_timeout";
 const INTERVAL: &str = "CRM_meta_interval";
 
 /// Prints the digests of a resource on a node, applying parameter overrides from the command line.
-pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
-    let node_name = asked.need_node()?;
+pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
+    let node_name = asked.require_node()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = found(&facts, &cib, id)?;
-    let node = known_node(&facts, node_name)?;
+    let rsc = require_resource(&facts, &cib, id)?;
+    let node = require_node(&facts, node_name)?;
     if !facts.rscs[rsc].is_primitive() {
         let text = format!("{id} has no parameters of its own to be hashed");
         let code = CrmExit(OcfExit::UNIMPLEMENTED.0);
@@ -40,7 +40,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
             .find(|(known, _)| known == name)
             .map(|(_, value)| value.as_str())
     };
-    let op = telling_op(&facts, rsc, node);
+    let op = representative_op(&facts, rsc, node);
     let interval_ms = match given(INTERVAL) {
         Some(text) => text
             .parse()
@@ -120,7 +120,7 @@ fn parameters(table: &NvTable) -> Element {
 
 /// Returns the operation that best reflects how the resource was started on a node: the newest
 /// probe, start, promote or migration; else any other; a failure only as a last resort.
-fn telling_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&HistoryOp> {
+fn representative_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&HistoryOp> {
     let mut known = facts.history.iter();
     let entry = known.find(|entry| entry.rsc == Some(rsc) && entry.node == node)?;
     let rank = |op: &HistoryOp| {

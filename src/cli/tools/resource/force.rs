@@ -2,42 +2,46 @@
 
 use crate::{
     failure::Failure,
-    ops::run_agent::{self, Ran, Subject, Task},
+    ops::run_agent::{self, AgentRunResult, AgentTarget, AgentTask},
     show::{self, xml::text_element},
     tools::tool::Tool,
     xml::Element,
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
 /// Runs the agent action and prints the result.
-pub(super) fn run(tool: &mut Tool, asked: &Asked, task: Task) -> Result<(), Failure> {
+pub(super) fn run(
+    tool: &mut Tool,
+    asked: &CrmResourceArgs,
+    task: AgentTask,
+) -> Result<(), Failure> {
     let mut subject = match &asked.rsc {
-        Some(id) => Subject::resource(&mut *tool.access, id, task, asked.force)?,
-        None => of_options(asked)?,
+        Some(id) => AgentTarget::from_resource(&mut *tool.access, id, task, asked.force)?,
+        None => target_from_options(asked)?,
     };
     for (name, value) in &asked.pairs {
-        subject.set(name, value);
+        subject.set_parameter(name, value);
     }
     if let Some(level) = &asked.level {
-        subject.check_level(level);
+        subject.set_check_level(level);
     }
     let ran = run_agent::run(subject, task, asked.timeout_ms)?;
-    tool.line(&show::by_hand(&ran))?;
+    tool.line(&show::format_agent_result(&ran))?;
     tool.element(element(&ran, &asked.pairs));
     ran.result()
 }
 
-fn of_options(asked: &Asked) -> Result<Subject, Failure> {
+fn target_from_options(asked: &CrmResourceArgs) -> Result<AgentTarget, Failure> {
     let (Some(class), Some(kind)) = (&asked.class, &asked.agent) else {
         return Err(Failure::usage("Must supply a resource id with -r")
             .cure("or an agent, with --class, --provider and --agent"));
     };
-    Subject::agent(class, asked.provider.as_deref(), kind)
+    AgentTarget::from_agent(class, asked.provider.as_deref(), kind)
 }
 
 /// Builds the `command` element that clients read: the agent's output, or else why it was not run.
-fn said(ran: &Ran) -> Option<Element> {
+fn command_element(ran: &AgentRunResult) -> Option<Element> {
     let (out, mut errors) = (ran.heard.out(), ran.heard.errors());
     if out.is_empty() && errors.is_empty() {
         errors = ran.outcome.reason.clone()?;
@@ -49,7 +53,7 @@ fn said(ran: &Ran) -> Option<Element> {
     Some(command.with_children(streams))
 }
 
-fn element(ran: &Ran, pairs: &[(String, String)]) -> Element {
+fn element(ran: &AgentRunResult, pairs: &[(String, String)]) -> Element {
     let rsc = ran.subject.rsc.as_deref();
     let mut overrides = Element::new("overrides");
     for (name, value) in pairs {
@@ -64,7 +68,7 @@ fn element(ran: &Ran, pairs: &[(String, String)]) -> Element {
     let (status, rc) = (ran.outcome.status, ran.outcome.rc);
     let reason = ran.outcome.reason.as_deref();
     let mut action = Element::new("resource-agent-action")
-        .with("action", ran.task.word())
+        .with("action", ran.task.option_name())
         .with("class", &agent.class)
         .with("type", &agent.kind)
         .with_some("rsc", rsc)
@@ -78,7 +82,7 @@ fn element(ran: &Ran, pairs: &[(String, String)]) -> Element {
                 .with("execution_message", status.text())
                 .with_some("reason", reason),
         );
-    if let Some(said) = said(ran) {
+    if let Some(said) = command_element(ran) {
         action.push(said);
     }
     action

@@ -5,8 +5,10 @@ use crate::{
     clock,
     failure::Failure,
     ops::{
-        facts::{facts_of, find, found, known_node, no_instance, nodes_of},
-        moves::{made_by_us, wanted_place},
+        facts::{
+            facts_of, find_resource, nodes_of, reject_instance_id, require_node, require_resource,
+        },
+        moves::{build_move_constraint, is_move_constraint},
     },
     policy::{DateVerdict, NodeIdx, RscIdx, facts::Facts, judge_date},
     terms::{CrmExit, DateTime, Duration, Role},
@@ -14,34 +16,34 @@ use crate::{
     xml::Element,
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
 /// `--move`: moves a resource to a node, or away from its current one.
-pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn relocate(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
     let (cib, facts) = read(tool, asked)?;
     let Some(node) = &asked.node else {
         return ban_current(tool, asked, &facts);
     };
-    let node = known_node(&facts, node)?;
+    let node = require_node(&facts, node)?;
     let node = facts.nodes[node].name.to_string();
-    let id = asked.need_rsc()?;
-    let (current, places) = left_by_move(&facts, id, asked.promoted)?;
+    let id = asked.require_resource()?;
+    let (current, places) = vacated_node(&facts, id, asked.promoted)?;
     if current.as_deref() == Some(node.as_str()) && !asked.force {
         let message = format!("{id} is already active on {node}");
         return Err(Failure::new(CrmExit::EXISTS, message).cure("use --force to keep it there"));
     }
-    let until = until(tool, asked)?;
+    let until = lifetime_end(tool, asked)?;
     // Remove an earlier move to any node and a ban from this node, which would conflict.
     let ours = |constraint: &Element| {
         constraint.id() == Some(format!("cli-prefer-{id}").as_str())
             || constraint.id() == Some(format!("cli-ban-{id}-on-{node}").as_str())
     };
-    let root = drop_each(tool, cib.into_root(), &ours, false)?;
-    let root = put(tool, root, asked, &node, true, until.as_deref())?;
+    let root = remove_each_constraint(tool, cib.into_root(), &ours, false)?;
+    let root = write_constraint(tool, root, asked, &node, true, until.as_deref())?;
     match current {
         Some(current) if asked.force && current != node => {
             warn(tool, asked, &current)?;
-            put(tool, root, asked, &current, false, until.as_deref()).map(|_| ())
+            write_constraint(tool, root, asked, &current, false, until.as_deref()).map(|_| ())
         }
         None if asked.force && places > 1 && !asked.quiet => {
             let state = if asked.promoted { "promoted" } else { "active" };
@@ -58,12 +60,12 @@ pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 
 /// Returns the node that a move would vacate and the number of current nodes; for a promotable
 /// clone, those where it is promoted. No node is vacated unless there is exactly one.
-fn left_by_move(
+fn vacated_node(
     facts: &Facts,
     id: &str,
     promoted_only: bool,
 ) -> Result<(Option<String>, usize), Failure> {
-    let Some(rsc) = find(facts, id) else {
+    let Some(rsc) = find_resource(facts, id) else {
         return Ok((None, 0));
     };
     let mut nodes = nodes_of(facts, rsc);
@@ -92,18 +94,18 @@ fn promoted_nodes(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
 }
 
 /// `--ban`: bans a resource from a node, or from its current one.
-pub(super) fn ban(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn ban(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
     let (cib, facts) = read(tool, asked)?;
     let Some(node) = &asked.node else {
         return ban_current(tool, asked, &facts);
     };
-    let node = known_node(&facts, node)?;
+    let node = require_node(&facts, node)?;
     let node = facts.nodes[node].name.to_string();
     ban_from(tool, asked, cib.into_root(), &node)
 }
 
 /// `--clear`: removes the constraints of earlier moves and bans.
-pub(super) fn clear(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn clear(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
     // Expired constraints can be cleared for all resources at once.
     let (cib, facts) = if asked.expired && asked.rsc.is_none() {
         let cib = tool.access.cib()?;
@@ -113,34 +115,34 @@ pub(super) fn clear(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         read(tool, asked)?
     };
     let node = asked.node.as_deref();
-    let node = node.map(|name| known_node(&facts, name)).transpose()?;
+    let node = node.map(|name| require_node(&facts, name)).transpose()?;
     let node = node.map(|node| facts.nodes[node].name.as_str());
     let now = DateTime::from_epoch(clock::wall_s());
     let doomed = |constraint: &Element| {
         let id = asked.rsc.as_deref().or(constraint.get("rsc"));
         let id = id.unwrap_or_default();
-        let about = made_by_us(constraint, id, node)
+        let about = is_move_constraint(constraint, id, node)
             || (asked.force
-                && made_by_us(constraint, id, None)
+                && is_move_constraint(constraint, id, None)
                 && constraint.id() == Some(&format!("cli-prefer-{id}")));
         about && (!asked.expired || has_expired(constraint, now))
     };
-    drop_each(tool, cib.into_root(), &doomed, true).map(|_| ())
+    remove_each_constraint(tool, cib.into_root(), &doomed, true).map(|_| ())
 }
 
-fn read(tool: &mut Tool, asked: &Asked) -> Result<(Cib, Facts), Failure> {
-    let id = asked.need_rsc()?;
+fn read(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(Cib, Facts), Failure> {
+    let id = asked.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = found(&facts, &cib, id)?;
-    no_instance(&facts, rsc, id)?;
+    let rsc = require_resource(&facts, &cib, id)?;
+    reject_instance_id(&facts, rsc, id)?;
     Ok((cib, facts))
 }
 
-fn ban_current(tool: &mut Tool, asked: &Asked, facts: &Facts) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+fn ban_current(tool: &mut Tool, asked: &CrmResourceArgs, facts: &Facts) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     // Default to the only active node, or to the node of the only promoted instance.
-    let rsc = find(facts, id);
+    let rsc = find_resource(facts, id);
     let nodes = rsc.map_or_else(Vec::new, |rsc| nodes_of(facts, rsc));
     let promoted = rsc.map_or_else(Vec::new, |rsc| promoted_nodes(facts, rsc));
     let node = match (nodes.as_slice(), promoted.as_slice()) {
@@ -159,17 +161,22 @@ fn ban_current(tool: &mut Tool, asked: &Asked, facts: &Facts) -> Result<(), Fail
     ban_from(tool, asked, root, node.as_str())
 }
 
-fn ban_from(tool: &mut Tool, asked: &Asked, root: Element, node: &str) -> Result<(), Failure> {
-    let until = until(tool, asked)?;
+fn ban_from(
+    tool: &mut Tool,
+    asked: &CrmResourceArgs,
+    root: Element,
+    node: &str,
+) -> Result<(), Failure> {
+    let until = lifetime_end(tool, asked)?;
     warn(tool, asked, node)?;
-    put(tool, root, asked, node, false, until.as_deref()).map(|_| ())
+    write_constraint(tool, root, asked, node, false, until.as_deref()).map(|_| ())
 }
 
-fn warn(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
+fn warn(tool: &mut Tool, asked: &CrmResourceArgs, node: &str) -> Result<(), Failure> {
     if asked.quiet {
         return Ok(());
     }
-    let id = asked.need_rsc()?;
+    let id = asked.require_resource()?;
     let what = if asked.promoted {
         "being promoted"
     } else {
@@ -189,7 +196,7 @@ fn warn(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
 }
 
 /// Returns the end of the requested lifetime.
-fn until(tool: &mut Tool, asked: &Asked) -> Result<Option<String>, Failure> {
+fn lifetime_end(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<Option<String>, Failure> {
     let Some(text) = &asked.lifetime else {
         return Ok(None);
     };
@@ -203,15 +210,15 @@ fn until(tool: &mut Tool, asked: &Asked) -> Result<Option<String>, Failure> {
     Ok(Some(end))
 }
 
-fn put(
+fn write_constraint(
     tool: &mut Tool,
     root: Element,
-    asked: &Asked,
+    asked: &CrmResourceArgs,
     node: &str,
     prefer: bool,
     until: Option<&str>,
 ) -> Result<Element, Failure> {
-    let mut constraint = wanted_place(asked.need_rsc()?, node, prefer, until);
+    let mut constraint = build_move_constraint(asked.require_resource()?, node, prefer, until);
     if asked.promoted {
         constraint.set("role", "Promoted");
     }
@@ -227,7 +234,7 @@ fn put(
 
 /// Removes constraints in separate changes, so that one removed concurrently does not block the
 /// others.
-fn drop_each(
+fn remove_each_constraint(
     tool: &mut Tool,
     mut root: Element,
     doomed: &dyn Fn(&Element) -> bool,

@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// A name, a title, and the options.
-type List = (&'static str, &'static str, &'static [Opt]);
+type OptionList = (&'static str, &'static str, &'static [Opt]);
 
-fn list(kind: &str) -> Option<List> {
+fn find_option_list(kind: &str) -> Option<OptionList> {
     match kind {
         "primitive" => Some((
             "primitive-meta",
@@ -32,11 +32,11 @@ fn list(kind: &str) -> Option<List> {
 
 /// Rejects an unknown option list type.
 pub(super) fn check_kind(kind: &str) -> Result<(), Failure> {
-    known(kind).map(|_| ())
+    require_option_list(kind).map(|_| ())
 }
 
-fn known(kind: &str) -> Result<List, Failure> {
-    list(kind).ok_or_else(|| {
+fn require_option_list(kind: &str) -> Result<OptionList, Failure> {
+    find_option_list(kind).ok_or_else(|| {
         Failure::usage(format!("unknown option list type '{kind}'"))
             .cure("--list-options=primitive or fencing")
     })
@@ -44,17 +44,17 @@ fn known(kind: &str) -> Result<List, Failure> {
 
 /// Lists the options of one type. Text output omits advanced options unless `all` is set; XML
 /// includes all.
-pub(super) fn options(tool: &mut Tool, kind: &str, all: bool) -> Result<(), Failure> {
-    let (name, title, list) = known(kind)?;
+pub(super) fn list_options(tool: &mut Tool, kind: &str, all: bool) -> Result<(), Failure> {
+    let (name, title, list) = require_option_list(kind)?;
     tool.line(title)?;
     tool.line("")?;
     for opt in list.iter().filter(|opt| !opt.advanced) {
-        line(tool, opt)?;
+        print_option(tool, opt)?;
     }
     if all && list.iter().any(|opt| opt.advanced) {
         tool.line("ADVANCED OPTIONS:\n")?;
         for opt in list.iter().filter(|opt| opt.advanced) {
-            line(tool, opt)?;
+            print_option(tool, opt)?;
         }
     }
     let parameters = list.iter().map(parameter);
@@ -70,7 +70,7 @@ pub(super) fn options(tool: &mut Tool, kind: &str, all: bool) -> Result<(), Fail
     Ok(())
 }
 
-fn line(tool: &mut Tool, opt: &Opt) -> Result<(), Failure> {
+fn print_option(tool: &mut Tool, opt: &Opt) -> Result<(), Failure> {
     let values = if opt.choice.is_empty() {
         match opt.default {
             Some(default) => format!("{} (default: \"{default}\")", opt.kind),

@@ -19,17 +19,17 @@ mod why;
 use crate::{
     failure::Failure,
     ops::{
-        facts::{facts_of, find, known_node, running_on},
-        object::{self, Set},
-        resource::{self, no_resource},
+        facts::{facts_of, find_resource, require_node, running_on},
+        object::{self, AttributeSetKind},
+        resource::{self, unknown_resource_error},
         restart,
-        run_agent::{self, Task},
+        run_agent::{self, AgentTask},
         wait,
     },
     show,
     terms::CrmExit,
     tools::{
-        options::{Options, help, version},
+        options::{OptionParser, help, version},
         tool::{Format, Tool},
     },
     xml::Element,
@@ -112,14 +112,14 @@ const OPTIONS: &[(char, &str, bool)] = &[
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-struct Asked {
+struct CrmResourceArgs {
     command: &'static str,
     /// The value of the command's own option.
     given: String,
     rsc: Option<String>,
     node: Option<String>,
     value: Option<String>,
-    kind: Kind,
+    kind: ResourceAttributeKind,
     set_id: Option<String>,
     pair_id: Option<String>,
     element_tag: Option<String>,
@@ -141,16 +141,16 @@ struct Asked {
 
 /// The kind of resource attribute to operate on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ResourceAttributeKind {
     /// Attributes in a set.
-    Pairs(Set),
+    Pairs(AttributeSetKind),
     /// Attributes of the resource's XML element.
     Element,
 }
 
-impl Default for Kind {
+impl Default for ResourceAttributeKind {
     fn default() -> Self {
-        Kind::Pairs(Set::Params)
+        ResourceAttributeKind::Pairs(AttributeSetKind::Params)
     }
 }
 
@@ -171,13 +171,13 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 }
 
 /// Parses the command line. Returns `None` after printing the help or version.
-fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
-    let (args, level) = without_level(args);
-    let mut options = Options::new(OPTIONS, &args);
-    let mut asked = Asked {
+fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Failure> {
+    let (args, level) = extract_check_level(args);
+    let mut options = OptionParser::new(OPTIONS, &args);
+    let mut asked = CrmResourceArgs {
         command: "list",
         level,
-        ..Asked::default()
+        ..CrmResourceArgs::default()
     };
     while let Some((name, given)) = options.next()? {
         match name {
@@ -189,9 +189,9 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
                 version(tool)?;
                 return Ok(None);
             }
-            "output-as" => tool.output_as(&given)?,
-            "output-to" => tool.output_to(&given)?,
-            _ => take(&mut asked, name, given)?,
+            "output-as" => tool.set_output_format(&given)?,
+            "output-to" => tool.redirect_output(&given)?,
+            _ => apply_option(&mut asked, name, given)?,
         }
     }
     let overrides =
@@ -214,7 +214,7 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
 }
 
 /// Extracts the optional `=LEVEL` of `--validate` and `--force-check`.
-fn without_level(args: &[String]) -> (Vec<String>, Option<String>) {
+fn extract_check_level(args: &[String]) -> (Vec<String>, Option<String>) {
     let mut level = None;
     let args = args.iter().map(|word| {
         let split = word.split_once('=');
@@ -229,22 +229,26 @@ fn without_level(args: &[String]) -> (Vec<String>, Option<String>) {
     (args.collect(), level)
 }
 
-fn take(asked: &mut Asked, name: &'static str, given: String) -> Result<(), Failure> {
+fn apply_option(
+    asked: &mut CrmResourceArgs,
+    name: &'static str,
+    given: String,
+) -> Result<(), Failure> {
     match name {
         "resource" => asked.rsc = Some(given),
         "node" | "host-uname" => asked.node = Some(given),
         "lifetime" => asked.lifetime = Some(given),
         "parameter-value" => asked.value = Some(given),
-        "meta" => asked.kind = Kind::Pairs(Set::Meta),
-        "utilization" => asked.kind = Kind::Pairs(Set::Utilization),
-        "element" => asked.kind = Kind::Element,
+        "meta" => asked.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Meta),
+        "utilization" => asked.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Utilization),
+        "element" => asked.kind = ResourceAttributeKind::Element,
         "set-name" => asked.set_id = Some(given),
         "nvpair" => asked.pair_id = Some(given),
         "resource-type" => asked.element_tag = Some(given),
         "class" => asked.class = Some(given),
         "agent" => asked.agent = Some(given),
         "provider" => asked.provider = Some(given),
-        "option" => asked.pairs.push(run_agent::parameter(&given)?),
+        "option" => asked.pairs.push(run_agent::parse_parameter(&given)?),
         "timeout" => {
             let wrong =
                 |_| Failure::usage(format!("--timeout {given}: expected a time such as 30s"));
@@ -275,7 +279,7 @@ fn take(asked: &mut Asked, name: &'static str, given: String) -> Result<(), Fail
 }
 
 /// Validates the agent options, which replace a resource in commands that run agents.
-fn check_agent(asked: &Asked) -> Result<(), Failure> {
+fn check_agent(asked: &CrmResourceArgs) -> Result<(), Failure> {
     let named = asked.class.is_some() || asked.agent.is_some() || asked.provider.is_some();
     if !named {
         return Ok(());
@@ -294,13 +298,13 @@ fn check_agent(asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-fn dispatch(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+fn dispatch(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
     match asked.command {
         "list" => query::list(tool),
         "list-raw" => query::list_raw(tool),
         "list-operations" => operations(tool, asked, true),
         "list-all-operations" => operations(tool, asked, false),
-        "list-options" => metadata::options(tool, &asked.given, asked.all),
+        "list-options" => metadata::list_options(tool, &asked.given, asked.all),
         "list-standards" => agents::standards(tool),
         "list-ocf-providers" => agents::providers(tool),
         "list-agents" => agents::agents(tool, &asked.given),
@@ -319,32 +323,32 @@ fn dispatch(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         "clear" => locations::clear(tool, asked),
         "delete" => delete(tool, asked),
         "digests" => digests::show(tool, asked),
-        "cleanup" => forget(tool, asked, false),
-        "refresh" => forget(tool, asked, true),
+        "cleanup" => run_cleanup(tool, asked, false),
+        "refresh" => run_cleanup(tool, asked, true),
         "restart" => restart(tool, asked),
         "wait" => {
             let seconds = asked.timeout_ms.map_or(3600, |ms| ms.div_ceil(1000));
-            wait::ready(&mut *tool.access, seconds)
+            wait::until_ready(&mut *tool.access, seconds)
         }
         "fail" => fail(tool, asked),
-        "force-check" => force::run(tool, asked, Task::Check),
-        "force-start" => force::run(tool, asked, Task::Start),
-        "force-stop" => force::run(tool, asked, Task::Stop),
-        "force-promote" => force::run(tool, asked, Task::Promote),
-        "force-demote" => force::run(tool, asked, Task::Demote),
-        _ => force::run(tool, asked, Task::Validate),
+        "force-check" => force::run(tool, asked, AgentTask::Check),
+        "force-start" => force::run(tool, asked, AgentTask::Start),
+        "force-stop" => force::run(tool, asked, AgentTask::Stop),
+        "force-promote" => force::run(tool, asked, AgentTask::Promote),
+        "force-demote" => force::run(tool, asked, AgentTask::Demote),
+        _ => force::run(tool, asked, AgentTask::Validate),
     }
 }
 
 /// `--list-operations` (resources that are not stopped) or `--list-all-operations`.
-fn operations(tool: &mut Tool, asked: &Asked, active: bool) -> Result<(), Failure> {
+fn operations(tool: &mut Tool, asked: &CrmResourceArgs, active: bool) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let node = asked.node.as_deref();
     if let Some(node) = node {
-        known_node(&facts, node)?;
+        require_node(&facts, node)?;
     }
-    let recorded = show::recorded(&cib, &facts, asked.rsc.as_deref(), node, active);
+    let recorded = show::recorded_operations(&cib, &facts, asked.rsc.as_deref(), node, active);
     let mut operations = Element::new("operations");
     for (line, element) in recorded {
         tool.line(&line)?;
@@ -356,10 +360,10 @@ fn operations(tool: &mut Tool, asked: &Asked, active: bool) -> Result<(), Failur
     Ok(())
 }
 
-fn restart(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?.to_owned();
+fn restart(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?.to_owned();
     let facts = facts_of(&tool.access.cib()?);
-    if running_on(&facts, &id).is_none() && find(&facts, &id).is_some() {
+    if running_on(&facts, &id).is_none() && find_resource(&facts, &id).is_some() {
         let message = format!("{id} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(CrmExit::NO_SUCH, message));
     }
@@ -370,33 +374,38 @@ fn restart(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// `--cleanup` and `--refresh`.
-fn forget(tool: &mut Tool, asked: &Asked, refresh: bool) -> Result<(), Failure> {
+fn run_cleanup(tool: &mut Tool, asked: &CrmResourceArgs, refresh: bool) -> Result<(), Failure> {
     let (rsc, node) = (asked.rsc.as_deref(), asked.node.as_deref());
     let forgotten = resource::clean_up(&mut *tool.access, rsc, node, refresh)?;
     match forgotten.text {
         // Plain text would corrupt the XML document.
-        Some(text) if !tool.xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
+        Some(text) if !tool.is_xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
         _ => Ok(()),
     }
 }
 
 /// `--fail`: injects a resource failure.
-fn fail(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    resource::fail(&mut *tool.access, asked.need_rsc()?, asked.need_node()?)
+fn fail(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    resource::inject_failure(
+        &mut *tool.access,
+        asked.require_resource()?,
+        asked.require_node()?,
+    )
 }
 
 /// Deletes a resource from the configuration.
-fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+fn delete(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let tag = asked.element_tag.as_deref().ok_or_else(|| {
         Failure::usage("You need to specify a resource type with -t")
             .cure("-t primitive, group, clone or bundle")
     })?;
     let root = tool.access.cib()?.into_root();
-    let (element, _) = object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
+    let (element, _) = object::find_resource_element(&root, id)
+        .ok_or_else(|| unknown_resource_error(&root, id))?;
     if !element.is(tag) {
         // No element of that type exists, so the deletion trivially succeeds.
-        if !tool.xml() {
+        if !tool.is_xml() {
             tool.error(&format!(
                 "'{id}' is a {}, not a {tag}: nothing was deleted",
                 element.tag()
@@ -407,13 +416,13 @@ fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     resource::delete(&mut *tool.access, id)
 }
 
-impl Asked {
-    fn need_rsc(&self) -> Result<&str, Failure> {
+impl CrmResourceArgs {
+    fn require_resource(&self) -> Result<&str, Failure> {
         let id = self.rsc.as_deref();
         id.ok_or_else(|| Failure::usage("Must supply a resource id with -r"))
     }
 
-    fn need_node(&self) -> Result<&str, Failure> {
+    fn require_node(&self) -> Result<&str, Failure> {
         let node = self.node.as_deref();
         node.ok_or_else(|| Failure::usage("Must supply a node name with -N"))
     }

@@ -6,9 +6,9 @@ use crate::{
     cib::{self, Cib, Command, Op, Target},
     failure::Failure,
     ops::{
-        facts::{facts_of, find, found},
-        object::{self, Set},
-        resource::no_resource,
+        facts::{facts_of, find_resource, require_resource},
+        object::{self, AttributeSetKind},
+        resource::unknown_resource_error,
     },
     policy::constraints,
     show::xml::text_element,
@@ -17,24 +17,30 @@ use crate::{
     xml::{Element, id_of},
 };
 
-use super::{Asked, Kind, constraints::followers, query::item_list};
+use super::{
+    CrmResourceArgs, ResourceAttributeKind, constraints::colocation_dependents, query::item_list,
+};
 
 /// Prints the effective value.
-pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let (id, name) = (asked.need_rsc()?, asked.given.as_str());
+pub(super) fn get(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let (id, name) = (asked.require_resource()?, asked.given.as_str());
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = found(&facts, &cib, id)?;
+    let rsc = require_resource(&facts, &cib, id)?;
     let it = &facts.rscs[rsc];
     let value = match asked.kind {
-        Kind::Element => it.element.get(name).map(str::to_owned),
-        Kind::Pairs(Set::Params) => {
+        ResourceAttributeKind::Element => it.element.get(name).map(str::to_owned),
+        ResourceAttributeKind::Pairs(AttributeSetKind::Params) => {
             // Parameters can differ per node; use the node where the resource runs.
             let node = facts.current_node(rsc);
             facts.params(rsc, node).get(name).map(str::to_owned)
         }
-        Kind::Pairs(Set::Meta) => it.meta.get(name).map(str::to_owned),
-        Kind::Pairs(Set::Utilization) => it.utilization.get(name).map(str::to_owned),
+        ResourceAttributeKind::Pairs(AttributeSetKind::Meta) => {
+            it.meta.get(name).map(str::to_owned)
+        }
+        ResourceAttributeKind::Pairs(AttributeSetKind::Utilization) => {
+            it.utilization.get(name).map(str::to_owned)
+        }
     };
     let Some(value) = value else {
         // Quirk: a missing attribute is not an error.
@@ -49,8 +55,8 @@ pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// Sets the attribute.
-pub(super) fn set(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+pub(super) fn set(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let value = asked
         .value
         .as_deref()
@@ -58,16 +64,18 @@ pub(super) fn set(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
     let kind = match asked.kind {
-        Kind::Element => return set_on_element(tool, &cib, &xml_id, &asked.given, Some(value)),
-        Kind::Pairs(kind) => kind,
+        ResourceAttributeKind::Element => {
+            return set_on_element(tool, &cib, &xml_id, &asked.given, Some(value));
+        }
+        ResourceAttributeKind::Pairs(kind) => kind,
     };
-    let owner = owner(tool, &cib, asked, kind, &xml_id, "update")?;
+    let owner = resource_to_modify(tool, &cib, asked, kind, &xml_id, "update")?;
     let mut owners = vec![owner];
-    if asked.recursive && kind == Set::Meta {
+    if asked.recursive && kind == AttributeSetKind::Meta {
         let facts = facts_of(&cib);
         let constraints = constraints::read(&facts, cib.root());
-        if let Some(rsc) = find(&facts, &owners[0]) {
-            owners = followers(&facts, &constraints, rsc)
+        if let Some(rsc) = find_resource(&facts, &owners[0]) {
+            owners = colocation_dependents(&facts, &constraints, rsc)
                 .into_iter()
                 .map(|rsc| facts.rscs[rsc].xml_id.to_string())
                 .collect();
@@ -85,19 +93,20 @@ pub(super) fn set(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// Deletes the attribute.
-pub(super) fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+pub(super) fn delete(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let name = asked.given.as_str();
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
     let kind = match asked.kind {
-        Kind::Element => return set_on_element(tool, &cib, &xml_id, name, None),
-        Kind::Pairs(kind) => kind,
+        ResourceAttributeKind::Element => return set_on_element(tool, &cib, &xml_id, name, None),
+        ResourceAttributeKind::Pairs(kind) => kind,
     };
-    let owner = owner(tool, &cib, asked, kind, &xml_id, "delete")?;
+    let owner = resource_to_modify(tool, &cib, asked, kind, &xml_id, "delete")?;
     let root = cib.root();
-    let (element, _) = object::resource(root, &owner).ok_or_else(|| no_resource(root, &owner))?;
-    let Some(pair) = pair(element, asked, kind).and_then(Element::id) else {
+    let (element, _) = object::find_resource_element(root, &owner)
+        .ok_or_else(|| unknown_resource_error(root, &owner))?;
+    let Some(pair) = find_nvpair(element, asked, kind).and_then(Element::id) else {
         return Ok(());
     };
     let pair = pair.to_owned();
@@ -113,16 +122,20 @@ pub(super) fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 
 /// Returns the configured id of a resource or clone instance.
 fn xml_id(cib: &Cib, id: &str) -> Result<String, Failure> {
-    if object::resource(cib.root(), id).is_some() {
+    if object::find_resource_element(cib.root(), id).is_some() {
         return Ok(id.to_owned());
     }
     let facts = facts_of(cib);
-    let rsc = found(&facts, cib, id)?;
+    let rsc = require_resource(&facts, cib, id)?;
     Ok(facts.rscs[rsc].xml_id.to_string())
 }
 
 /// Finds the nvpair that the command line selects in a resource.
-fn pair<'a>(element: &'a Element, asked: &Asked, kind: Set) -> Option<&'a Element> {
+fn find_nvpair<'a>(
+    element: &'a Element,
+    asked: &CrmResourceArgs,
+    kind: AttributeSetKind,
+) -> Option<&'a Element> {
     let mut sets = element.children_named(kind.tag()).filter(|set| {
         asked
             .set_id
@@ -143,11 +156,11 @@ fn pair<'a>(element: &'a Element, asked: &Asked, kind: Set) -> Option<&'a Elemen
 
 /// Returns the resource to modify. Without `--force`, a meta attribute of a clone or its child is
 /// changed on whichever has it.
-fn owner(
+fn resource_to_modify(
     tool: &mut Tool,
     cib: &Cib,
-    asked: &Asked,
-    kind: Set,
+    asked: &CrmResourceArgs,
+    kind: AttributeSetKind,
     id: &str,
     verb: &str,
 ) -> Result<String, Failure> {
@@ -155,11 +168,12 @@ fn owner(
         return Ok(id.to_owned());
     }
     let root = cib.root();
-    let (element, parent) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+    let (element, parent) =
+        object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
     if asked.pair_id.is_none() {
-        tell_doubles(tool, parent.unwrap_or(element), asked, kind)?;
+        print_ambiguous_matches(tool, parent.unwrap_or(element), asked, kind)?;
     }
-    if kind != Set::Meta {
+    if kind != AttributeSetKind::Meta {
         return Ok(id.to_owned());
     }
     let name = &asked.given;
@@ -168,7 +182,7 @@ fn owner(
         let mut members = element
             .children()
             .filter(|child| object::is_resource(child.tag()));
-        if let Some(member) = members.find(|member| pair(member, asked, kind).is_some()) {
+        if let Some(member) = members.find(|member| find_nvpair(member, asked, kind).is_some()) {
             let member = member.id().unwrap_or_default().to_owned();
             tool.line(&format!(
                 "A value for '{name}' already exists in child '{member}', performing {verb} on that instead of '{id}'"
@@ -177,7 +191,7 @@ fn owner(
         }
     }
     if let Some(parent) = parent.filter(|parent| is_clone(parent))
-        && pair(element, asked, kind).is_none()
+        && find_nvpair(element, asked, kind).is_none()
     {
         let parent = parent.id().unwrap_or_default().to_owned();
         tool.line(&format!(
@@ -189,7 +203,12 @@ fn owner(
 }
 
 /// Lists the matches if the attribute name is ambiguous.
-fn tell_doubles(tool: &mut Tool, whole: &Element, asked: &Asked, kind: Set) -> Result<(), Failure> {
+fn print_ambiguous_matches(
+    tool: &mut Tool,
+    whole: &Element,
+    asked: &CrmResourceArgs,
+    kind: AttributeSetKind,
+) -> Result<(), Failure> {
     let name = &asked.given;
     let sets = whole.descendants().filter(|set| set.is(kind.tag()));
     let pairs: Vec<&Element> = sets
@@ -212,14 +231,15 @@ fn tell_doubles(tool: &mut Tool, whole: &Element, asked: &Asked, kind: Set) -> R
 fn set_pair(
     tool: &mut Tool,
     root: &Element,
-    asked: &Asked,
-    kind: Set,
+    asked: &CrmResourceArgs,
+    kind: AttributeSetKind,
     owner: &str,
     value: &str,
 ) -> Result<Element, Failure> {
     let name = asked.given.as_str();
-    let (element, _) = object::resource(root, owner).ok_or_else(|| no_resource(root, owner))?;
-    let known = pair(element, asked, kind).and_then(Element::id);
+    let (element, _) = object::find_resource_element(root, owner)
+        .ok_or_else(|| unknown_resource_error(root, owner))?;
+    let known = find_nvpair(element, asked, kind).and_then(Element::id);
     let set_id = match &asked.set_id {
         Some(id) => id.clone(),
         None => format!("{owner}-{}", kind.tag()),
@@ -232,7 +252,7 @@ fn set_pair(
     let mut new = root.clone();
     let exists = known.is_some();
     object::with_resource(&mut new, owner, &mut |element| {
-        put(element, kind, exists, &set_id, &pair_id, name, value);
+        upsert_nvpair(element, kind, exists, &set_id, &pair_id, name, value);
     });
     tool.access.apply_patch(root, &new)?;
     let place = if exists {
@@ -255,9 +275,9 @@ fn set_pair(
         .with_child(set))
 }
 
-fn put(
+fn upsert_nvpair(
     element: &mut Element,
-    kind: Set,
+    kind: AttributeSetKind,
     exists: bool,
     set_id: &str,
     pair_id: &str,
@@ -295,7 +315,7 @@ fn set_on_element(
     value: Option<&str>,
 ) -> Result<(), Failure> {
     let root = cib.root();
-    object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+    object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
     let mut new = root.clone();
     object::with_resource(&mut new, id, &mut |element| match value {
         Some(value) => element.set(name, value),
@@ -305,7 +325,7 @@ fn set_on_element(
     });
     let changed = tool.access.apply_patch(root, &new)?;
     if !changed && !tool.access.live() {
-        write_again(tool, root)?;
+        bump_epoch(tool, root)?;
     }
     match value {
         Some(value) => tool.line(&format!("Set attribute: name={name} value={value}")),
@@ -314,7 +334,7 @@ fn set_on_element(
 }
 
 // Quirk: in a file, setting an attribute to its current value counts as a configuration change.
-fn write_again(tool: &mut Tool, root: &Element) -> Result<(), Failure> {
+fn bump_epoch(tool: &mut Tool, root: &Element) -> Result<(), Failure> {
     let mut new = root.clone();
     let epoch = root.get("epoch").and_then(text::integer).unwrap_or(0);
     new.set("epoch", &epoch.saturating_add(1).to_string());

@@ -3,7 +3,7 @@
 use crate::{
     failure::Failure,
     ops::{
-        facts::{facts_of, found, leaves, places},
+        facts::{active_locations, facts_of, leaf_primitives, require_resource},
         object,
     },
     show::{self, xml::text_element},
@@ -12,27 +12,27 @@ use crate::{
     xml::{Element, write},
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
-fn all() -> show::Wanted {
-    show::Wanted {
+fn default_display_options() -> show::DisplayOptions {
+    show::DisplayOptions {
         inactive: true,
         pending: true,
-        ..show::Wanted::default()
+        ..show::DisplayOptions::default()
     }
 }
 
 /// `--list`.
 pub(super) fn list(tool: &mut Tool) -> Result<(), Failure> {
     let facts = facts_of(&tool.access.cib()?);
-    let mut page = show::Page::new();
-    let wanted = show::Wanted {
+    let mut page = show::TextPage::new();
+    let wanted = show::DisplayOptions {
         without_nodes: true,
-        ..all()
+        ..default_display_options()
     };
     page.entry(0, &show::resource_list(&facts, &wanted));
     tool.line(page.text().trim_end())?;
-    match show::xml::resources(&facts, &all()) {
+    match show::xml::resources(&facts, &default_display_options()) {
         Some(resources) => tool.element(resources),
         None => return Err(Failure::new(CrmExit::NO_SUCH, "no resource is configured")),
     }
@@ -45,7 +45,7 @@ pub(super) fn list_raw(tool: &mut Tool) -> Result<(), Failure> {
     let ids: Vec<String> = facts
         .top
         .iter()
-        .flat_map(|top| leaves(&facts, *top))
+        .flat_map(|top| leaf_primitives(&facts, *top))
         .map(|rsc| facts.rscs[rsc].id.to_string())
         .collect();
     for id in &ids {
@@ -66,48 +66,55 @@ pub(super) fn item_list(name: &str, items: &[String], item: impl Fn(&str) -> Ele
 }
 
 /// `--query-xml`, with templates expanded or as written.
-pub(super) fn query(tool: &mut Tool, asked: &Asked, expanded: bool) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+pub(super) fn query(
+    tool: &mut Tool,
+    asked: &CrmResourceArgs,
+    expanded: bool,
+) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = found(&facts, &cib, id)?;
+    let rsc = require_resource(&facts, &cib, id)?;
     let it = &facts.rscs[rsc];
-    let written = object::resource(cib.root(), it.xml_id.as_str()).map(|(element, _)| element);
+    let written =
+        object::find_resource_element(cib.root(), it.xml_id.as_str()).map(|(element, _)| element);
     let element = written.filter(|_| !expanded).unwrap_or(&it.element);
     let text = write::pretty(element);
     // For clones, show only the active instances.
-    let wanted = show::Wanted {
+    let wanted = show::DisplayOptions {
         inactive: it.is_primitive(),
-        ..all()
+        ..default_display_options()
     };
     if let Some(entry) = show::entry(&facts, rsc, &wanted) {
-        plain(tool, &entry)?;
+        print_plain(tool, &entry)?;
     }
     tool.line("Resource XML:")?;
     tool.line(text.trim_end())?;
     tool.element(
         Element::new("resource_config")
-            .with_child(show::xml::element(&facts, rsc, &all()))
+            .with_child(show::xml::element(&facts, rsc, &default_display_options()))
             .with_child(text_element("xml", &text)),
     );
     Ok(())
 }
 
 /// Prints the lines of an entry without titles and bullets.
-fn plain(tool: &mut Tool, entry: &show::Entry) -> Result<(), Failure> {
+fn print_plain(tool: &mut Tool, entry: &show::PageEntry) -> Result<(), Failure> {
     match entry {
-        show::Entry::Item(text) => tool.line(text),
-        show::Entry::List(_, entries) => entries.iter().try_for_each(|entry| plain(tool, entry)),
+        show::PageEntry::Item(text) => tool.line(text),
+        show::PageEntry::List(_, entries) => entries
+            .iter()
+            .try_for_each(|entry| print_plain(tool, entry)),
     }
 }
 
 /// `--locate`.
-pub(super) fn locate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    let id = asked.need_rsc()?;
+pub(super) fn locate(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = asked.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    found(&facts, &cib, id)?;
-    let places = places(&facts, id);
+    require_resource(&facts, &cib, id)?;
+    let places = active_locations(&facts, id);
     let mut nodes = Element::new("nodes").with("resource", id);
     for (node, promoted) in &places {
         let name = facts.nodes[*node].name.as_str();
@@ -123,7 +130,7 @@ pub(super) fn locate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
             false => element,
         });
     }
-    if places.is_empty() && !asked.quiet && !tool.xml() {
+    if places.is_empty() && !asked.quiet && !tool.is_xml() {
         tool.error(&format!("resource {id} is NOT running"));
     }
     tool.element(nodes);

@@ -1,9 +1,9 @@
 //! Tests of command lines against a CIB file: their output and the resulting CIB.
 
 use crate::{
-    access::File,
-    out::Kept,
-    tools::tool::Answer,
+    access::FileAccess,
+    out::OutputBuffer,
+    tools::tool::ToolOutput,
     xml::{self, Limits},
 };
 
@@ -52,14 +52,14 @@ fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
     let file = folder.path().join("cib.xml");
     std::fs::write(&file, cib).unwrap();
     let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
-    let kept = Kept::default();
+    let kept = OutputBuffer::default();
     let mut tool = Tool {
-        access: Box::new(File::new(&file)),
-        out: crate::out::Out::to(kept.clone()),
-        answer: Answer::new("crm_resource", &args),
+        access: Box::new(FileAccess::new(&file)),
+        out: crate::out::OutputWriter::to(kept.clone()),
+        answer: ToolOutput::new("crm_resource", &args),
     };
     let result = run(&mut tool, &args);
-    let exit = tool.close("crm_resource", result);
+    let exit = tool.finish("crm_resource", result);
     let said = kept.take();
     let after = xml::parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();
     (exit.0, said, after)

@@ -2,7 +2,7 @@
 
 use crate::{
     failure::Failure,
-    ops::facts::{facts_of, found, known_node},
+    ops::facts::{facts_of, require_node, require_resource},
     policy::{NodeIdx, RscIdx, facts::Facts},
     show::xml::yes_no,
     terms::{Role, Score},
@@ -10,22 +10,24 @@ use crate::{
     xml::Element,
 };
 
-use super::Asked;
+use super::CrmResourceArgs;
 
 /// Prints the reasons for one resource, for all on a node, or for all.
-pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
+pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let rsc = asked.rsc.as_deref();
-    let rsc = rsc.map(|id| found(&facts, &cib, id)).transpose()?;
+    let rsc = rsc
+        .map(|id| require_resource(&facts, &cib, id))
+        .transpose()?;
     let node = asked.node.as_deref();
-    let node = node.map(|name| known_node(&facts, name)).transpose()?;
+    let node = node.map(|name| require_node(&facts, name)).transpose()?;
     let reason = match (rsc, node) {
         (Some(rsc), node) => {
-            let running = runs(&facts, rsc, node);
+            let running = is_running(&facts, rsc, node);
             let name = facts.rscs[rsc].id.as_str();
-            tool.line(&sentence(&facts, name, running, node))?;
-            let check = check(tool, &facts, rsc, node)?;
+            tool.line(&describe_state(&facts, name, running, node))?;
+            let check = check_restrictions(tool, &facts, rsc, node)?;
             let reason = Element::new("reason").with_child(check);
             match node {
                 None => reason.with("running", yes_no(running)),
@@ -35,14 +37,14 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         (None, node) => {
             let shown: Vec<RscIdx> = match node {
                 None => facts.top.clone(),
-                Some(node) => on_node(&facts, node),
+                Some(node) => resources_on_node(&facts, node),
             };
             let mut resources = Element::new("resources");
             for rsc in shown {
                 let id = facts.rscs[rsc].id.as_str();
-                let running = runs(&facts, rsc, node);
-                tool.line(&sentence(&facts, id, running, node))?;
-                let check = check(tool, &facts, rsc, node)?;
+                let running = is_running(&facts, rsc, node);
+                tool.line(&describe_state(&facts, id, running, node))?;
+                let check = check_restrictions(tool, &facts, rsc, node)?;
                 let host = node.map(|node| facts.nodes[node].name.as_str());
                 resources.push(
                     Element::new("resource")
@@ -60,20 +62,20 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
 }
 
 /// Returns the resources running on a node, in history order.
-fn on_node(facts: &Facts, node: NodeIdx) -> Vec<RscIdx> {
+fn resources_on_node(facts: &Facts, node: NodeIdx) -> Vec<RscIdx> {
     let here = facts.history.iter().filter(|entry| entry.node == node);
     let order: Vec<RscIdx> = here.filter_map(|entry| entry.rsc).collect();
     let mut all: Vec<RscIdx> = facts
         .rscs
         .indexes()
-        .filter(|rsc| facts.rscs[*rsc].is_primitive() && runs(facts, *rsc, Some(node)))
+        .filter(|rsc| facts.rscs[*rsc].is_primitive() && is_running(facts, *rsc, Some(node)))
         .collect();
     let place = |rsc: &RscIdx| order.iter().position(|known| known == rsc);
     all.sort_by_key(|rsc| place(rsc).unwrap_or(usize::MAX));
     all
 }
 
-fn runs(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) -> bool {
+fn is_running(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) -> bool {
     let mut all = facts.descend(rsc).into_iter();
     all.any(|rsc| {
         let active = &facts.rscs[rsc].active;
@@ -84,7 +86,7 @@ fn runs(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) -> bool {
     })
 }
 
-fn sentence(facts: &Facts, id: &str, running: bool, node: Option<NodeIdx>) -> String {
+fn describe_state(facts: &Facts, id: &str, running: bool, node: Option<NodeIdx>) -> String {
     let not = if running { "" } else { "not " };
     let host = node
         .map(|node| format!(" on host {}", facts.nodes[node].name))
@@ -93,7 +95,7 @@ fn sentence(facts: &Facts, id: &str, running: bool, node: Option<NodeIdx>) -> St
 }
 
 /// Reports the settings of the resource's top-level parent that restrict it.
-fn check(
+fn check_restrictions(
     tool: &mut Tool,
     facts: &Facts,
     rsc: RscIdx,

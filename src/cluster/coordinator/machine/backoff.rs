@@ -7,7 +7,7 @@ use super::*;
 
 /// The reason for requesting a plan, least significant first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Asked {
+pub(super) enum PlanReason {
     /// A timer expired.
     TimePassed,
     /// The previous transition completed, and nothing else changed.
@@ -18,49 +18,49 @@ pub(super) enum Asked {
 
 /// Number of identical repeats at which backoff begins. The first repeat may be due to a change
 /// that came too late for the original plan.
-const PATIENCE: u32 = 3;
+const REPEATS_BEFORE_BACKOFF: u32 = 3;
 /// Initial and maximum backoff in milliseconds. It doubles each time.
-const PAUSES_MS: (u64, u64) = (10_000, 900_000);
+const BACKOFF_RANGE_MS: (u64, u64) = (10_000, 900_000);
 
 /// Counts consecutive repeats of the latest plan.
 #[derive(Debug, Default)]
-pub(super) struct Repeats {
+pub(super) struct RepeatTracker {
     deeds: Vec<String>,
     times: u32,
 }
 
-impl Repeats {
+impl RepeatTracker {
     /// Records a plan and its reason. Returns the backoff in milliseconds if the plan must wait.
-    pub(super) fn planned(&mut self, graph: &Graph, why: Asked) -> Option<u64> {
-        let deeds: Vec<String> = deeds_of(graph);
+    pub(super) fn record_plan(&mut self, graph: &Graph, why: PlanReason) -> Option<u64> {
+        let deeds: Vec<String> = action_labels(graph);
         let same = deeds == self.deeds;
         self.deeds = deeds;
         match why {
-            Asked::Complete if same => self.times += 1,
+            PlanReason::Complete if same => self.times += 1,
             // The backoff has elapsed.
-            Asked::TimePassed if same => return None,
+            PlanReason::TimePassed if same => return None,
             _ => self.times = 0,
         }
-        let more = self.times.checked_sub(PATIENCE)?;
-        let (first, longest) = PAUSES_MS;
+        let more = self.times.checked_sub(REPEATS_BEFORE_BACKOFF)?;
+        let (first, longest) = BACKOFF_RANGE_MS;
         Some(first.saturating_mul(1 << more.min(20)).min(longest))
     }
 
     /// Resets the counter once no actions are scheduled.
-    pub(super) fn end(&mut self) {
+    pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
 
     /// Returns the actions that keep repeating without effect.
-    pub(super) fn in_vain(&self) -> &[String] {
-        if self.times < PATIENCE {
+    pub(super) fn repeating_actions(&self) -> &[String] {
+        if self.times < REPEATS_BEFORE_BACKOFF {
             return &[];
         }
         &self.deeds
     }
 }
 
-fn deeds_of(graph: &Graph) -> Vec<String> {
+fn action_labels(graph: &Graph) -> Vec<String> {
     let actions = graph.synapses.iter().map(|synapse| &synapse.action);
     let real = actions.filter(|action| action.kind != ActionKind::Pseudo);
     real.map(Action::told).collect()
@@ -87,40 +87,52 @@ mod tests {
 
     #[test]
     fn repeated_plan_backs_off_exponentially() {
-        let (mut repeats, plan) = (Repeats::default(), graph(&["a_start_0"]));
-        assert_eq!(repeats.planned(&plan, Asked::News), None);
-        assert_eq!(repeats.planned(&plan, Asked::Complete), None);
-        assert_eq!(repeats.planned(&plan, Asked::Complete), None);
-        assert!(repeats.in_vain().is_empty());
-        assert_eq!(repeats.planned(&plan, Asked::Complete), Some(10_000));
-        assert_eq!(repeats.in_vain(), ["a_start_0"]);
+        let (mut repeats, plan) = (RepeatTracker::default(), graph(&["a_start_0"]));
+        assert_eq!(repeats.record_plan(&plan, PlanReason::News), None);
+        assert_eq!(repeats.record_plan(&plan, PlanReason::Complete), None);
+        assert_eq!(repeats.record_plan(&plan, PlanReason::Complete), None);
+        assert!(repeats.repeating_actions().is_empty());
         assert_eq!(
-            repeats.planned(&plan, Asked::TimePassed),
+            repeats.record_plan(&plan, PlanReason::Complete),
+            Some(10_000)
+        );
+        assert_eq!(repeats.repeating_actions(), ["a_start_0"]);
+        assert_eq!(
+            repeats.record_plan(&plan, PlanReason::TimePassed),
             None,
             "it has waited"
         );
-        assert_eq!(repeats.planned(&plan, Asked::Complete), Some(20_000));
+        assert_eq!(
+            repeats.record_plan(&plan, PlanReason::Complete),
+            Some(20_000)
+        );
         for _ in 0..40 {
-            repeats.planned(&plan, Asked::Complete);
+            repeats.record_plan(&plan, PlanReason::Complete);
         }
-        assert_eq!(repeats.planned(&plan, Asked::Complete), Some(900_000));
-        assert_eq!(repeats.planned(&plan, Asked::News), None, "news");
-        assert!(repeats.in_vain().is_empty());
+        assert_eq!(
+            repeats.record_plan(&plan, PlanReason::Complete),
+            Some(900_000)
+        );
+        assert_eq!(repeats.record_plan(&plan, PlanReason::News), None, "news");
+        assert!(repeats.repeating_actions().is_empty());
     }
 
     #[test]
     fn different_plan_is_not_a_repeat() {
-        let mut repeats = Repeats::default();
+        let mut repeats = RepeatTracker::default();
         for n in 0..20 {
             let key = if n % 2 == 0 { "a_start_0" } else { "a_stop_0" };
-            assert_eq!(repeats.planned(&graph(&[key]), Asked::Complete), None);
+            assert_eq!(
+                repeats.record_plan(&graph(&[key]), PlanReason::Complete),
+                None
+            );
         }
         for _ in 0..3 {
-            repeats.planned(&graph(&["a_start_0"]), Asked::Complete);
+            repeats.record_plan(&graph(&["a_start_0"]), PlanReason::Complete);
         }
-        repeats.end();
+        repeats.reset();
         assert_eq!(
-            repeats.planned(&graph(&["a_start_0"]), Asked::Complete),
+            repeats.record_plan(&graph(&["a_start_0"]), PlanReason::Complete),
             None
         );
     }

@@ -1,18 +1,18 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
-use super::startup::FENCED_BOOT;
+use super::startup::FENCED_BOOT_ID_ATTRIBUTE;
 use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
 /// How long a coordinator that is to be fenced waits for another node to take over.
-const HANDOVER_MS: u64 = 3_000;
+const HANDOVER_TIMEOUT_MS: u64 = 3_000;
 /// Initial and maximum backoff between attempts once `stonith-max-attempts` is exhausted. The
 /// backoff doubles each time.
-const FENCING_PAUSES_MS: (u64, u64) = (5_000, 60_000);
+const FENCING_BACKOFF_RANGE_MS: (u64, u64) = (5_000, 60_000);
 
 /// Returns the node whose executor receives an action: the target itself, or its connection host.
-pub(super) fn place(action: &Action) -> Option<&NodeName> {
+pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
     action
         .router
         .as_ref()
@@ -20,13 +20,13 @@ pub(super) fn place(action: &Action) -> Option<&NodeName> {
 }
 
 /// Returns how long to wait for an action's result, in milliseconds.
-pub(super) fn patience(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
+pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let own = match action.kind {
         ActionKind::Pseudo => 0,
         // Fencing delays and all topology levels come on top; the fencer enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
-        ActionKind::Resource => timeout_ms(action) + span(action.meta("start_delay")),
+        ActionKind::Resource => timeout_ms(action) + parse_duration_ms(action.meta("start_delay")),
     };
     own + cluster_delay_ms
 }
@@ -36,7 +36,7 @@ pub(super) fn timeout_ms(action: &Action) -> u64 {
     action.timeout_ms().filter(|ms| *ms > 0).unwrap_or(20_000)
 }
 
-fn span(text: Option<&str>) -> u64 {
+fn parse_duration_ms(text: Option<&str>) -> u64 {
     crate::terms::span::ms_or_zero(text)
 }
 
@@ -54,7 +54,7 @@ fn transaction(mut commands: Vec<Command>) -> Command {
 
 /// Records whether a remote node is in maintenance, for the next plan to compare with.
 /// // rules/cluster §8.3
-fn maintenance(one: &crate::graph::NodeMaintenance) -> Command {
+fn maintenance_command(one: &crate::graph::NodeMaintenance) -> Command {
     let state = crate::xml::Element::new("node_state")
         .with("id", &one.node)
         .with("uname", &one.node)
@@ -63,8 +63,8 @@ fn maintenance(one: &crate::graph::NodeMaintenance) -> Command {
     Command::modify("status", state).or_create()
 }
 
-impl Machine {
-    pub(super) fn begin(&mut self, now: Mono, action: Action, effects: &mut Vec<Effect>) {
+impl CoordinatorMachine {
+    pub(super) fn start_action(&mut self, now: Mono, action: Action, effects: &mut Vec<Effect>) {
         let State::Walking(t) = &mut self.state else {
             return;
         };
@@ -78,22 +78,22 @@ impl Machine {
         t.downed.extend(action.downed.iter().cloned());
         match action.kind {
             ActionKind::Pseudo if !action.maintenance.is_empty() => {
-                let commands = action.maintenance.iter().map(maintenance).collect();
-                self.write_for(&action, commands, effects);
+                let commands = action.maintenance.iter().map(maintenance_command).collect();
+                self.write_and_confirm(&action, commands, effects);
             }
             ActionKind::Pseudo => {
                 let guest = action.node.as_ref().map(|node| &node.name);
                 let gone = guest.filter(|_| action.task == Task::Fence);
                 let gone = gone.filter(|name| join::is_remote(&self.cib, name));
-                let commands = gone.map(join::guest_gone).unwrap_or_default();
-                self.write_for(&action, commands, effects);
+                let commands = gone.map(join::guest_down_commands).unwrap_or_default();
+                self.write_and_confirm(&action, commands, effects);
             }
             // Graphs list `delete` as a resource action, but agents cannot delete history.
             ActionKind::Resource if action.task == Verb::Delete => {
                 self.cluster_action(key, &action, effects);
             }
-            ActionKind::Resource => self.order(key, action, effects),
-            ActionKind::Cluster if self.hands_over_for(&action) => {
+            ActionKind::Resource => self.send_to_executor(key, action, effects),
+            ActionKind::Cluster if self.needs_handover(&action) => {
                 self.hand_over(now, &action, effects)
             }
             ActionKind::Cluster => self.cluster_action(key, &action, effects),
@@ -101,14 +101,15 @@ impl Machine {
     }
 
     /// A coordinator that fences its own node cannot record the result, and its successor would fence it again.
-    fn hands_over_for(&self, action: &Action) -> bool {
+    fn needs_handover(&self, action: &Action) -> bool {
         let me = self.settings.me;
-        let is_other =
-            |(id, peer): (&NodeId, &Peer)| *id != me && matches!(peer, Peer::Alive { .. });
+        let is_other = |(id, peer): (&NodeId, &PeerLiveness)| {
+            *id != me && matches!(peer, PeerLiveness::Alive { .. })
+        };
         action.task == Task::Fence
             && action.fencing_op() != Some(FenceAction::On)
             && action.node.as_ref().and_then(|node| self.id_of(&node.name)) == Some(me)
-            && matches!(self.authority, Authority::Leader(_))
+            && matches!(self.authority, CommandAuthority::Leader(_))
             && !self.offered_handover
             && self.peers.iter().any(is_other)
     }
@@ -123,32 +124,37 @@ impl Machine {
             t.walk.fail(action.id);
         }
         self.abort(Abort::stop("Leadership handover"), "", effects);
-        self.recheck_at = Some(now.plus(HANDOVER_MS));
+        self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
     }
 
     /// What successful fencing of a member changes besides its `node_state`.
-    fn after_fencing(&self, id: NodeId, by: &str) -> Vec<Command> {
+    fn post_fencing_commands(&self, id: NodeId, by: &str) -> Vec<Command> {
         let node_id = id.to_string();
-        if by == join::WATCHDOG {
-            return ownership::fulfilled_by_watchdog(&self.cib, &node_id);
+        if by == join::WATCHDOG_DELEGATE {
+            return ownership::releases_proven_by_watchdog(&self.cib, &node_id);
         }
         let mut commands = vec![ownership::release_all(&node_id)];
         let state = join::state_of(&self.cib, id);
-        let boot = match by == join::OPERATOR {
-            true => state.filter(|state| state.has(FENCED_BOOT)).map(|_| ""),
+        let boot = match by == join::OPERATOR_DELEGATE {
+            true => state
+                .filter(|state| state.has(FENCED_BOOT_ID_ATTRIBUTE))
+                .map(|_| ""),
             false => state
                 .filter(|state| join::is_unfenced(state))
-                .and_then(|state| state.get(BOOT)),
+                .and_then(|state| state.get(BOOT_ID_ATTRIBUTE)),
         };
         if let Some(boot) = boot {
             let state = crate::xml::Element::new("node_state").with("id", node_id);
-            commands.push(Command::modify("status", state.with(FENCED_BOOT, boot)));
+            commands.push(Command::modify(
+                "status",
+                state.with(FENCED_BOOT_ID_ATTRIBUTE, boot),
+            ));
         }
         commands
     }
 
-    fn order(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
-        if let Some(remote) = remote::may_run_on(&self.cib, &action) {
+    fn send_to_executor(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
+        if let Some(remote) = remote::possibly_active_remote(&self.cib, &action) {
             let there = action.node.as_ref().map(|n| n.name.to_string());
             effects.push(Effect::Say(format!(
                 "skipped {} on {}: the resource may be active on remote node {remote}, whose loss \
@@ -164,18 +170,20 @@ impl Machine {
             }
             return;
         }
-        let Some(node) = place(&action).and_then(|name| self.id_of(name)) else {
-            let name = place(&action).map(ToString::to_string).unwrap_or_default();
-            self.fail(
+        let Some(node) = executor_node(&action).and_then(|name| self.id_of(name)) else {
+            let name = executor_node(&action)
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            self.fail_action(
                 action.id,
                 &format!("{name} is not a member of the cluster"),
                 effects,
             );
             return;
         };
-        let alone = matches!(self.authority, Authority::Alone(_));
+        let alone = matches!(self.authority, CommandAuthority::Alone(_));
         if alone && node != self.settings.me {
-            self.fail(
+            self.fail_action(
                 action.id,
                 "no quorum: cannot send commands to other nodes",
                 effects,
@@ -185,7 +193,7 @@ impl Machine {
         let (term, timeout_ms) = (self.term(), timeout_ms(&action));
         effects.push(Effect::Order(
             node,
-            Arc::new(Order {
+            Arc::new(ActionCommand {
                 term,
                 key,
                 action,
@@ -194,11 +202,11 @@ impl Machine {
         ));
     }
 
-    fn fail(&mut self, id: ActionId, why: &str, effects: &mut Vec<Effect>) {
+    fn fail_action(&mut self, id: ActionId, why: &str, effects: &mut Vec<Effect>) {
         if let State::Walking(t) = &mut self.state {
             t.walk.fail(id);
         }
-        if !matches!(self.authority, Authority::Alone(_)) {
+        if !matches!(self.authority, CommandAuthority::Alone(_)) {
             self.abort(Abort::restart("Action lost"), why, effects);
         }
     }
@@ -207,13 +215,13 @@ impl Machine {
         let node = action.node.as_ref().map(|n| n.name.clone());
         match (&action.task, node) {
             (Task::Fence, Some(target)) => {
-                if matches!(self.authority, Authority::Alone(_)) {
-                    self.fail(action.id, "no quorum: fencing is not allowed", effects);
+                if matches!(self.authority, CommandAuthority::Alone(_)) {
+                    self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
                     return;
                 }
-                let shot = Shot {
-                    life: self.newest_life_of(&target),
-                    entry: self.life_of(&target),
+                let shot = FencingTarget {
+                    life: self.latest_incarnation_of(&target),
+                    entry: self.incarnation_of(&target),
                 };
                 let State::Walking(t) = &mut self.state else {
                     return;
@@ -230,7 +238,7 @@ impl Machine {
                     target,
                     action: what,
                     timeout_ms,
-                    delay_ms: span(action.meta("priority_fencing_delay")),
+                    delay_ms: parse_duration_ms(action.meta("priority_fencing_delay")),
                 });
                 if seeded(Bug::FenceNotAwaited) {
                     self.confirm(action.id);
@@ -238,8 +246,10 @@ impl Machine {
             }
             (Task::Shutdown, Some(name)) => self.shut_down(key, action, &name, effects),
             (Task::ClearFailures, Some(_)) => {
-                let commands = failure::clear(action).into_iter().collect();
-                self.write_for(action, commands, effects);
+                let commands = failure::clear_failcount_command(action)
+                    .into_iter()
+                    .collect();
+                self.write_and_confirm(action, commands, effects);
             }
             (Task::Forget | Task::Resource(Verb::Delete), Some(name)) => {
                 let rsc = action
@@ -247,15 +257,15 @@ impl Machine {
                     .as_ref()
                     .map(|r| r.id.to_string())
                     .unwrap_or_default();
-                let at = place(action).and_then(|name| self.id_of(name));
-                let alone = matches!(self.authority, Authority::Alone(_));
+                let at = executor_node(action).and_then(|name| self.id_of(name));
+                let alone = matches!(self.authority, CommandAuthority::Alone(_));
                 if alone && at != Some(self.settings.me) {
                     let why = format!("no quorum: cannot delete the history of {rsc} on {name}");
-                    self.fail(action.id, &why, effects);
+                    self.fail_action(action.id, &why, effects);
                     return;
                 }
                 if let (false, Some(id)) = (action.by_cib, at) {
-                    let deed = Deed::Forget(rsc.clone());
+                    let deed = NodeLevelAction::Forget(rsc.clone());
                     effects.push(match action.router {
                         Some(_) => Effect::Through(id, name, key, deed),
                         None => Effect::Tell(id, key, deed),
@@ -269,7 +279,7 @@ impl Machine {
                 let command = Command::delete_xpath(&format!(
                     "/cib/status/node_state[@id='{uuid}']/lrm/lrm_resources/lrm_resource[@id='{rsc}']"
                 ));
-                self.write_for(action, vec![command], effects);
+                self.write_and_confirm(action, vec![command], effects);
             }
             // These actions need no work here.
             (Task::Resource(_) | Task::Point(_), Some(_)) | (_, None) => self.confirm(action.id),
@@ -277,11 +287,16 @@ impl Machine {
     }
 
     /// Writes the commands and confirms the action once they are committed.
-    fn write_for(&mut self, action: &Action, commands: Vec<Command>, effects: &mut Vec<Effect>) {
+    fn write_and_confirm(
+        &mut self,
+        action: &Action,
+        commands: Vec<Command>,
+        effects: &mut Vec<Effect>,
+    ) {
         let State::Walking(t) = &self.state else {
             return;
         };
-        let purpose = Purpose::Confirms(action.id, t.number);
+        let purpose = WritePurpose::Confirms(action.id, t.number);
         if commands.is_empty() {
             self.confirm(action.id);
         } else {
@@ -306,7 +321,7 @@ impl Machine {
             .with("crm-debug-origin", "coordinator")
             .with("expected", "down");
         self.write(
-            Purpose::Other,
+            WritePurpose::Other,
             Command::modify("status", state).or_create(),
             effects,
         );
@@ -316,13 +331,13 @@ impl Machine {
                 t.leave_last = Some(key);
             }
         } else {
-            effects.push(Effect::Tell(id, key, Deed::Shutdown));
+            effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown));
         }
         self.confirm(action.id);
     }
 
     /// Handles an "External Fencing Operation". // rules/cluster §10.1
-    pub(super) fn on_fenced_outside(
+    pub(super) fn on_external_fencing(
         &mut self,
         target: &NodeName,
         by: &str,
@@ -333,36 +348,39 @@ impl Machine {
             .and_then(|id| join::state_of(&self.cib, id))
             .is_some_and(join::is_known_dead);
         let nobody = id.is_none() && !remote;
-        if !matches!(self.authority, Authority::Leader(_)) || nobody {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) || nobody {
             return;
         }
         if let Some(id) = id.filter(|_| known) {
             // An earlier proof may have left kept resources blocked, or the node locked out.
-            let is_locked_out = join::state_of(&self.cib, id)
-                .is_some_and(|state| state.get(FENCED_BOOT).is_some_and(|boot| !boot.is_empty()));
+            let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
+                state
+                    .get(FENCED_BOOT_ID_ATTRIBUTE)
+                    .is_some_and(|boot| !boot.is_empty())
+            });
             let owns = ownership::owners_on(&self.cib, &id.to_string())
                 .next()
                 .is_some();
-            let commands = self.after_fencing(id, by);
+            let commands = self.post_fencing_commands(id, by);
             if (owns || is_locked_out) && !commands.is_empty() {
-                self.write(Purpose::Other, transaction(commands), effects);
+                self.write(WritePurpose::Other, transaction(commands), effects);
             }
             return;
         }
         effects.push(Effect::Say(format!("{target} is fenced by {by}")));
         let commands = match id {
             Some(id) => {
-                let life = self.life_of(target);
+                let life = self.incarnation_of(target);
                 if let Some(life) = life {
-                    self.condemn(id, life, effects);
+                    self.mark_incarnation_dead(id, life, effects);
                 }
-                let mut commands = join::fenced(&id.to_string(), target, life, by);
-                commands.extend(self.after_fencing(id, by));
+                let mut commands = join::fenced_commands(&id.to_string(), target, life, by);
+                commands.extend(self.post_fencing_commands(id, by));
                 commands
             }
-            None => join::remote_fenced(target, by, self.now_s),
+            None => join::remote_fenced_commands(target, by, self.now_s),
         };
-        self.write(Purpose::Other, transaction(commands), effects);
+        self.write(WritePurpose::Other, transaction(commands), effects);
         self.abort(
             Abort::restart("External Fencing Operation"),
             target.as_str(),
@@ -374,10 +392,12 @@ impl Machine {
         &mut self,
         now: Mono,
         key: &TransitionKey,
-        result: Result<String, Lost>,
+        result: Result<String, FencingFailureReason>,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(id) = self.ours(key) else { return };
+        let Some(id) = self.current_action_id(key) else {
+            return;
+        };
         let State::Walking(t) = &self.state else {
             return;
         };
@@ -391,7 +411,7 @@ impl Machine {
             return;
         };
         let shot = t.shots.get(&id).copied().unwrap_or_default();
-        let entry = self.life_of(&node.name);
+        let entry = self.incarnation_of(&node.name);
         match result {
             // The node rejoined, and it is unknown whether that was before or after the fencing.
             // The targeted incarnation's history was cleared when the new one joined. If the new
@@ -409,43 +429,44 @@ impl Machine {
                 self.fencing_failures.remove(&node.name);
                 if action.fencing_op() == Some(FenceAction::On) {
                     let remote = self.id_of(&node.name).is_none();
-                    let commands = join::unfenced(&action, remote, self.now_s);
-                    self.write_for(&action, commands, effects);
+                    let commands = join::unfenced_commands(&action, remote, self.now_s);
+                    self.write_and_confirm(&action, commands, effects);
                     return;
                 }
                 if let (Some(id), Some(life)) = (self.id_of(&node.name), shot.life)
                     && !seeded(Bug::CondemnForgotten)
                 {
-                    self.condemn(id, life, effects);
+                    self.mark_incarnation_dead(id, life, effects);
                 }
                 let commands = match self.id_of(&node.name) {
                     Some(id) => {
-                        let mut commands = join::fenced(&node.uuid, &node.name, shot.life, &by);
-                        commands.extend(self.after_fencing(id, &by));
+                        let mut commands =
+                            join::fenced_commands(&node.uuid, &node.name, shot.life, &by);
+                        commands.extend(self.post_fencing_commands(id, &by));
                         commands
                     }
-                    None => join::remote_fenced(&node.name, &by, self.now_s),
+                    None => join::remote_fenced_commands(&node.name, &by, self.now_s),
                 };
-                self.write_for(&action, commands, effects);
+                self.write_and_confirm(&action, commands, effects);
             }
             Err(lost) => {
                 let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);
                 *attempts += 1;
                 let attempts = *attempts;
                 let limit = self
-                    .option(&["fencing-max-attempts", "stonith-max-attempts"])
+                    .cluster_option(&["fencing-max-attempts", "stonith-max-attempts"])
                     .and_then(|v| v.parse().ok())
                     .unwrap_or(10);
                 let enough = attempts >= limit;
-                if enough && matches!(lost, Lost::Failed(_)) {
+                if enough && matches!(lost, FencingFailureReason::Failed(_)) {
                     // A device that is busy or unreachable may work again without any event here.
-                    let (first, longest) = FENCING_PAUSES_MS;
+                    let (first, longest) = FENCING_BACKOFF_RANGE_MS;
                     let at = now.plus((first << (attempts - limit).min(8)).min(longest));
                     self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
                 }
                 let (why, stop) = match &lost {
-                    Lost::NoDevice(why) => (why.clone(), true),
-                    Lost::Failed(why) => (why.clone(), enough),
+                    FencingFailureReason::NoDevice(why) => (why.clone(), true),
+                    FencingFailureReason::Failed(why) => (why.clone(), enough),
                 };
                 if let State::Walking(t) = &mut self.state {
                     t.walk.fail(id);

@@ -3,15 +3,15 @@
 //! // rules/cluster §11
 
 use super::*;
-use crate::cib::status::node_state::Place;
-use crate::cib::status::record::{self, Counting};
+use crate::cib::status::node_state::NodeIdentity;
+use crate::cib::status::record::{self, FailCountOffsets};
 use crate::terms::{AgentName, ExecStatus, OcfExit};
 
 /// Returns the write for a `clear_failcount` action, which removes the fail counts and the
 /// displayed failure.
-pub(super) fn clear(action: &Action) -> Option<Command> {
+pub(super) fn clear_failcount_command(action: &Action) -> Option<Command> {
     let (node, rsc) = (action.node.as_ref()?, action.rsc.as_ref()?);
-    let place = Place::new(&node.uuid, node.name.clone());
+    let place = NodeIdentity::new(&node.uuid, node.name.clone());
     let op = action
         .meta("operation")
         .map(|task| (Verb::from(task), action.interval_ms()));
@@ -20,7 +20,7 @@ pub(super) fn clear(action: &Action) -> Option<Command> {
 }
 
 /// Returns the history entry for an action whose result never arrived. // rules/cluster §9.3
-pub(super) fn timed_out(
+pub(super) fn timeout_record(
     cib: &Cib,
     action: &Action,
     key: &TransitionKey,
@@ -35,28 +35,31 @@ pub(super) fn timed_out(
         ..execution(action, key)?
     };
     Some(record::result(
-        &place(action)?,
+        &history_location(action)?,
         &execution,
-        Counting::of(cib),
+        FailCountOffsets::of(cib),
     ))
 }
 
 /// Returns a pending history entry for an action that was sent and may have started, or `None` if
 /// the action cannot leave a resource active.
-pub(super) fn begun(action: &Action, key: &TransitionKey) -> Option<Command> {
+pub(super) fn pending_record(action: &Action, key: &TransitionKey) -> Option<Command> {
     let Task::Resource(Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom) =
         action.task
     else {
         return None;
     };
-    Some(record::pending(&place(action)?, &execution(action, key)?))
+    Some(record::pending(
+        &history_location(action)?,
+        &execution(action, key)?,
+    ))
 }
 
-fn place(action: &Action) -> Option<Place> {
+fn history_location(action: &Action) -> Option<NodeIdentity> {
     let node = action.node.as_ref()?;
-    Some(Place {
+    Some(NodeIdentity {
         remote: action.router.is_some(),
-        ..Place::new(&node.uuid, node.name.clone())
+        ..NodeIdentity::new(&node.uuid, node.name.clone())
     })
 }
 

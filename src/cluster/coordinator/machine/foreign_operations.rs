@@ -10,10 +10,10 @@ use super::*;
 use crate::cib::status::node_state::CONNECTION_HOST;
 use crate::xml::Element;
 
-impl Machine {
+impl CoordinatorMachine {
     /// Scans the CIB for pending operations of other coordinators. Called when the authority
     /// changes or history is removed.
-    pub(super) fn find_foreign(&mut self) {
+    pub(super) fn scan_foreign_operations(&mut self) {
         let states = self.cib.status().into_iter().flat_map(Element::children);
         self.foreign = states
             .filter(|state| state.is("node_state"))
@@ -55,7 +55,7 @@ impl Machine {
     /// Tracks a command sent to a node that became unresponsive and may still execute it. Remote
     /// nodes are excluded: they are queried only about recorded operations
     /// (`daemon/remote/write.rs`), so a command that never arrived would never be reported.
-    pub(super) fn give_up(&mut self, action: &Action, key: &TransitionKey) {
+    pub(super) fn track_abandoned(&mut self, action: &Action, key: &TransitionKey) {
         if let (None, Some(node), Some(op)) = (&action.router, &action.node, action.op())
             && changes_state(&op.task)
         {
@@ -65,40 +65,40 @@ impl Machine {
     }
 
     /// Stops tracking an abandoned command whose outcome is now known.
-    pub(super) fn settle_given_up(&mut self, key: &TransitionKey) {
+    pub(super) fn resolve_abandoned(&mut self, key: &TransitionKey) {
         self.given_up.retain(|_, (_, given_up)| given_up != key);
     }
 
     /// Drops a node's abandoned commands: a new incarnation never executes those of the previous
     /// one.
-    pub(super) fn forget_given_up(&mut self, id: NodeId) {
+    pub(super) fn drop_abandoned(&mut self, id: NodeId) {
         self.given_up.retain(|(node, _), _| *node != id.to_string());
     }
 
     /// Rescans after the history of a node, or of some of its resources, was removed.
-    pub(super) fn look_again_for_foreign(&mut self) {
+    pub(super) fn rescan_foreign_operations(&mut self) {
         if !self.foreign.is_empty() {
-            self.find_foreign();
+            self.scan_foreign_operations();
         }
     }
 
     /// Returns the resources that must not be activated now. Operations on unresponsive nodes are
     /// not waited for. Responsive nodes have been queried about their recorded operations, and
     /// remote nodes are queried by their connection host.
-    pub(super) fn held(&self) -> BTreeSet<String> {
+    pub(super) fn held_resources(&self) -> BTreeSet<String> {
         let nothing = self.foreign.is_empty() && self.given_up.is_empty();
-        if nothing || !matches!(self.authority, Authority::Leader(_)) {
+        if nothing || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return BTreeSet::new();
         }
         let going = self.foreign.iter().chain(self.given_up.keys());
-        let going = going.filter(|(node, _)| self.hears(node));
+        let going = going.filter(|(node, _)| self.is_node_alive(node));
         let going = going.map(|(_, rsc)| RscId::from(rsc.as_str()).base().to_owned());
-        what_follows(self.cib.configuration(), going.collect())
+        with_ordered_dependents(self.cib.configuration(), going.collect())
     }
 
     /// Whether the node with this id, or its connection host, is alive.
-    fn hears(&self, node: &str) -> bool {
-        let alive = |id: &NodeId| matches!(self.peers.get(id), Some(Peer::Alive { .. }));
+    fn is_node_alive(&self, node: &str) -> bool {
+        let alive = |id: &NodeId| matches!(self.peers.get(id), Some(PeerLiveness::Alive { .. }));
         if let Ok(id) = node.parse().map(NodeId)
             && self.members.contains_key(&id)
         {
@@ -130,7 +130,10 @@ fn changes_state(verb: &Verb) -> bool {
 }
 
 /// Returns these resources and all resources ordered after them, directly or transitively.
-fn what_follows(configuration: Option<&Element>, going: BTreeSet<String>) -> BTreeSet<String> {
+fn with_ordered_dependents(
+    configuration: Option<&Element>,
+    going: BTreeSet<String>,
+) -> BTreeSet<String> {
     let mut follows: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut edge = |first: &str, then: &str| {
         let then = then.to_owned();
@@ -138,13 +141,15 @@ fn what_follows(configuration: Option<&Element>, going: BTreeSet<String>) -> BTr
     };
     for section in configuration.into_iter().flat_map(Element::children) {
         match section.tag() {
-            "resources" => section.children().for_each(|rsc| contained(rsc, &mut edge)),
+            "resources" => section
+                .children()
+                .for_each(|rsc| add_containment_edges(rsc, &mut edge)),
             "constraints" => {
                 for order in section.children().filter(|e| e.is("rsc_order")) {
                     if let (Some(first), Some(then)) = (order.get("first"), order.get("then")) {
                         edge(first, then);
                     }
-                    chain(order, &mut edge);
+                    add_set_edges(order, &mut edge);
                 }
             }
             "tags" => {
@@ -171,7 +176,7 @@ fn what_follows(configuration: Option<&Element>, going: BTreeSet<String>) -> BTr
 }
 
 /// Adds edges in both directions between a collective resource and its members.
-fn contained(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
+fn add_containment_edges(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
     let id = rsc.id().unwrap_or_default();
     if let Some(template) = rsc.get("template") {
         edge(id, template);
@@ -182,12 +187,12 @@ fn contained(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
         let inner = member.id().unwrap_or_default();
         edge(id, inner);
         edge(inner, id);
-        contained(member, edge);
+        add_containment_edges(member, edge);
     }
 }
 
 /// Adds an edge between each pair of consecutive resources in the constraint's sets.
-fn chain(order: &Element, edge: &mut impl FnMut(&str, &str)) {
+fn add_set_edges(order: &Element, edge: &mut impl FnMut(&str, &str)) {
     let named = order.descendants().filter(|e| e.is("resource_ref"));
     let ids: Vec<&str> = named.filter_map(Element::id).collect();
     for pair in ids.windows(2) {
@@ -211,7 +216,8 @@ mod tests {
             <tags><tag id="tagged"><obj_ref id="web-clone"/></tag></tags></configuration>"#;
         let configuration = parse(text, &Limits::CIB).expect("XML");
         let of = |rsc: &str| {
-            let found = what_follows(Some(&configuration), BTreeSet::from([rsc.to_owned()]));
+            let found =
+                with_ordered_dependents(Some(&configuration), BTreeSet::from([rsc.to_owned()]));
             found.into_iter().collect::<Vec<_>>().join(" ")
         };
         assert_eq!(of("disk"), "db disk tagged w1 w2 web web-clone");

@@ -3,10 +3,10 @@
 
 use super::*;
 
-impl Machine {
+impl CoordinatorMachine {
     pub(super) fn assert_invariants(&self, effects: &[Effect]) {
         assert!(
-            self.authority != Authority::None || matches!(self.state, State::Idle),
+            self.authority != CommandAuthority::None || matches!(self.state, State::Idle),
             "a coordinator without authority has no transition"
         );
         for effect in effects {
@@ -14,14 +14,14 @@ impl Machine {
                 Effect::Order(node, order) => {
                     let is_own = *node == self.settings.me;
                     assert!(
-                        self.authority == Authority::Leader(order.term)
-                            || self.authority == Authority::Alone(order.term) && is_own,
+                        self.authority == CommandAuthority::Leader(order.term)
+                            || self.authority == CommandAuthority::Alone(order.term) && is_own,
                         "commands carry the current term, and only a leader commands other nodes"
                     );
                 }
                 Effect::Fence { term, .. } => assert_eq!(
                     self.authority,
-                    Authority::Leader(*term),
+                    CommandAuthority::Leader(*term),
                     "only the leader fences, in its current term"
                 ),
                 _ => {}

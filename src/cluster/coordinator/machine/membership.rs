@@ -4,9 +4,9 @@ use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
-impl Machine {
+impl CoordinatorMachine {
     /// Makes a new coordinator's first writes: the DC, quorum and the node list.
-    pub(super) fn lead(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn write_initial_state(&mut self, effects: &mut Vec<Effect>) {
         self.ensure_quorum(effects);
         self.ensure_nodes(effects);
     }
@@ -14,8 +14,8 @@ impl Machine {
     /// Restores `dc-uuid` and `have-quorum`, which a replaced CIB may drop or change. Without
     /// quorum no resource would start.
     pub(super) fn ensure_quorum(&mut self, effects: &mut Vec<Effect>) {
-        let under_way = self.writes.values().any(|p| *p == Purpose::Quorum);
-        if under_way || !matches!(self.authority, Authority::Leader(_)) {
+        let under_way = self.writes.values().any(|p| *p == WritePurpose::Quorum);
+        if under_way || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         let me = self.settings.me.to_string();
@@ -24,38 +24,39 @@ impl Machine {
             let cib = crate::xml::Element::new("cib")
                 .with("dc-uuid", &me)
                 .with("have-quorum", "1");
-            self.write(Purpose::Quorum, Command::modify("cib", cib), effects);
+            self.write(WritePurpose::Quorum, Command::modify("cib", cib), effects);
         }
     }
 
     /// Ensures that every member that runs resources has a `node` element.
     pub(super) fn ensure_nodes(&mut self, effects: &mut Vec<Effect>) {
-        self.ensure_nodes_of(|_, _| true, effects);
+        self.ensure_nodes_where(|_, _| true, effects);
     }
 
     /// Ensures that every live member has a `node` element. An operator may have removed the
     /// element of an offline node, which gets it back when it returns. A node of an earlier release
     /// may also have accepted a configuration that lacks this cluster's nodes.
-    pub(super) fn ensure_nodes_of_the_living(&mut self, effects: &mut Vec<Effect>) {
-        let alive = |peers: &BTreeMap<NodeId, Peer>, id: NodeId| {
-            matches!(peers.get(&id), Some(Peer::Alive { .. }))
+    pub(super) fn ensure_live_nodes(&mut self, effects: &mut Vec<Effect>) {
+        let alive = |peers: &BTreeMap<NodeId, PeerLiveness>, id: NodeId| {
+            matches!(peers.get(&id), Some(PeerLiveness::Alive { .. }))
         };
-        self.ensure_nodes_of(alive, effects);
+        self.ensure_nodes_where(alive, effects);
     }
 
-    fn ensure_nodes_of(
+    fn ensure_nodes_where(
         &mut self,
-        which: impl Fn(&BTreeMap<NodeId, Peer>, NodeId) -> bool,
+        which: impl Fn(&BTreeMap<NodeId, PeerLiveness>, NodeId) -> bool,
         effects: &mut Vec<Effect>,
     ) {
-        if !matches!(self.authority, Authority::Leader(_)) {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         for (id, name) in self.members.clone() {
             if which(&self.peers, id)
-                && let Some(command) = join::node_entry(self.cib.section("nodes"), id, &name)
+                && let Some(command) =
+                    join::node_entry_command(self.cib.section("nodes"), id, &name)
             {
-                self.write(Purpose::Other, command, effects);
+                self.write(WritePurpose::Other, command, effects);
             }
         }
     }
@@ -63,88 +64,100 @@ impl Machine {
     /// Records that a node that joined under this leader has never run resources. A node without a
     /// `node_state` might run anything, and is fenced before any resource starts. The new node's
     /// daemon may be started at any later time.
-    pub(super) fn welcome(
+    pub(super) fn record_new_members(
         &mut self,
         known: &BTreeMap<NodeId, NodeName>,
         effects: &mut Vec<Effect>,
     ) {
         // Without a previous member list, no join has been observed.
-        if known.is_empty() || !matches!(self.authority, Authority::Leader(_)) {
+        if known.is_empty() || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         for (id, name) in self.members.clone() {
             let is_new = !known.contains_key(&id) && join::state_of(&self.cib, id).is_none();
             if is_new && id != self.settings.me {
-                let command = join::never_up(id, &name);
-                self.write(Purpose::Membership(id), command, effects);
+                let command = join::never_started_command(id, &name);
+                self.write(WritePurpose::Membership(id), command, effects);
             }
         }
     }
 
-    pub(super) fn on_peer(&mut self, id: NodeId, peer: Peer, effects: &mut Vec<Effect>) {
+    pub(super) fn on_peer(&mut self, id: NodeId, peer: PeerLiveness, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
         let before = self.peers.insert(id, peer);
         match peer {
-            Peer::Alive { incarnation } => {
+            PeerLiveness::Alive { incarnation } => {
                 if self.lives.insert(id, incarnation) != Some(incarnation) {
-                    self.forget_given_up(id);
-                    self.ensure_nodes_of_the_living(effects);
+                    self.drop_abandoned(id);
+                    self.ensure_live_nodes(effects);
                 }
                 effects.push(Effect::Life(id, Some(incarnation)));
                 self.on_responding(id, before, effects);
             }
             // The same incarnation may respond again and then execute the commands it was sent.
-            Peer::Suspect { .. } | Peer::Silent { .. } => {}
-            Peer::Expired => effects.push(Effect::Life(id, None)),
+            PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. } => {}
+            PeerLiveness::Expired => effects.push(Effect::Life(id, None)),
         }
         match (before, peer) {
             (
-                Some(Peer::Alive { .. }) | None,
-                Peer::Suspect { heard: true } | Peer::Silent { heard: true },
+                Some(PeerLiveness::Alive { .. }) | None,
+                PeerLiveness::Suspect { heard: true } | PeerLiveness::Silent { heard: true },
             ) => {
                 effects.push(Effect::Say(format!("heartbeat timed out for node {name}")));
             }
-            (Some(Peer::Suspect { .. } | Peer::Silent { .. }), Peer::Expired) => {
+            (
+                Some(PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. }),
+                PeerLiveness::Expired,
+            ) => {
                 effects.push(Effect::Say(format!("the lease of node {name} has expired")));
             }
             (
-                Some(Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired),
-                Peer::Alive { .. },
+                Some(
+                    PeerLiveness::Suspect { .. }
+                    | PeerLiveness::Silent { .. }
+                    | PeerLiveness::Expired,
+                ),
+                PeerLiveness::Alive { .. },
             ) => {
                 effects.push(Effect::Say(format!("heartbeats from node {name} resumed")));
             }
             _ => {}
         }
-        if seeded(Bug::LostOrdersKept) || !matches!(self.authority, Authority::Leader(_)) {
+        if seeded(Bug::LostOrdersKept) || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         let state = join::state_of(&self.cib, id);
-        let proof = join::proof_of(self.proof(), self.pledge_of(id));
+        let proof = join::node_loss_proof(self.loss_proof(), self.expiry_policy_of(id));
         match peer {
-            Peer::Alive { .. } if before == Some(peer) => {}
-            Peer::Alive { incarnation } => {
+            PeerLiveness::Alive { .. } if before == Some(peer) => {}
+            PeerLiveness::Alive { incarnation } => {
                 let life = state.and_then(|s| s.get("incarnation"));
                 if life.is_none_or(|life| life == incarnation.to_string()) {
-                    self.ask_for_accounts(id, effects);
+                    self.query_pending_operations(id, effects);
                 } else {
                     // Commands target one incarnation, so the new one does not know them.
-                    self.fail_on(id, false, effects);
+                    self.fail_actions_on_node(id, false, effects);
                 }
             }
-            Peer::Suspect { .. } => {}
-            Peer::Silent { .. } | Peer::Expired => {
-                let proven = peer == Peer::Expired && proof == Proof::Lease
+            PeerLiveness::Suspect { .. } => {}
+            PeerLiveness::Silent { .. } | PeerLiveness::Expired => {
+                let proven = peer == PeerLiveness::Expired && proof == LossProof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
                 // While the node's state is undecided, it may still return a result.
-                if proven || peer == Peer::Expired || proof == Proof::Fencing {
-                    self.fail_on(id, !proven, effects);
+                if proven || peer == PeerLiveness::Expired || proof == LossProof::Fencing {
+                    self.fail_actions_on_node(id, !proven, effects);
                 }
             }
         }
     }
 
     /// Undoes the decisions that were made because a node was unresponsive.
-    fn on_responding(&mut self, id: NodeId, before: Option<Peer>, effects: &mut Vec<Effect>) {
+    fn on_responding(
+        &mut self,
+        id: NodeId,
+        before: Option<PeerLiveness>,
+        effects: &mut Vec<Effect>,
+    ) {
         let name = self.name_of(id);
         let evicted = self.evicted.len();
         self.evicted.retain(|(node, _)| *node != id);
@@ -155,7 +168,10 @@ impl Machine {
                 effects,
             );
         }
-        if matches!(before, Some(Peer::Silent { .. } | Peer::Expired)) {
+        if matches!(
+            before,
+            Some(PeerLiveness::Silent { .. } | PeerLiveness::Expired)
+        ) {
             self.fencing_failures.remove(&name);
             effects.push(Effect::Withdraw(name.clone()));
         }
@@ -172,22 +188,22 @@ impl Machine {
     /// Until the node is proven dead it may still execute them. Actions that activate a resource
     /// are therefore recorded as pending, so that the resource does not start elsewhere without
     /// proof.
-    fn fail_on(&mut self, id: NodeId, may_go_on: bool, effects: &mut Vec<Effect>) {
+    fn fail_actions_on_node(&mut self, id: NodeId, may_go_on: bool, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
-        let there = |a: &Action| dispatch::place(a).is_some_and(|place| *place == name);
-        self.fail_where(there, &name, may_go_on, effects);
+        let there = |a: &Action| dispatch::executor_node(a).is_some_and(|place| *place == name);
+        self.fail_actions_where(there, &name, may_go_on, effects);
     }
 
     /// Fails the in-flight actions on a remote node whose connection was lost. They return no
     /// result but may keep running.
-    pub(super) fn fail_through(&mut self, remote: &NodeName, effects: &mut Vec<Effect>) {
+    pub(super) fn fail_actions_on_remote(&mut self, remote: &NodeName, effects: &mut Vec<Effect>) {
         let there = |a: &Action| {
             a.router.is_some() && a.node.as_ref().is_some_and(|node| node.name == *remote)
         };
-        self.fail_where(there, remote, true, effects);
+        self.fail_actions_where(there, remote, true, effects);
     }
 
-    fn fail_where(
+    fn fail_actions_where(
         &mut self,
         there: impl Fn(&Action) -> bool,
         name: &NodeName,
@@ -218,9 +234,9 @@ impl Machine {
                 target_rc: action.target_rc(),
                 uuid: self.uuid.clone(),
             };
-            self.give_up(action, &key);
-            if let Some(command) = failure::begun(action, &key) {
-                self.write(Purpose::Other, command, effects);
+            self.track_abandoned(action, &key);
+            if let Some(command) = failure::pending_record(action, &key) {
+                self.write(WritePurpose::Other, command, effects);
             }
         }
         self.abort(Abort::restart("Node failure"), name.as_str(), effects);
@@ -229,7 +245,7 @@ impl Machine {
     /// Handles missed CIB changes, in which results may have been written and overwritten. Commands
     /// sent in this term are still outstanding, so their nodes are queried for the outcome instead
     /// of abandoning them.
-    pub(super) fn on_missed(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
         if let State::Walking(t) = &self.state {
             let orders = t
                 .walk
@@ -237,7 +253,7 @@ impl Machine {
                 .filter(|a| a.kind == ActionKind::Resource);
             let forgets = |a: &&Action| a.task == Verb::Cancel || a.task == Verb::Delete;
             for action in orders.filter(|a| !forgets(a)) {
-                let node = dispatch::place(action).and_then(|name| self.id_of(name));
+                let node = dispatch::executor_node(action).and_then(|name| self.id_of(name));
                 let (Some(node), Some(op)) = (node, action.op()) else {
                     continue;
                 };
@@ -247,7 +263,7 @@ impl Machine {
                     target_rc: action.target_rc(),
                     uuid: self.uuid.clone(),
                 };
-                let deed = Deed::Account(op);
+                let deed = NodeLevelAction::Account(op);
                 effects.push(match (&action.router, &action.node) {
                     (Some(_), Some(remote)) => {
                         Effect::Through(node, remote.name.clone(), key, deed)
@@ -256,7 +272,7 @@ impl Machine {
                 });
             }
         }
-        if self.authority != Authority::None {
+        if self.authority != CommandAuthority::None {
             self.abort(Abort::restart("Changes were missed"), "", effects);
         }
     }
@@ -264,13 +280,17 @@ impl Machine {
     /// Queries a node for the outcome of pending operations that no action is waiting for. The
     /// coordinator that ordered them is gone or abandoned them, and the command may never have
     /// arrived.
-    pub(super) fn ask_for_accounts(&self, id: NodeId, effects: &mut Vec<Effect>) {
+    pub(super) fn query_pending_operations(&self, id: NodeId, effects: &mut Vec<Effect>) {
         let given_up = self
             .given_up
             .iter()
             .filter(|((node, _), _)| *node == id.to_string());
         for (op, key) in given_up.map(|(_, order)| order) {
-            effects.push(Effect::Tell(id, key.clone(), Deed::Account(op.clone())));
+            effects.push(Effect::Tell(
+                id,
+                key.clone(),
+                NodeLevelAction::Account(op.clone()),
+            ));
         }
         let resources = join::state_of(&self.cib, id)
             .and_then(|state| state.descend(&["lrm", "lrm_resources"]))
@@ -282,12 +302,16 @@ impl Machine {
                 if self.given_up.values().any(|(_, key)| *key == entry.key) {
                     continue;
                 }
-                let waited_for = match (&self.state, self.ours(&entry.key)) {
+                let waited_for = match (&self.state, self.current_action_id(&entry.key)) {
                     (State::Walking(t), Some(action)) => t.walk.is_in_flight(action),
                     _ => false,
                 };
                 if !waited_for {
-                    effects.push(Effect::Tell(id, entry.key, Deed::Account(entry.op)));
+                    effects.push(Effect::Tell(
+                        id,
+                        entry.key,
+                        NodeLevelAction::Account(entry.op),
+                    ));
                 }
             }
         }
@@ -295,67 +319,79 @@ impl Machine {
 
     /// Queries a node about a pending operation that this coordinator did not order. The node may
     /// not know it either: the entry may have been written by hand or restored with an old CIB.
-    pub(super) fn ask_what_became_of(&self, node: &str, entry: &Entry, effects: &mut Vec<Effect>) {
+    pub(super) fn query_operation_outcome(
+        &self,
+        node: &str,
+        entry: &OpHistoryEntry,
+        effects: &mut Vec<Effect>,
+    ) {
         if let Ok(id) = node.parse().map(NodeId)
-            && let Some(Peer::Alive { .. }) = self.peers.get(&id)
+            && let Some(PeerLiveness::Alive { .. }) = self.peers.get(&id)
         {
-            let deed = Deed::Account(entry.op.clone());
+            let deed = NodeLevelAction::Account(entry.op.clone());
             effects.push(Effect::Tell(id, entry.key.clone(), deed));
         }
     }
 
     /// Updates every `node_state` that differs from the failure detector's view.
-    pub(super) fn review_members(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if !matches!(self.authority, Authority::Leader(_)) {
+    pub(super) fn reconcile_members(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
-        self.condemn_the_dead(effects);
+        self.deny_leases_to_fenced(effects);
         if self.awaits_all_peers() {
             return;
         }
-        let late = self.grace_ends().is_none_or(|end| now >= end);
-        let by_options = self.proof();
+        let late = self.startup_grace_deadline().is_none_or(|end| now >= end);
+        let by_options = self.loss_proof();
         for (id, name) in self.members.clone() {
             let Some(peer) = self.peers.get(&id).copied() else {
                 continue;
             };
-            if let Peer::Alive { incarnation } = peer
+            if let PeerLiveness::Alive { incarnation } = peer
                 && (self.ended.get(&id) == Some(&incarnation) || self.awaits_reboot(id))
             {
                 continue;
             }
             let state = join::state_of(&self.cib, id);
-            let pledge = self.pledge_of(id);
-            let proof = join::proof_of(by_options, pledge);
-            let wanted = join::wanted(peer, state, proof, late);
-            let under_way = self.writes.values().any(|p| *p == Purpose::Membership(id));
+            let pledge = self.expiry_policy_of(id);
+            let proof = join::node_loss_proof(by_options, pledge);
+            let wanted = join::desired_membership(peer, state, proof, late);
+            let under_way = self
+                .writes
+                .values()
+                .any(|p| *p == WritePurpose::Membership(id));
             if under_way {
                 continue;
             }
-            if join::is_so(wanted, state, pledge) {
-                if let (Peer::Alive { .. }, Wanted::Here(_)) = (peer, wanted)
-                    && let Some(command) = self.missing_boot(id)
+            if join::matches_desired(wanted, state, pledge) {
+                if let (PeerLiveness::Alive { .. }, DesiredMembership::Here(_)) = (peer, wanted)
+                    && let Some(command) = self.missing_boot_id_command(id)
                 {
-                    self.write(Purpose::Membership(id), command, effects);
+                    self.write(WritePurpose::Membership(id), command, effects);
                 }
                 continue;
             }
             let text = match wanted {
-                Wanted::Here(_) => "Node join",
+                DesiredMembership::Here(_) => "Node join",
                 _ => "Node failure",
             };
-            let already = join::is_so(wanted, state, None);
+            let already = join::matches_desired(wanted, state, None);
             let proven = match (proof, peer) {
-                (Proof::Lease, Peer::Expired) if pledge.is_some_and(|p| p.watchdog_ms > 0) => {
-                    Some(join::WATCHDOG)
+                (LossProof::Lease, PeerLiveness::Expired)
+                    if pledge.is_some_and(|p| p.watchdog_ms > 0) =>
+                {
+                    Some(join::WATCHDOG_DELEGATE)
                 }
-                (Proof::Lease, Peer::Expired) => Some("lease"),
+                (LossProof::Lease, PeerLiveness::Expired) => Some("lease"),
                 _ => None,
             };
             match (wanted, proven) {
                 _ if already => {}
-                (Wanted::Here(_), _) => effects.push(Effect::Say(format!("{name} joins"))),
-                _ if state.is_some_and(join::asks_to_leave) => {
+                (DesiredMembership::Here(_), _) => {
+                    effects.push(Effect::Say(format!("{name} joins")))
+                }
+                _ if state.is_some_and(join::has_requested_shutdown) => {
                     effects.push(Effect::Say(format!(
                         "{name} left the cluster after requesting shutdown"
                     )));
@@ -368,16 +404,19 @@ impl Machine {
             let known = (pledge, proven);
             let keeps = self.keeps_attributes(id) && !seeded(Bug::AttributesDropped);
             if let Some(mut commands) =
-                join::write(&self.cib, id, &name, wanted, known, keeps, self.now_s)
+                join::membership_commands(&self.cib, id, &name, wanted, known, keeps, self.now_s)
             {
-                if matches!(wanted, Wanted::Here(_)) && !already {
+                if matches!(wanted, DesiredMembership::Here(_)) && !already {
                     commands.extend(self.join_commands(id));
                 }
-                if proven == Some(join::WATCHDOG) {
-                    commands.extend(ownership::fulfilled_by_watchdog(&self.cib, &id.to_string()));
+                if proven == Some(join::WATCHDOG_DELEGATE) {
+                    commands.extend(ownership::releases_proven_by_watchdog(
+                        &self.cib,
+                        &id.to_string(),
+                    ));
                 }
                 self.write(
-                    Purpose::Membership(id),
+                    WritePurpose::Membership(id),
                     Command::transaction(commands),
                     effects,
                 );
@@ -389,20 +428,25 @@ impl Machine {
     }
 
     /// Returns the incarnation recorded in a node's `node_state`.
-    pub(super) fn life_of(&self, name: &NodeName) -> Option<u64> {
+    pub(super) fn incarnation_of(&self, name: &NodeName) -> Option<u64> {
         let state = join::state_of(&self.cib, self.id_of(name)?)?;
         state.get("incarnation")?.parse().ok()
     }
 
     /// Returns the latest incarnation seen of a node, falling back to its `node_state`.
-    pub(super) fn newest_life_of(&self, name: &NodeName) -> Option<u64> {
+    pub(super) fn latest_incarnation_of(&self, name: &NodeName) -> Option<u64> {
         let heard = self.id_of(name).and_then(|id| self.lives.get(&id).copied());
-        heard.or_else(|| self.life_of(name))
+        heard.or_else(|| self.incarnation_of(name))
     }
 
     /// Marks an incarnation as dead. Its delayed messages are ignored from now on, even before the
     /// CIB records it.
-    pub(super) fn condemn(&mut self, id: NodeId, life: u64, effects: &mut Vec<Effect>) {
+    pub(super) fn mark_incarnation_dead(
+        &mut self,
+        id: NodeId,
+        life: u64,
+        effects: &mut Vec<Effect>,
+    ) {
         self.ended.insert(id, life);
         effects.push(Effect::Condemn(id, life));
         // Drop undelivered commands now, because the node's lease may last much longer.
@@ -416,12 +460,12 @@ impl Machine {
     /// confirmation can be wrong. If such a node is alive, this makes it stop its resources and
     /// rejoin with a new incarnation. This includes the coordinator itself, which gets its lease
     /// from no other node.
-    fn condemn_the_dead(&self, effects: &mut Vec<Effect>) {
+    fn deny_leases_to_fenced(&self, effects: &mut Vec<Effect>) {
         if seeded(Bug::CondemnForgotten) {
             return;
         }
         for (id, peer) in &self.peers {
-            let Peer::Alive { incarnation } = *peer else {
+            let PeerLiveness::Alive { incarnation } = *peer else {
                 continue;
             };
             let state = join::state_of(&self.cib, *id);
@@ -434,30 +478,33 @@ impl Machine {
 
     /// Returns a node's lease-expiry policy as reported to this leader, or else as recorded by an
     /// earlier one.
-    pub(super) fn pledge_of(&self, id: NodeId) -> Option<Pledge> {
+    pub(super) fn expiry_policy_of(&self, id: NodeId) -> Option<LeaseExpiryPolicy> {
         let heard = self.pledges.get(&id).copied();
-        heard.or_else(|| join::state_of(&self.cib, id).and_then(join::pledged))
+        heard.or_else(|| join::state_of(&self.cib, id).and_then(join::recorded_expiry_policy))
     }
 
     /// Keeps the `have-watchdog` option, which the policy engine reads, in sync with what the nodes
     /// report. // rules/cluster §16.9
     pub(super) fn ensure_watchdog_option(&mut self, effects: &mut Vec<Effect>) {
-        if !matches!(self.authority, Authority::Leader(_)) {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
-        let pledges: Vec<Option<Pledge>> =
-            self.members.keys().map(|id| self.pledge_of(*id)).collect();
+        let pledges: Vec<Option<LeaseExpiryPolicy>> = self
+            .members
+            .keys()
+            .map(|id| self.expiry_policy_of(*id))
+            .collect();
         let any = pledges.iter().flatten().any(|p| p.watchdog_ms > 0);
         let all_known = pledges.iter().all(Option::is_some);
-        let said = self.option(&["have-watchdog"]);
+        let said = self.cluster_option(&["have-watchdog"]);
         let is_true = crate::terms::text::is_true(said.as_deref());
         if any == is_true
             || (!any && !all_known)
-            || self.writes.values().any(|p| *p == Purpose::Watchdog)
+            || self.writes.values().any(|p| *p == WritePurpose::Watchdog)
         {
             return;
         }
-        let (set, pair) = self.place_of("have-watchdog");
+        let (set, pair) = self.option_ids("have-watchdog");
         let pair = crate::xml::Element::new("nvpair")
             .with("id", pair)
             .with("name", "have-watchdog")
@@ -466,12 +513,12 @@ impl Machine {
             .with("id", set)
             .with_child(pair);
         let command = Command::modify("crm_config", set).or_create();
-        self.write(Purpose::Watchdog, command, effects);
+        self.write(WritePurpose::Watchdog, command, effects);
     }
 
     /// Returns the ids of the set and nvpair that hold a cluster option, or the ids that the tools
     /// would use.
-    fn place_of(&self, name: &str) -> (String, String) {
+    fn option_ids(&self, name: &str) -> (String, String) {
         let sets = self.cib.section("crm_config").into_iter();
         let found = sets.flat_map(|config| config.children()).find_map(|set| {
             let mut pairs = set.children_named("nvpair");
@@ -484,16 +531,16 @@ impl Machine {
         })
     }
 
-    fn proof(&self) -> Proof {
-        let option = |names: &[&str]| self.option(names);
+    fn loss_proof(&self) -> LossProof {
+        let option = |names: &[&str]| self.cluster_option(names);
         let enabled = option(&["fencing-enabled", "stonith-enabled"]);
         let enabled = enabled.as_deref().and_then(crate::terms::text::boolean);
         let policy = option(&["no-quorum-policy"]).unwrap_or_default();
-        join::proof(enabled.unwrap_or(true), &policy.to_ascii_lowercase())
+        join::cluster_loss_proof(enabled.unwrap_or(true), &policy.to_ascii_lowercase())
     }
 
     /// Returns a cluster option from the first set that defines it. Rules are not evaluated.
-    pub(super) fn option(&self, names: &[&str]) -> Option<String> {
+    pub(super) fn cluster_option(&self, names: &[&str]) -> Option<String> {
         self.cib
             .section("crm_config")?
             .children()
@@ -507,15 +554,15 @@ impl Machine {
 
     /// Returns the end of the startup grace period. Until then, a node that has never been seen is
     /// not considered lost.
-    pub(super) fn grace_ends(&self) -> Option<Mono> {
+    pub(super) fn startup_grace_deadline(&self) -> Option<Mono> {
         let asked = options::duration_ms(&self.cib, "dc-deadtime").unwrap_or(0);
         let grace_ms = self.settings.startup_grace_ms.max(asked);
         self.started.map(|started| started.plus(grace_ms))
     }
 
-    pub(super) fn someone_is_late(&self) -> bool {
+    pub(super) fn has_unseen_member(&self) -> bool {
         self.members.keys().any(|id| match self.peers.get(id) {
-            Some(Peer::Silent { heard: false }) => {
+            Some(PeerLiveness::Silent { heard: false }) => {
                 join::state_of(&self.cib, *id).is_none_or(|s| s.get("expected") != Some("down"))
             }
             _ => false,
@@ -524,13 +571,13 @@ impl Machine {
 
     /// Whether every member's state is known well enough to plan: online, lost, or past the grace
     /// period.
-    pub(super) fn everyone_is_judged(&self, now: Mono) -> bool {
-        let grace_over = self.grace_ends().is_none_or(|end| now >= end);
+    pub(super) fn all_member_states_known(&self, now: Mono) -> bool {
+        let grace_over = self.startup_grace_deadline().is_none_or(|end| now >= end);
         self.members.keys().all(|id| match self.peers.get(id) {
             None => false,
-            Some(Peer::Silent { heard: false }) => grace_over || !self.someone_is_late(),
+            Some(PeerLiveness::Silent { heard: false }) => grace_over || !self.has_unseen_member(),
             // The policy engine would fence a node that it finds unclean or unknown.
-            Some(Peer::Suspect { heard: false }) => join::state_of(&self.cib, *id)
+            Some(PeerLiveness::Suspect { heard: false }) => join::state_of(&self.cib, *id)
                 .is_some_and(|state| state.get("expected") == Some("down")),
             Some(_) => true,
         })

@@ -3,21 +3,21 @@
 //! which the policy decides.
 
 use super::*;
-use crate::cib::status::node_state::Place;
+use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
-use crate::coordinator::ownership::{self, OnLoss, Owner};
+use crate::coordinator::ownership::{self, LeaseExpiryAction, OwnershipEntry};
 use crate::terms::text::is_true;
 
 /// The ownership record, together with the failure detector's view of its nodes.
-pub(super) struct Gate<'a> {
+pub(super) struct OwnershipCheck<'a> {
     /// None where the check does not apply: below cluster level 3, and without quorum.
     pub(super) cib: Option<&'a Cib>,
-    pub(super) peers: &'a BTreeMap<NodeId, Peer>,
+    pub(super) peers: &'a BTreeMap<NodeId, PeerLiveness>,
 }
 
-impl<'a> Gate<'a> {
+impl<'a> OwnershipCheck<'a> {
     /// Returns the ownership entries that block this action.
-    pub(super) fn blockers(&self, action: &Action) -> Vec<Owner<'a>> {
+    pub(super) fn blockers(&self, action: &Action) -> Vec<OwnershipEntry<'a>> {
         let promotes = match action.task {
             Task::Resource(Verb::Start | Verb::MigrateTo) => false,
             Task::Resource(Verb::Promote) => true,
@@ -31,80 +31,83 @@ impl<'a> Gate<'a> {
         let is_counted = is_clone && (promotes || !is_true(action.meta("globally_unique")));
         let limit = match (is_counted, promotes) {
             (false, _) => Some(1),
-            (true, true) => limit(action, &["promoted_max", "master_max"]),
-            (true, false) => limit(action, &["clone_max"]),
+            (true, true) => meta_limit(action, &["promoted_max", "master_max"]),
+            (true, false) => meta_limit(action, &["clone_max"]),
         };
         let target = action.meta("migrate_target");
-        let competes = |owner: &Owner<'_>| {
+        let competes = |owner: &OwnershipEntry<'_>| {
             let is_same = match is_counted {
-                true => owner.base() == rsc.id.base(),
+                true => owner.base_resource() == rsc.id.base(),
                 false => owner.resource() == rsc.id.as_str(),
             };
             is_same
                 && owner.node_id() != &*node.uuid
                 && Some(owner.node()) != target
                 && (!promotes || owner.is_promoted())
-                && self.counts(cib, *owner)
+                && self.applies(cib, *owner)
         };
-        let others: Vec<Owner<'a>> = ownership::owners(cib).filter(competes).collect();
+        let others: Vec<OwnershipEntry<'a>> = ownership::owners(cib).filter(competes).collect();
         match limit.is_some_and(|limit| others.len() >= limit) {
             true => others,
             false => Vec::new(),
         }
     }
 
-    fn counts(&self, cib: &Cib, owner: Owner<'_>) -> bool {
+    fn applies(&self, cib: &Cib, owner: OwnershipEntry<'_>) -> bool {
         if owner.is_on_guest() {
             // The policy engine orders a guest's resources after its container, but it considers
             // the containers of a lost member stopped before their stop budget has elapsed.
-            let on_lost_member = |it: Owner<'_>| self.is_lost(it) && self.expires(it);
+            let on_lost_member = |it: OwnershipEntry<'_>| self.is_lost(it) && self.expires(it);
             return ownership::owners(cib).any(on_lost_member);
         }
-        let ignored = owner.undertaking().map(|it| it.on_loss) == Some(OnLoss::Ignore);
+        let ignored = owner.commitment().map(|it| it.on_loss) == Some(LeaseExpiryAction::Ignore);
         !(ignored && self.is_lost(owner))
     }
 
-    fn peer(&self, owner: Owner<'_>) -> Option<Peer> {
+    fn peer(&self, owner: OwnershipEntry<'_>) -> Option<PeerLiveness> {
         self.peers
             .get(&NodeId(owner.node_id().parse().ok()?))
             .copied()
     }
 
-    fn is_lost(&self, owner: Owner<'_>) -> bool {
-        matches!(self.peer(owner), Some(Peer::Silent { .. } | Peer::Expired))
+    fn is_lost(&self, owner: OwnershipEntry<'_>) -> bool {
+        matches!(
+            self.peer(owner),
+            Some(PeerLiveness::Silent { .. } | PeerLiveness::Expired)
+        )
     }
 
     /// Whether the entry expires automatically after its node's lease and its stop budget.
-    pub(super) fn expires(&self, owner: Owner<'_>) -> bool {
+    pub(super) fn expires(&self, owner: OwnershipEntry<'_>) -> bool {
         let is_silent = self
             .peer(owner)
-            .is_some_and(|peer| !matches!(peer, Peer::Alive { .. }));
+            .is_some_and(|peer| !matches!(peer, PeerLiveness::Alive { .. }));
         let state = self
             .cib
             .and_then(|cib| join::state_by_id(cib, owner.node_id()));
         is_silent
-            && owner.open_undertaking().is_some()
+            && owner.pending_commitment().is_some()
             && state.is_some_and(join::is_bound_by_lease)
     }
 
     /// Whether the action is blocked by an entry that expires automatically.
-    pub(super) fn delays(&self, action: &Action) -> bool {
+    pub(super) fn is_blocked_until_expiry(&self, action: &Action) -> bool {
         self.blockers(action)
             .into_iter()
             .any(|owner| self.expires(owner))
     }
 }
 
-fn limit(action: &Action, names: &[&str]) -> Option<usize> {
+fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {
     names
         .iter()
         .find_map(|name| action.meta(name)?.parse().ok())
 }
 
-impl Machine {
-    /// The CIB in which the check looks up owners; see [`Gate::cib`].
-    pub(super) fn gated_cib(&self) -> Option<Cib> {
-        let leads = matches!(self.authority, Authority::Leader(_));
+impl CoordinatorMachine {
+    /// The CIB in which the check looks up owners; see [`OwnershipCheck::cib`].
+    pub(super) fn ownership_cib(&self) -> Option<Cib> {
+        let leads = matches!(self.authority, CommandAuthority::Leader(_));
         let applies = self.checks_ownership && leads && !seeded(Bug::OwnershipIgnored);
         applies.then(|| self.cib.clone())
     }
@@ -112,10 +115,10 @@ impl Machine {
     /// Reports actions that the ownership record still blocks at the end of a transition. If the
     /// owner is online, its history disagrees with the record, so it is probed again, once.
     pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
-        let (State::Walking(t), Some(cib)) = (&self.state, self.gated_cib()) else {
+        let (State::Walking(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
             return;
         };
-        let gate = Gate {
+        let gate = OwnershipCheck {
             cib: Some(&cib),
             peers: &self.peers,
         };
@@ -124,10 +127,10 @@ impl Machine {
             for owner in gate.blockers(action) {
                 self.is_blocked = true;
                 let (resource, node) = (owner.resource(), owner.node());
-                let is_online = matches!(gate.peer(owner), Some(Peer::Alive { .. }));
+                let is_online = matches!(gate.peer(owner), Some(PeerLiveness::Alive { .. }));
                 let entry = (owner.node_id().to_owned(), resource.to_owned());
                 if is_online && !owner.stop_failed() && self.probed_again.insert(entry) {
-                    let place = Place::new(owner.node_id(), node);
+                    let place = NodeIdentity::new(owner.node_id(), node);
                     probes.push(record::forgotten(&place, &resource.into()));
                     continue;
                 }
@@ -144,7 +147,7 @@ impl Machine {
             }
         }
         if !probes.is_empty() {
-            self.write(Purpose::Other, Command::transaction(probes), effects);
+            self.write(WritePurpose::Other, Command::transaction(probes), effects);
         }
     }
 }

@@ -6,59 +6,77 @@
 //! it until it responds again or is lost.
 
 use super::*;
-use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::cib::status::record;
-use crate::coordinator::ownership::{self, Owner};
-use crate::coordinator::types::Lapse;
+use crate::coordinator::ownership::{self, OwnershipEntry};
+use crate::coordinator::types::TimeWithoutLease;
 use crate::xml::Element;
 
-impl Lapse {
+impl TimeWithoutLease {
     /// Whether an entry's stop budget has passed since the end of the run lease.
-    pub(crate) fn outlasts(&self, owner: Owner<'_>) -> bool {
-        let budget = owner.open_undertaking().map(|it| it.budget_ms);
+    pub(crate) fn exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
+        let budget = owner.pending_commitment().map(|it| it.budget_ms);
         budget
             .zip(self.expired_ms)
             .is_some_and(|(budget, expired)| expired >= budget)
     }
 
     /// Whether an entry's stop budget has passed since the end of the short lease.
-    pub(crate) fn outlasts_short(&self, owner: Owner<'_>) -> bool {
-        let undertaking = owner.open_undertaking();
+    pub(crate) fn short_lease_exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
+        let undertaking = owner.pending_commitment();
         let due = undertaking.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
         due.zip(self.unrenewed_ms)
             .is_some_and(|(due, unrenewed)| unrenewed >= due)
     }
 }
 
-impl Machine {
-    pub(super) fn on_lapse(&mut self, id: NodeId, lapse: Lapse, effects: &mut Vec<Effect>) {
+impl CoordinatorMachine {
+    pub(super) fn on_lapse(
+        &mut self,
+        id: NodeId,
+        lapse: TimeWithoutLease,
+        effects: &mut Vec<Effect>,
+    ) {
         let is_silent = self
             .peers
             .get(&id)
-            .is_some_and(|peer| !matches!(peer, Peer::Alive { .. }));
+            .is_some_and(|peer| !matches!(peer, PeerLiveness::Alive { .. }));
         let is_bound = join::state_of(&self.cib, id).is_some_and(join::is_bound_by_lease)
-            && self.pledge_of(id).is_some_and(|pledge| pledge.lets_go);
-        let under_way = self.writes.values().any(|it| *it == Purpose::Release(id));
-        if !matches!(self.authority, Authority::Leader(_)) || !is_silent || !is_bound || under_way {
+            && self
+                .expiry_policy_of(id)
+                .is_some_and(|pledge| pledge.lets_go);
+        let under_way = self
+            .writes
+            .values()
+            .any(|it| *it == WritePurpose::Release(id));
+        if !matches!(self.authority, CommandAuthority::Leader(_))
+            || !is_silent
+            || !is_bound
+            || under_way
+        {
             return;
         }
         let (cib, node_id, name) = (self.cib.clone(), id.to_string(), self.name_of(id));
         let owners = || ownership::owners_on(&cib, &node_id);
-        let mut due: Vec<Owner<'_>> = owners().filter(|it| lapse.outlasts(*it)).collect();
+        let mut due: Vec<OwnershipEntry<'_>> = owners()
+            .filter(|it| lapse.exceeds_stop_budget(*it))
+            .collect();
         let mut commands = Vec::new();
         if due.is_empty() {
-            let is_short = |it: &Owner<'_>| {
-                it.undertaking()
+            let is_short = |it: &OwnershipEntry<'_>| {
+                it.commitment()
                     .is_some_and(|it| it.short_lease_ms.is_some())
             };
             due = owners().filter(is_short).collect();
             // All or none: the policy engine would stop the rest of a group before moving part of
             // it.
-            let is_due = |it: &Owner<'_>| lapse.outlasts_short(*it) && !it.is_pending();
-            if due.is_empty() || !due.iter().all(is_due) || self.has_orders_out(id) {
+            let is_due = |it: &OwnershipEntry<'_>| {
+                lapse.short_lease_exceeds_stop_budget(*it) && !it.is_pending()
+            };
+            if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id) {
                 return;
             }
-            let place = Place::new(id, name.clone());
+            let place = NodeIdentity::new(id, name.clone());
             for owner in &due {
                 commands.push(record::forgotten(&place, &owner.resource().into()));
                 self.evicted.insert((id, owner.resource().to_owned()));
@@ -69,9 +87,9 @@ impl Machine {
             "lease and stop budget have passed on {name}: {} may be recovered",
             resources.join(", ")
         )));
-        commands.extend(due.into_iter().map(Owner::fulfilled));
+        commands.extend(due.into_iter().map(OwnershipEntry::mark_fulfilled_command));
         self.write(
-            Purpose::Release(id),
+            WritePurpose::Release(id),
             Command::transaction(commands),
             effects,
         );
@@ -79,13 +97,13 @@ impl Machine {
 
     /// Whether the node has outstanding commands, which it may still execute while its run lease is
     /// valid.
-    fn has_orders_out(&self, id: NodeId) -> bool {
+    fn has_outstanding_commands(&self, id: NodeId) -> bool {
         let name = self.name_of(id);
         let in_flight = match &self.state {
             State::Walking(t) => t
                 .walk
                 .in_flight()
-                .any(|it| dispatch::place(it) == Some(&name)),
+                .any(|it| dispatch::executor_node(it) == Some(&name)),
             State::Idle | State::Planning(_) => false,
         };
         in_flight

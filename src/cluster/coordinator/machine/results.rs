@@ -5,59 +5,59 @@ use super::*;
 use crate::seeded::{Bug, seeded};
 use crate::terms::ExecStatus;
 
-impl Machine {
+impl CoordinatorMachine {
     pub(super) fn on_cib(&mut self, before: &Cib, after: Cib, effects: &mut Vec<Effect>) {
         self.cib = after;
-        if self.authority == Authority::None {
+        if self.authority == CommandAuthority::None {
             return;
         }
         let nodes = (before.section("nodes"), self.cib.section("nodes"));
         if !matches!(nodes, (Some(old), Some(new)) if old.ptr_eq(new)) {
-            self.ensure_nodes_of_the_living(effects);
+            self.ensure_live_nodes(effects);
         }
         if self.is_blocked && !crate::coordinator::ownership::is_unchanged(before, &self.cib) {
             self.abort(Abort::restart("Ownership change"), "", effects);
         }
         for seen in cib_diff::compare(before, &self.cib.clone()) {
-            self.on_seen(seen, effects);
+            self.on_cib_change(seen, effects);
         }
     }
 
-    fn on_seen(&mut self, seen: Seen, effects: &mut Vec<Effect>) {
+    fn on_cib_change(&mut self, seen: CibChange, effects: &mut Vec<Effect>) {
         let restart = Abort::restart;
         match seen {
-            Seen::Configuration => self.abort(restart("Configuration change"), "", effects),
-            Seen::Tickets => self.abort(restart("Ticket attribute change"), "", effects),
-            Seen::Transient { node } => {
+            CibChange::Configuration => self.abort(restart("Configuration change"), "", effects),
+            CibChange::Tickets => self.abort(restart("Ticket attribute change"), "", effects),
+            CibChange::Transient { node } => {
                 let name = self.name_of_uuid(&node);
                 self.abort(restart("Transient attribute change"), &name, effects);
             }
-            Seen::TransientGone { node } => {
-                if !self.goes_down(&node) {
+            CibChange::TransientGone { node } => {
+                if !self.takes_node_down(&node) {
                     let name = self.name_of_uuid(&node);
                     self.abort(restart("Transient attribute change"), &name, effects);
                 }
             }
-            Seen::HistoryGone { node } => {
-                self.look_again_for_foreign();
-                if !self.goes_down(&node) && !self.we_forget(&node) {
+            CibChange::HistoryGone { node } => {
+                self.rescan_foreign_operations();
+                if !self.takes_node_down(&node) && !self.has_started_cleanup(&node) {
                     let name = self.name_of_uuid(&node);
                     self.abort(restart("Resource state removal"), &name, effects);
                 }
             }
-            Seen::OpGone { node, entry } => self.on_op_gone(&node, &entry, effects),
-            Seen::Op { node, entry } => self.on_op(&node, &entry, effects),
+            CibChange::OpGone { node, entry } => self.on_op_removed(&node, &entry, effects),
+            CibChange::Op { node, entry } => self.on_op(&node, &entry, effects),
         }
     }
 
     /// Whether an action of this graph takes the node down, so that the removal of its history is
     /// expected.
-    fn goes_down(&self, node: &str) -> bool {
+    fn takes_node_down(&self, node: &str) -> bool {
         matches!(&self.state, State::Walking(t) if t.downed.iter().any(|d| d == node))
     }
 
     /// Whether this graph has started a cleanup on the node.
-    fn we_forget(&self, node: &str) -> bool {
+    fn has_started_cleanup(&self, node: &str) -> bool {
         let State::Walking(t) = &self.state else {
             return false;
         };
@@ -70,7 +70,7 @@ impl Machine {
 
     /// Handles a removed history entry, which is how the cancellation of a recurring action is
     /// confirmed.
-    fn on_op_gone(&mut self, node: &str, entry: &Entry, effects: &mut Vec<Effect>) {
+    fn on_op_removed(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
         self.note_foreign(node, entry.op.rsc.as_str());
         if let State::Walking(t) = &self.state {
             let cancel = t.walk.in_flight().find(|a| {
@@ -85,40 +85,40 @@ impl Machine {
         }
         // A last_failure entry that is removed with its fail count is part of a cleanup, which
         // appears as an attribute change. Any other removal is an unexpected change.
-        if !self.goes_down(node) {
+        if !self.takes_node_down(node) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
         }
     }
 
-    fn on_op(&mut self, node: &str, entry: &Entry, effects: &mut Vec<Effect>) {
+    fn on_op(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
         let unheard_of =
             entry.op.interval_ms == 0 && self.note_foreign(node, entry.op.rsc.as_str());
         if entry.is_pending() {
             if unheard_of {
-                self.ask_what_became_of(node, entry, effects);
+                self.query_operation_outcome(node, entry, effects);
             }
             return;
         }
-        self.settle_given_up(&entry.key);
+        self.resolve_abandoned(&entry.key);
         let name = self.name_of_uuid(node);
         let failed = entry.failed() && !seeded(Bug::FailedIsDone);
         let what = format!("{} on {name}", entry.op);
-        let ours = self.ours(&entry.key);
+        let ours = self.current_action_id(&entry.key);
         let action = match (&self.state, ours) {
             (State::Walking(t), Some(id)) => t.walk.action(id).cloned(),
             _ => None,
         };
         let ignored = action.as_ref().and_then(|a| a.meta("on_fail")) == Some("ignore");
-        effects.push(Effect::Say(say_result(&what, entry)));
+        effects.push(Effect::Say(format_result(&what, entry)));
         // A connection resource has the same name as its remote node.
         if failed && entry.op.task == Verb::Monitor && entry.op.interval_ms > 0 {
-            self.fail_through(&NodeName::from(entry.op.rsc.as_str()), effects);
+            self.fail_actions_on_remote(&NodeName::from(entry.op.rsc.as_str()), effects);
         }
         let State::Walking(t) = &mut self.state else {
             if entry.op.interval_ms == 0 || failed {
                 self.abort(
-                    Abort::restart(foreign_text(entry, &self.uuid)),
+                    Abort::restart(unexpected_result_reason(entry, &self.uuid)),
                     &what,
                     effects,
                 );
@@ -143,7 +143,7 @@ impl Machine {
             // A repeated report, as for recurring results and last_failure duplicates.
             Some(id) if t.walk.has_ended(id) && !failed => {}
             _ => self.abort(
-                Abort::restart(foreign_text(entry, &self.uuid)),
+                Abort::restart(unexpected_result_reason(entry, &self.uuid)),
                 &what,
                 effects,
             ),
@@ -151,14 +151,16 @@ impl Machine {
     }
 
     /// Handles a command that will not be executed: the actions that depend on it are replanned.
-    pub(super) fn on_not_done(
+    pub(super) fn on_not_executed(
         &mut self,
         key: &TransitionKey,
         why: &str,
         effects: &mut Vec<Effect>,
     ) {
-        self.settle_given_up(key);
-        let Some(id) = self.ours(key) else { return };
+        self.resolve_abandoned(key);
+        let Some(id) = self.current_action_id(key) else {
+            return;
+        };
         let State::Walking(t) = &mut self.state else {
             return;
         };
@@ -169,7 +171,7 @@ impl Machine {
     }
 
     /// Fails overdue actions and records the timeout. // rules/cluster §9.3
-    pub(super) fn expire(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    pub(super) fn fail_overdue_actions(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let State::Walking(t) = &mut self.state else {
             return;
         };
@@ -190,10 +192,10 @@ impl Machine {
             };
             self.abort(Abort::restart("Action lost"), &action.key, effects);
             if action.kind == ActionKind::Resource
-                && matches!(self.authority, Authority::Leader(_))
-                && let Some(command) = failure::timed_out(&self.cib, &action, &key, self.now_s)
+                && matches!(self.authority, CommandAuthority::Leader(_))
+                && let Some(command) = failure::timeout_record(&self.cib, &action, &key, self.now_s)
             {
-                self.write(Purpose::Other, command, effects);
+                self.write(WritePurpose::Other, command, effects);
             }
         }
     }
@@ -241,7 +243,7 @@ impl Machine {
 
     pub(super) fn set_recheck(&mut self, now: Mono, graph: &Graph) {
         let interval = self
-            .option(&["cluster-recheck-interval"])
+            .cluster_option(&["cluster-recheck-interval"])
             .map_or(900_000, |v| crate::terms::span::ms_or_zero(Some(&v)));
         let by_graph = graph.recheck_by.map(|at| {
             u64::try_from(at.saturating_sub(self.now_s).saturating_add(1)).unwrap_or(1) * 1000
@@ -255,7 +257,7 @@ impl Machine {
 }
 
 /// Returns Pacemaker's abort reason for a result that the current transition is not waiting for.
-fn foreign_text(entry: &Entry, uuid: &str) -> &'static str {
+fn unexpected_result_reason(entry: &OpHistoryEntry, uuid: &str) -> &'static str {
     if entry.key.transition == -1 {
         "Unexpected event"
     } else if entry.key.uuid != uuid {
@@ -267,7 +269,7 @@ fn foreign_text(entry: &Entry, uuid: &str) -> &'static str {
     }
 }
 
-fn say_result(what: &str, entry: &Entry) -> String {
+fn format_result(what: &str, entry: &OpHistoryEntry) -> String {
     let took = entry
         .exec_ms
         .map(|ms| format!(" ({ms} ms)"))

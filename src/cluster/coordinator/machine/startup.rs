@@ -9,28 +9,30 @@ use crate::xml::Element;
 
 /// The attribute of a `node_state` that identifies the boot of its machine.
 #[doc(hidden)]
-pub const BOOT: &str = "boot-id";
+pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
 
 /// The boot during which a node was cut off from its storage and left running.
-pub(super) const FENCED_BOOT: &str = "fenced-boot-id";
+pub(super) const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
 
 impl Startup {
     /// Whether the machine has certainly rebooted since this entry was written.
     fn has_rebooted(self, state: &Element) -> bool {
-        let known = state.get(BOOT).and_then(|boot| boot.parse::<u64>().ok());
+        let known = state
+            .get(BOOT_ID_ATTRIBUTE)
+            .and_then(|boot| boot.parse::<u64>().ok());
         self.boot != 0 && known.is_some_and(|boot| boot != self.boot)
     }
 
     /// Whether the node has been up since this entry was written.
-    fn continues(self, state: &Element) -> bool {
+    fn has_stayed_up(self, state: &Element) -> bool {
         self.resumed
             && !self.has_rebooted(state)
             && state.get("expected") != Some("down")
-            && !join::asks_to_leave(state)
+            && !join::has_requested_shutdown(state)
     }
 }
 
-impl Machine {
+impl CoordinatorMachine {
     fn startup_of(&self, id: NodeId) -> Startup {
         self.startups.get(&id).copied().unwrap_or_default()
     }
@@ -39,14 +41,15 @@ impl Machine {
     /// reload.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
-            NodeState::read(state).is_active() && self.startup_of(id).continues(state)
+            NodeState::read(state).is_active() && self.startup_of(id).has_stayed_up(state)
         })
     }
 
     /// Whether a node must not rejoin before it reboots: fabric fencing left its resources running,
     /// and unfencing would give them their storage back.
     pub(super) fn awaits_reboot(&self, id: NodeId) -> bool {
-        let fenced = join::state_of(&self.cib, id).and_then(|state| state.get(FENCED_BOOT));
+        let fenced =
+            join::state_of(&self.cib, id).and_then(|state| state.get(FENCED_BOOT_ID_ATTRIBUTE));
         fenced.and_then(|boot| boot.parse().ok()) == Some(self.startup_of(id).boot)
     }
 
@@ -59,12 +62,14 @@ impl Machine {
         }
         // A node of an older release reports no boot id, so clear the one that a newer release
         // reported.
-        let is_known = join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT));
+        let is_known =
+            join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT_ID_ATTRIBUTE));
         if startup.boot != 0 || is_known {
             let boot = Some(startup.boot).filter(|boot| *boot != 0);
-            let state = Element::new("node_state")
-                .with("id", id.to_string())
-                .with(BOOT, boot.map(|it| it.to_string()).unwrap_or_default());
+            let state = Element::new("node_state").with("id", id.to_string()).with(
+                BOOT_ID_ATTRIBUTE,
+                boot.map(|it| it.to_string()).unwrap_or_default(),
+            );
             commands.push(Command::modify("status", state));
         }
         if self.cluster_was_down() {
@@ -75,13 +80,13 @@ impl Machine {
 
     /// Returns the write that records the boot id of a node that joined under an older cluster
     /// level or leader.
-    pub(super) fn missing_boot(&self, id: NodeId) -> Option<Command> {
+    pub(super) fn missing_boot_id_command(&self, id: NodeId) -> Option<Command> {
         let is_current = !self.announced.contains(&id) && !seeded(Bug::BootUnrecorded);
         let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
-        let recorded = join::state_of(&self.cib, id)?.get(BOOT);
+        let recorded = join::state_of(&self.cib, id)?.get(BOOT_ID_ATTRIBUTE);
         let state = Element::new("node_state").with("id", id.to_string());
         (recorded != Some(&boot.to_string()))
-            .then(|| Command::modify("status", state.with(BOOT, boot.to_string())))
+            .then(|| Command::modify("status", state.with(BOOT_ID_ATTRIBUTE, boot.to_string())))
     }
 
     fn has_tickets(&self) -> bool {
@@ -97,15 +102,16 @@ impl Machine {
     /// Whether there are tickets and no member has stayed up. Another site may hold the tickets by
     /// now, so they are dropped. They persist here only because the whole status section does.
     fn cluster_was_down(&self) -> bool {
-        let stayed_up = |(id, peer): (&NodeId, &Peer)| {
-            let (Peer::Alive { incarnation }, Some(state)) = (peer, join::state_of(&self.cib, *id))
+        let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
+            let (PeerLiveness::Alive { incarnation }, Some(state)) =
+                (peer, join::state_of(&self.cib, *id))
             else {
                 return false;
             };
             let startup = self.startup_of(*id);
             state.get("incarnation") == Some(incarnation.to_string().as_str())
                 || startup.boot == 0
-                || startup.continues(state)
+                || startup.has_stayed_up(state)
         };
         self.has_tickets() && !self.peers.iter().any(stayed_up)
     }

@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::cib::apply;
-use crate::cib::status::node_state::Place;
-use crate::cib::status::record::{self, Counting};
+use crate::cib::status::node_state::NodeIdentity;
+use crate::cib::status::record::{self, FailCountOffsets};
 use crate::graph::{NodeRef, RscRef, Synapse};
 use crate::terms::{AgentName, Disks, ExecStatus, OcfExit, OpKey};
 use crate::xml::Element;
@@ -17,14 +17,14 @@ mod takeover;
 
 struct World {
     now: Mono,
-    machine: Machine,
+    machine: CoordinatorMachine,
     cib: Cib,
     asked: Vec<u64>,
-    orders: Vec<Arc<Order>>,
+    orders: Vec<Arc<ActionCommand>>,
     fenced: Vec<(TransitionKey, String)>,
     condemned: Vec<(NodeId, u64)>,
-    told: Vec<(NodeId, Deed)>,
-    through: Vec<(NodeId, NodeName, Deed)>,
+    told: Vec<(NodeId, NodeLevelAction)>,
+    through: Vec<(NodeId, NodeName, NodeLevelAction)>,
     said: Vec<String>,
     /// Pending writes, if writes are delayed.
     slow: Option<Vec<(WriteId, Command)>>,
@@ -47,7 +47,7 @@ impl World {
             .and_then(|c| c.child_mut("crm_config"))
             .expect("an empty CIB has options")
             .push(set);
-        let machine = Machine::new(Settings {
+        let machine = CoordinatorMachine::new(Settings {
             me: NodeId(1),
             seed: 7,
             actions_per_node: 4,
@@ -126,13 +126,13 @@ impl World {
         let members = (1..).map(NodeId).zip(names.map(NodeName::from)).collect();
         self.step(Event::Members(members));
         self.step(Event::Authority(
-            Authority::Leader(Term(3)),
+            CommandAuthority::Leader(Term(3)),
             self.cib.clone(),
         ));
         for id in 1..=3 {
             self.step(Event::Peer(
                 NodeId(id),
-                Peer::Alive {
+                PeerLiveness::Alive {
                     incarnation: u64::from(id) * 10,
                 },
             ));
@@ -144,7 +144,7 @@ impl World {
         let mut w = Self::new(&[("stonith-enabled", "true")]);
         w.lead();
         w.plan(vec![]);
-        w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+        w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
         w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
         let (key, _) = w.fenced.pop().expect("fencing was asked for");
         (w, key)
@@ -161,12 +161,12 @@ impl World {
     }
 
     /// Reports the result of a command.
-    fn result(&mut self, order: &Order, rc: i32) {
+    fn result(&mut self, order: &ActionCommand, rc: i32) {
         self.reported(order, ExecStatus::Done, rc);
     }
 
     /// Reports a command with any execution status.
-    fn reported(&mut self, order: &Order, status: ExecStatus, rc: i32) {
+    fn reported(&mut self, order: &ActionCommand, status: ExecStatus, rc: i32) {
         let action = &order.action;
         let (node, rsc) = (
             action.node.clone().expect("placed"),
@@ -192,8 +192,12 @@ impl World {
             shutdown_lock: None,
             ignore_failure: false,
         };
-        let place = Place::new(&node.uuid, node.name);
-        self.write(&record::result(&place, &execution, Counting::of(&self.cib)));
+        let place = NodeIdentity::new(&node.uuid, node.name);
+        self.write(&record::result(
+            &place,
+            &execution,
+            FailCountOffsets::of(&self.cib),
+        ));
     }
 
     fn attribute(&self, node: &str, name: &str) -> Option<String> {
@@ -402,7 +406,10 @@ fn nodes_join_and_new_incarnation_clears_history() {
             .is_some()
     };
     assert!(history(&w));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
     assert!(!history(&w));
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("21"));
     assert_eq!(w.state("2", "probe-all").as_deref(), Some("true"));
@@ -418,7 +425,7 @@ fn delete_clears_orphan_history_without_running_agent() {
     let history = |w: &World| w.cib.root().find_id("vip").is_some();
     w.result(&stop, 0);
     assert_eq!(w.orders.len(), 1, "only the stop is an agent's");
-    assert_eq!(w.told, [(NodeId(2), Deed::Forget("vip".into()))]);
+    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Forget("vip".into()))]);
     assert!(!history(&w));
     w.plan(vec![]);
     assert!(!w.machine.picture().busy);
@@ -431,7 +438,7 @@ fn rejected_command_triggers_replan() {
     w.plan(vec![run(1, "start", 2, &[]), run(2, "start", 3, &[])]);
     let (start, other) = (Arc::clone(&w.orders[0]), Arc::clone(&w.orders[1]));
     let questions = w.asked.len();
-    let not_done = |order: &Order| Event::NotDone {
+    let not_done = |order: &ActionCommand| Event::NotDone {
         key: order.key.clone(),
         why: "vip_start_0: the node leaves".into(),
     };
@@ -450,7 +457,10 @@ fn new_incarnation_fails_in_flight_commands() {
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
     let questions = w.asked.len();
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
     assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
 }
 
@@ -470,15 +480,18 @@ fn command_stays_in_flight_until_lease_expires() {
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
     let (questions, start) = (w.asked.len(), Arc::clone(&w.orders[0]));
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_eq!(w.asked.len(), questions, "it may be starting right now");
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     w.result(&start, 0);
     assert_eq!(w.asked.len(), questions + 1);
 
     w.plan(vec![run(1, "stop", 2, &[])]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_eq!(w.asked.len(), questions + 2, "its lease has run out");
 }
 
@@ -488,12 +501,12 @@ fn start_on_unresponsive_node_is_recorded_as_pending_before_fencing() {
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "stop", 3, &[])]);
     assert!(!pending_on(&w, "2"));
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert!(
         pending_on(&w, "2"),
         "or it would be started elsewhere without waiting for proof"
     );
-    w.step(Event::Peer(NodeId(3), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(3), PeerLiveness::Silent { heard: true }));
     assert!(
         !pending_on(&w, "3"),
         "a stop leaves nothing that could run twice"
@@ -505,13 +518,19 @@ fn new_coordinator_queries_pending_operations() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     w.told.clear();
-    w.step(Event::Authority(Authority::Leader(Term(4)), w.cib.clone()));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Authority(
+        CommandAuthority::Leader(Term(4)),
+        w.cib.clone(),
+    ));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told, [(NodeId(2), Deed::Account(op))]);
+    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
 }
 
 #[test]
@@ -522,7 +541,7 @@ fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     let (questions, start) = (w.asked.len(), Arc::clone(&w.orders[0]));
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told, [(NodeId(2), Deed::Account(op))]);
+    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
     assert_eq!(w.asked.len(), questions, "the order is still out");
     w.result(&start, 0);
     assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
@@ -567,7 +586,7 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     w.plan(vec![
         synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
@@ -615,7 +634,7 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
     let mut w = World::new(&[("stonith-max-attempts", "2")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     for attempt in 1..=2 {
         let questions = w.asked.len();
         w.plan(vec![
@@ -625,7 +644,7 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
         let (key, _) = w.fenced.pop().expect("asked");
         w.step(Event::Fenced {
             key,
-            result: Err(Lost::Failed("timed out".into())),
+            result: Err(FencingFailureReason::Failed("timed out".into())),
         });
         assert!(w.orders.is_empty());
         assert_eq!(
@@ -641,9 +660,9 @@ fn without_fencing_node_is_lost_only_after_lease_expiry() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
@@ -651,7 +670,7 @@ fn without_fencing_node_is_lost_only_after_lease_expiry() {
 #[test]
 fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
     let pledge = |lets_go, watchdog_ms| {
-        let pledge = Pledge {
+        let pledge = LeaseExpiryPolicy {
             lets_go,
             watchdog_ms,
             disks: Disks::NONE,
@@ -663,18 +682,21 @@ fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
     w.plan(vec![]);
     w.step(pledge(false, 0));
     assert_eq!(w.state("2", "lets-go").as_deref(), Some("false"));
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
     // The next leader uses the recorded policy.
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     w.lead();
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     w.step(pledge(true, 5_000));
     assert_eq!(w.state("2", "watchdog-ms").as_deref(), Some("5000"));
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("2", "proof").as_deref(), Some("watchdog"));
 }
@@ -686,7 +708,7 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
     w.lead();
     w.plan(vec![]);
     let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
-    let pledge = |disks| Pledge {
+    let pledge = |disks| LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 5_000,
         disks,
@@ -701,7 +723,7 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
     w.step(Event::Pledged(NodeId(2), pledge(disks)));
     let (life, known) = obeyed(&w).expect("it is there");
     assert_eq!(known, disks);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(obeyed(&w), Some((life, disks)));
     // An older release updates the incarnation but not the disks.
@@ -724,7 +746,7 @@ fn have_watchdog_follows_node_reports() {
     w.lead();
     assert_eq!(said(&w), ["true"], "not all have said what they have");
     for id in 1..=3 {
-        let pledge = Pledge {
+        let pledge = LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 0,
             disks: Disks::NONE,
@@ -732,7 +754,7 @@ fn have_watchdog_follows_node_reports() {
         w.step(Event::Pledged(NodeId(id), pledge));
     }
     assert_eq!(said(&w), ["false"]);
-    let pledge = Pledge {
+    let pledge = LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 5_000,
         disks: Disks::NONE,
@@ -746,7 +768,7 @@ fn manual_fencing_confirmation_is_proof() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     let by = || "a human".to_owned();
     w.step(Event::FencedOutside {
         target: "h2".into(),
@@ -767,7 +789,7 @@ fn node_that_ignores_quorum_is_never_lost_without_fencing() {
     let mut w = World::new(&[("stonith-enabled", "false"), ("no-quorum-policy", "ignore")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
@@ -778,7 +800,7 @@ fn node_loss_fails_in_flight_commands() {
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
     let questions = w.asked.len();
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert!(w.asked.len() > questions);
 }
 
@@ -820,7 +842,7 @@ fn losing_authority_discards_transition() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     let stop = Arc::clone(&w.orders[0]);
     w.result(&stop, 0);
     assert_eq!(w.orders.len(), 1);
@@ -834,7 +856,7 @@ fn without_quorum_only_local_actions_run_and_no_fencing() {
     let alone = crate::coordinator::alone(&w.cib, NodeId(1));
     assert_eq!(alone.root().get("have-quorum"), Some("0"));
     w.cib = alone.clone();
-    w.step(Event::Authority(Authority::Alone(Term(3)), alone));
+    w.step(Event::Authority(CommandAuthority::Alone(Term(3)), alone));
     w.plan(vec![
         run(1, "stop", 1, &[]),
         run(2, "stop", 2, &[]),
@@ -862,7 +884,7 @@ fn coordinator_shuts_down_last() {
     assert_eq!(w.state("1", "expected").as_deref(), Some("down"));
     let start = Arc::clone(&w.orders[0]);
     w.result(&start, 0);
-    assert_eq!(w.told, [(NodeId(1), Deed::Shutdown)]);
+    assert_eq!(w.told, [(NodeId(1), NodeLevelAction::Shutdown)]);
 }
 
 #[test]

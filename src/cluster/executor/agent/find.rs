@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use crate::terms::{AgentName, Standard};
 
-use super::Place;
+use super::AgentEnvironment;
 
 /// Why an agent cannot be located or used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotFound {
+pub enum AgentLookupError {
     /// The name could escape the agent directory.
     #[error(
         "'{0}' is not a valid agent name: use only letters, digits, '-', '_', '.', '@' and ':'"
@@ -28,52 +28,52 @@ pub enum NotFound {
 }
 
 /// Providers for which built-in agents may be substituted.
-const REPLACED: [&str; 2] = ["heartbeat", "pacemaker"];
+const REPLACEABLE_PROVIDERS: [&str; 2] = ["heartbeat", "pacemaker"];
 
 /// Returns the path of an `ocf` or `lsb` agent.
-pub fn find(place: &Place, agent: &AgentName) -> Result<PathBuf, NotFound> {
+pub fn find(place: &AgentEnvironment, agent: &AgentName) -> Result<PathBuf, AgentLookupError> {
     let provider = agent.provider.as_deref().unwrap_or("heartbeat");
     for name in [provider, &agent.kind] {
-        if !safe_name(name) {
-            return Err(NotFound::BadName(name.to_owned()));
+        if !is_safe_name(name) {
+            return Err(AgentLookupError::BadName(name.to_owned()));
         }
     }
     let candidates = match agent.standard() {
         Standard::Ocf => ocf_candidates(place, provider, &agent.kind),
         Standard::Lsb | Standard::Service => vec![Path::new("/etc/init.d").join(&agent.kind)],
         Standard::Systemd | Standard::Stonith | Standard::Unknown => {
-            return Err(NotFound::Class(agent.class.to_ascii_lowercase()));
+            return Err(AgentLookupError::Class(agent.class.to_ascii_lowercase()));
         }
     };
-    pick(candidates)
+    first_existing(candidates)
 }
 
 /// Returns the path of a fence agent.
-pub fn find_fence(place: &Place, agent: &str) -> Result<PathBuf, NotFound> {
-    if !safe_name(agent) {
-        return Err(NotFound::BadName(agent.to_owned()));
+pub fn find_fence(place: &AgentEnvironment, agent: &str) -> Result<PathBuf, AgentLookupError> {
+    if !is_safe_name(agent) {
+        return Err(AgentLookupError::BadName(agent.to_owned()));
     }
     let own = place.own_agents.join("fence");
     let directories = place.fence_agents.iter().chain(std::iter::once(&own));
-    pick(directories.map(|directory| directory.join(agent)).collect())
+    first_existing(directories.map(|directory| directory.join(agent)).collect())
 }
 
-fn ocf_candidates(place: &Place, provider: &str, kind: &str) -> Vec<PathBuf> {
+fn ocf_candidates(place: &AgentEnvironment, provider: &str, kind: &str) -> Vec<PathBuf> {
     // Laid out by `agents::install`, or a plain directory of providers.
     let own = [place.own_agents.join("ocf"), place.own_agents.clone()];
     let mut candidates = vec![place.ocf_root.join("resource.d").join(provider).join(kind)];
     candidates.extend(own.iter().map(|own| own.join(provider).join(kind)));
-    if REPLACED.contains(&provider) {
+    if REPLACEABLE_PROVIDERS.contains(&provider) {
         candidates.extend(own.iter().map(|own| own.join("systole").join(kind)));
     }
     candidates
 }
 
-fn pick(candidates: Vec<PathBuf>) -> Result<PathBuf, NotFound> {
+fn first_existing(candidates: Vec<PathBuf>) -> Result<PathBuf, AgentLookupError> {
     let found = candidates.iter().find(|path| path.exists());
     let Some(path) = found else {
         // Report the first candidate, which is the standard location.
-        return Err(NotFound::Missing(
+        return Err(AgentLookupError::Missing(
             candidates.into_iter().next().unwrap_or_default(),
         ));
     };
@@ -82,15 +82,19 @@ fn pick(candidates: Vec<PathBuf>) -> Result<PathBuf, NotFound> {
         mode & 0o002 != 0
     };
     if writable(path) {
-        Err(NotFound::Unsafe(path.clone()))
+        Err(AgentLookupError::Unsafe(path.clone()))
     } else {
         Ok(path.clone())
     }
 }
 
-fn safe_name(name: &str) -> bool {
+fn is_safe_name(name: &str) -> bool {
     let letters = name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "-_.@:+".contains(c));
     letters && !name.is_empty() && !name.starts_with('.')
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AgentLookupError as NotFound;

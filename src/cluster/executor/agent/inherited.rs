@@ -25,7 +25,7 @@ const WITHHELD_PREFIXES: [&str; 12] = [
 ];
 
 /// Names of variables that are not passed on, for the same reasons.
-const WITHHELD: [&str; 23] = [
+const WITHHELD_NAMES: [&str; 23] = [
     "OCF_ROOT",
     "OCF_CHECK_LEVEL",
     "OCF_EXIT_REASON_PREFIX",
@@ -56,20 +56,20 @@ const WITHHELD: [&str; 23] = [
 pub fn environment(path: &str) -> Vec<(String, String)> {
     let all = std::env::vars_os();
     let all = all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    select(all.collect(), path, || {
+    select_variables(all.collect(), path, || {
         let user = User::find(&rustix::process::geteuid().as_raw().to_string());
         user.map_or("/".into(), |user| user.home.display().to_string())
     })
 }
 
-fn select(
+fn select_variables(
     mut env: BTreeMap<String, String>,
     path: &str,
     home: impl FnOnce() -> String,
 ) -> Vec<(String, String)> {
     env.retain(|name, _| {
         let has_prefix = WITHHELD_PREFIXES.iter().any(|it| name.starts_with(it));
-        !has_prefix && !WITHHELD.contains(&name.as_str())
+        !has_prefix && !WITHHELD_NAMES.contains(&name.as_str())
     });
     // systemd sets no HOME for a system service.
     env.entry("HOME".into()).or_insert_with(home);
@@ -94,7 +94,7 @@ mod tests {
                      LC_ALL=de SYSTOLE_NODE=n PATH=/bin:.::/snap/bin";
         let given = given.split(' ').filter_map(|it| it.split_once('='));
         let given = given.map(|(name, value)| (name.into(), value.into()));
-        let env = select(given.collect(), "/tools:/bin", || "/root".into());
+        let env = select_variables(given.collect(), "/tools:/bin", || "/root".into());
         let env: Vec<String> = env.iter().map(|(n, v)| format!("{n}={v}")).collect();
         assert_eq!(
             env,

@@ -4,18 +4,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::executor::types::{Invocation, Outcome};
-use crate::process::{Ended, Kill, Spec};
+use crate::process::{KillScope, ProcessOutput, ProcessSpec};
 use crate::terms::Verb;
 
-use super::Place;
+use super::AgentEnvironment;
 
 /// Builds the process specification for an invocation.
-pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
+pub fn spec(place: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
     let verb = match &call.task {
         Verb::Monitor => "status",
         other => other.as_str(),
     };
-    let mut spec = Spec::new(program)
+    let mut spec = ProcessSpec::new(program)
         .arg(verb)
         .env("PATH", place.path())
         .env("LANG", "C");
@@ -26,9 +26,9 @@ pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
     spec = spec.env(super::ocf::NODE_MARK, place.node.as_str());
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));
     spec.kill = if call.kill_process_only {
-        Kill::Process
+        KillScope::Process
     } else {
-        Kill::Group
+        KillScope::Group
     };
     spec
 }
@@ -59,14 +59,19 @@ fn header_field(script: &str, name: &str) -> Option<String> {
 }
 
 /// Converts an init script's termination to an outcome.
-pub fn outcome(ended: &Ended, program: &std::path::Path, timeout_ms: u64, status: bool) -> Outcome {
+pub fn outcome(
+    ended: &ProcessOutput,
+    program: &std::path::Path,
+    timeout_ms: u64,
+    status: bool,
+) -> Outcome {
     super::outcome(ended, program, timeout_ms, |code| {
-        (exit(code, status), None)
+        (to_ocf_exit(code, status), None)
     })
 }
 
 /// Maps an LSB exit code to an OCF exit code.
-fn exit(code: i32, status: bool) -> i32 {
+fn to_ocf_exit(code: i32, status: bool) -> i32 {
     match (status, code) {
         (true, 0) => 0,
         (true, 1..=3) => 7,
@@ -98,9 +103,12 @@ mod tests {
     #[test]
     fn exit_statuses() {
         let status: Vec<i32> = [0, 1, 2, 3, 4, 150, 151, 9]
-            .map(|code| exit(code, true))
+            .map(|code| to_ocf_exit(code, true))
             .into();
         assert_eq!(status, [0, 7, 7, 7, 1, 5, 4, 1]);
-        assert_eq!([0, 5, 7, 8].map(|code| exit(code, false)), [0, 5, 7, 1]);
+        assert_eq!(
+            [0, 5, 7, 8].map(|code| to_ocf_exit(code, false)),
+            [0, 5, 7, 1]
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Agent calling conventions: maps a resource action to a process, and its termination to an
 //! outcome.
 //!
-//! Inputs: `Invocation`s, and a `Place` with this node's paths of agents, tools and secrets.
+//! Inputs: `Invocation`s, and a `AgentEnvironment` with this node's paths of agents, tools and secrets.
 //!
 //! Outputs: a `process::Spec` before the run; an `Outcome` or `Metadata` after it.
 //!
@@ -17,14 +17,14 @@ pub mod systemd;
 
 use std::path::PathBuf;
 
-use crate::process::{Ended, How, signal_text};
+use crate::process::{ProcessExit, ProcessOutput, signal_text};
 use crate::terms::{ExecStatus, NodeName, OcfExit, span};
 
 use super::types::Outcome;
 
 /// Paths and environment for the agents on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct AgentEnvironment {
     /// This node.
     pub node: NodeName,
     /// `OCF_ROOT`, usually `/usr/lib/ocf`.
@@ -48,7 +48,7 @@ pub struct Place {
     pub extra_env: Vec<(String, String)>,
 }
 
-impl Place {
+impl AgentEnvironment {
     /// PATH of every agent.
     pub fn path(&self) -> String {
         let tools = self.tools.display();
@@ -68,39 +68,39 @@ impl Place {
 /// Converts a process termination to an outcome; `exited` maps the exit code.
 /// // rules/cluster §14.4
 pub(super) fn outcome(
-    ended: &Ended,
+    ended: &ProcessOutput,
     program: &std::path::Path,
     timeout_ms: u64,
     exited: impl FnOnce(i32) -> (i32, Option<String>),
 ) -> Outcome {
     let failed = |status, rc, reason| Outcome::failed(status, rc, reason);
     let mut outcome = match &ended.how {
-        How::Exited(code) => {
+        ProcessExit::Exited(code) => {
             let (rc, reason) = exited(*code);
             Outcome {
                 reason,
                 ..Outcome::done(rc)
             }
         }
-        How::TimedOut => {
+        ProcessExit::TimedOut => {
             let limit = span::readable(timeout_ms);
             let reason = format!("Resource agent did not complete within {limit}");
             failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
         }
-        How::Signaled(signal) => {
+        ProcessExit::Signaled(signal) => {
             let name = signal_text(*signal);
             let reason = format!("Resource agent interrupted by {name} signal");
             failed(ExecStatus::Error, OcfExit::ERROR, reason)
         }
-        How::Stopped => {
+        ProcessExit::Stopped => {
             let outcome = failed(ExecStatus::Cancelled, OcfExit::OK, String::new());
             Outcome {
                 killed: true,
                 ..outcome
             }
         }
-        How::CannotExec(number, text) => {
-            let (status, rc) = cannot_exec(*number);
+        ProcessExit::CannotExec(number, text) => {
+            let (status, rc) = map_exec_error(*number);
             let mut reason = format!("{}: {text}", program.display());
             // The kernel also returns ENOENT for a script whose interpreter is missing.
             if *number == ENOENT && program.exists() {
@@ -116,7 +116,7 @@ pub(super) fn outcome(
 const ENOENT: i32 = rustix::io::Errno::NOENT.raw_os_error();
 
 /// Maps an exec error to an execution status and exit code.
-pub(super) fn cannot_exec(number: i32) -> (ExecStatus, OcfExit) {
+pub(super) fn map_exec_error(number: i32) -> (ExecStatus, OcfExit) {
     use rustix::io::Errno;
     match Errno::from_raw_os_error(number) {
         Errno::NOENT | Errno::ISDIR | Errno::NOTDIR | Errno::INVAL | Errno::NOEXEC => {
@@ -126,3 +126,7 @@ pub(super) fn cannot_exec(number: i32) -> (ExecStatus, OcfExit) {
         _ => (ExecStatus::Error, OcfExit::ERROR),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::AgentEnvironment as Place;

@@ -6,30 +6,30 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::executor::types::{Invocation, Outcome};
-use crate::process::{Ended, Kill, Spec};
+use crate::process::{KillScope, ProcessOutput, ProcessSpec};
 
-use super::Place;
+use super::AgentEnvironment;
 
 /// Prefix of an agent's exit reason.
 pub const REASON_PREFIX: &str = "ocf-exit-reason:";
 
 /// Builds the process specification for an invocation whose secrets are already resolved.
-pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
-    let mut spec = Spec::new(program).arg(call.task.as_str());
+pub fn spec(place: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
+    let mut spec = ProcessSpec::new(program).arg(call.task.as_str());
     for (name, value) in environment(place, call) {
         spec = spec.env(name, value);
     }
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));
     spec.kill = if call.kill_process_only {
-        Kill::Process
+        KillScope::Process
     } else {
-        Kill::Group
+        KillScope::Group
     };
     spec
 }
 
 /// Returns the OCF environment of an agent.
-pub fn environment(place: &Place, call: &Invocation) -> Vec<(String, String)> {
+pub fn environment(place: &AgentEnvironment, call: &Invocation) -> Vec<(String, String)> {
     let provider = call.agent.provider.as_deref().unwrap_or_default();
     let fixed = [
         ("PATH", place.path()),
@@ -53,7 +53,7 @@ pub fn environment(place: &Place, call: &Invocation) -> Vec<(String, String)> {
     let params = call
         .params
         .iter()
-        .map(|(name, value)| (variable(name), value.clone()));
+        .map(|(name, value)| (env_var_name(name), value.clone()));
     fixed
         .chain(place.extra_env.iter().cloned())
         .chain(params)
@@ -63,7 +63,7 @@ pub fn environment(place: &Place, call: &Invocation) -> Vec<(String, String)> {
 /// Environment variable that marks the processes of a node.
 pub const NODE_MARK: &str = "SYSTOLE_NODE";
 
-fn variable(name: &str) -> String {
+fn env_var_name(name: &str) -> String {
     match name {
         "OCF_CHECK_LEVEL" => name.to_owned(),
         // Shell variable names cannot contain hyphens.
@@ -73,7 +73,7 @@ fn variable(name: &str) -> String {
 }
 
 /// Converts an OCF agent's termination to an outcome.
-pub fn outcome(ended: &Ended, program: &std::path::Path, timeout_ms: u64) -> Outcome {
+pub fn outcome(ended: &ProcessOutput, program: &std::path::Path, timeout_ms: u64) -> Outcome {
     super::outcome(ended, program, timeout_ms, |code| {
         (code, exit_reason(&ended.stderr.text()))
     })
@@ -99,9 +99,15 @@ mod tests {
 
     #[test]
     fn maps_parameters_to_variable_names() {
-        assert_eq!(variable("ip"), "OCF_RESKEY_ip");
-        assert_eq!(variable("OCF_CHECK_LEVEL"), "OCF_CHECK_LEVEL");
-        assert_eq!(variable("CRM_meta_on-fail"), "OCF_RESKEY_CRM_meta_on_fail");
-        assert_eq!(variable("crm_feature_set"), "OCF_RESKEY_crm_feature_set");
+        assert_eq!(env_var_name("ip"), "OCF_RESKEY_ip");
+        assert_eq!(env_var_name("OCF_CHECK_LEVEL"), "OCF_CHECK_LEVEL");
+        assert_eq!(
+            env_var_name("CRM_meta_on-fail"),
+            "OCF_RESKEY_CRM_meta_on_fail"
+        );
+        assert_eq!(
+            env_var_name("crm_feature_set"),
+            "OCF_RESKEY_crm_feature_set"
+        );
     }
 }

@@ -15,7 +15,7 @@ use crate::clock::Mono;
 use crate::executor::types::{Invocation, Outcome};
 use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
 
-use super::Place;
+use super::AgentEnvironment;
 
 #[zbus::proxy(
     interface = "org.freedesktop.systemd1.Manager",
@@ -76,12 +76,16 @@ pub fn metadata_text(agent: &AgentName) -> String {
 }
 
 /// Runs one action on a unit.
-pub async fn run(place: &Place, call: &Invocation, stop: impl Future<Output = ()>) -> Outcome {
+pub async fn run(
+    place: &AgentEnvironment,
+    call: &Invocation,
+    stop: impl Future<Output = ()>,
+) -> Outcome {
     let begun = Mono::now();
     let limit = Duration::from_millis(call.timeout_ms);
     let unit = unit_name(&call.agent.kind);
     let mut outcome = tokio::select! {
-        outcome = act(place, call, &unit) => outcome.unwrap_or_else(|error| {
+        outcome = run_action(place, call, &unit) => outcome.unwrap_or_else(|error| {
             let why = format!(
                 "systemd request for {unit} failed: {error}; check that `systemctl status {unit}` \
                  works"
@@ -102,7 +106,11 @@ pub async fn run(place: &Place, call: &Invocation, stop: impl Future<Output = ()
     outcome
 }
 
-async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outcome> {
+async fn run_action(
+    place: &AgentEnvironment,
+    call: &Invocation,
+    unit: &str,
+) -> zbus::Result<Outcome> {
     let bus = match &place.bus {
         None => zbus::Connection::system().await?,
         Some(address) => {
@@ -114,45 +122,49 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
     let manager = ManagerProxy::new(&bus).await?;
     match &call.task {
         Verb::Start => {
-            if let Some(error) = load_error(&self::unit(&bus, &manager, unit).await?, unit).await? {
+            if let Some(error) =
+                load_error(&self::unit_proxy(&bus, &manager, unit).await?, unit).await?
+            {
                 return Ok(error);
             }
-            control(place, &manager, unit).await?;
+            install_drop_in(place, &manager, unit).await?;
             let outcome = tokio::select! {
-                outcome = job(&manager, "start", unit) => outcome?,
-                outcome = release_when_leaving(place, &bus, &manager, unit) => outcome?,
+                outcome = run_job(&manager, "start", unit) => outcome?,
+                outcome = remove_drop_in_on_shutdown(place, &bus, &manager, unit) => outcome?,
             };
-            let unit_now = self::unit(&bus, &manager, unit).await?;
-            let runs = Activity::of(&unit_now.active_state().await?) == Activity::Runs;
+            let unit_now = self::unit_proxy(&bus, &manager, unit).await?;
+            let runs = UnitActivity::from_active_state(&unit_now.active_state().await?)
+                == UnitActivity::Runs;
             if outcome.rc == OcfExit::OK && !runs && !unit_now.condition_result().await? {
-                return Ok(skipped(unit));
+                return Ok(skipped_start_outcome(unit));
             }
             Ok(outcome)
         }
         Verb::Stop => {
             // The drop-in orders the unit's stop after the cluster's. If the cluster is stopping
             // too, they would deadlock.
-            release(place, &manager, unit).await?;
+            remove_drop_in(place, &manager, unit).await?;
             // A unit stays active when its file is broken or removed, and can still be stopped.
-            let proxy = self::unit(&bus, &manager, unit).await?;
+            let proxy = self::unit_proxy(&bus, &manager, unit).await?;
             if load_error(&proxy, unit).await?.is_some()
-                && Activity::of(&proxy.active_state().await?) == Activity::Ended
+                && UnitActivity::from_active_state(&proxy.active_state().await?)
+                    == UnitActivity::Ended
             {
                 return Ok(Outcome::done(0));
             }
-            job(&manager, "stop", unit).await
+            run_job(&manager, "stop", unit).await
         }
         Verb::Other(word) if **word == *KILL => {
-            let state = self::unit(&bus, &manager, unit)
+            let state = self::unit_proxy(&bus, &manager, unit)
                 .await?
                 .active_state()
                 .await?;
             // systemd unloads inactive units and cannot kill a unit that is not loaded.
-            if Activity::of(&state) == Activity::Ended {
+            if UnitActivity::from_active_state(&state) == UnitActivity::Ended {
                 return Ok(Outcome::done(0));
             }
             manager.kill_unit(unit, "all", SIGKILL).await?;
-            job(&manager, "stop", unit).await
+            run_job(&manager, "stop", unit).await
         }
         Verb::Monitor => monitor(&bus, &manager, unit, call.timeout_ms).await,
         Verb::Other(word) if **word == *"status" => {
@@ -192,7 +204,7 @@ fn unit_name(kind: &str) -> String {
 }
 
 /// Returns the failure for a start skipped by an unmet condition, which systemd reports as success.
-fn skipped(unit: &str) -> Outcome {
+fn skipped_start_outcome(unit: &str) -> Outcome {
     let why = format!(
         "systemd did not start {unit}: a condition in its file is not met; `systemctl status {unit}` names it"
     );
@@ -201,7 +213,7 @@ fn skipped(unit: &str) -> Outcome {
 
 /// Classification of a unit's `ActiveState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Activity {
+enum UnitActivity {
     Runs,
     OnItsWay,
     Ended,
@@ -209,8 +221,8 @@ enum Activity {
     Unknown,
 }
 
-impl Activity {
-    fn of(state: &str) -> Self {
+impl UnitActivity {
+    fn from_active_state(state: &str) -> Self {
         match state {
             "active" | "reloading" | "refreshing" => Self::Runs,
             "activating" | "deactivating" => Self::OnItsWay,
@@ -220,7 +232,7 @@ impl Activity {
     }
 }
 
-async fn unit<'a>(
+async fn unit_proxy<'a>(
     bus: &zbus::Connection,
     manager: &ManagerProxy<'_>,
     unit: &str,
@@ -244,9 +256,12 @@ async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Out
 }
 
 /// Starts or stops a unit and waits for the job to finish.
-async fn job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result<Outcome> {
+async fn run_job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result<Outcome> {
     // Subscribe first: the job may finish before its path is returned.
-    manager.subscribe().await.or_else(already)?;
+    manager
+        .subscribe()
+        .await
+        .or_else(ignore_already_subscribed)?;
     let mut ends = manager.receive_job_removed().await?;
     let job = if verb == "start" {
         manager.start_unit(unit, "replace").await?
@@ -275,7 +290,7 @@ async fn job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result
 }
 
 /// Ignores the error for a repeated subscription.
-fn already(error: zbus::Error) -> zbus::Result<()> {
+fn ignore_already_subscribed(error: zbus::Error) -> zbus::Result<()> {
     match &error {
         zbus::Error::MethodError(name, _, _)
             if name.as_str() == "org.freedesktop.systemd1.AlreadySubscribed" =>
@@ -296,19 +311,19 @@ async fn monitor(
     // Limitation: a unit that stays in a transitional state is reported as timed out, never as
     // pending.
     let pause = Duration::from_millis(2_000.min(timeout_ms / 10).max(10));
-    let unit = unit(bus, manager, name).await?;
+    let unit = unit_proxy(bus, manager, name).await?;
     loop {
         let state = unit.active_state().await?;
-        match Activity::of(&state) {
-            Activity::Runs => return Ok(Outcome::done(0)),
-            Activity::OnItsWay => tokio::time::sleep(pause).await,
-            Activity::Ended => {
+        match UnitActivity::from_active_state(&state) {
+            UnitActivity::Runs => return Ok(Outcome::done(0)),
+            UnitActivity::OnItsWay => tokio::time::sleep(pause).await,
+            UnitActivity::Ended => {
                 return Ok(load_error(&unit, name).await?.unwrap_or(Outcome {
                     reason: Some(state),
                     ..Outcome::done(OcfExit::NOT_RUNNING.0)
                 }));
             }
-            Activity::Unknown => {
+            UnitActivity::Unknown => {
                 let why = format!("systemd reports the unknown state `{state}` for unit {name}");
                 return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why));
             }
@@ -316,7 +331,7 @@ async fn monitor(
     }
 }
 
-fn drop_in(place: &Place, unit: &str) -> PathBuf {
+fn drop_in_path(place: &AgentEnvironment, unit: &str) -> PathBuf {
     place
         .units
         .join(format!("{unit}.d"))
@@ -324,14 +339,18 @@ fn drop_in(place: &Place, unit: &str) -> PathBuf {
 }
 
 /// Installs the drop-in that marks the unit as cluster-controlled.
-async fn control(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus::Result<()> {
+async fn install_drop_in(
+    place: &AgentEnvironment,
+    manager: &ManagerProxy<'_>,
+    unit: &str,
+) -> zbus::Result<()> {
     let mut text = format!(
         "[Unit]\nDescription=Cluster Controlled {unit}\nBefore=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n"
     );
     if unit.ends_with(".service") {
         text.push_str("\n[Service]\nRestart=no\n");
     }
-    let file = drop_in(place, unit);
+    let file = drop_in_path(place, unit);
     let written = async {
         if let Some(folder) = file.parent() {
             tokio::fs::create_dir_all(folder).await?;
@@ -353,8 +372,8 @@ async fn control(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus:
 /// Removes the drop-in if the cluster service begins to stop during a start. The drop-in makes the
 /// start wait for the cluster's stop, which waits for the start; removing it makes systemd
 /// re-evaluate the ordering. Returns only on error.
-async fn release_when_leaving(
-    place: &Place,
+async fn remove_drop_in_on_shutdown(
+    place: &AgentEnvironment,
     bus: &zbus::Connection,
     manager: &ManagerProxy<'_>,
     unit: &str,
@@ -362,17 +381,24 @@ async fn release_when_leaving(
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         for own in ["systole.service", "systole-remote.service"] {
-            let state = self::unit(bus, manager, own).await?.active_state().await?;
+            let state = self::unit_proxy(bus, manager, own)
+                .await?
+                .active_state()
+                .await?;
             if state == "deactivating" {
-                release(place, manager, unit).await?;
+                remove_drop_in(place, manager, unit).await?;
             }
         }
     }
 }
 
 /// Removes the drop-in, returning control of the unit to systemd.
-async fn release(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus::Result<()> {
-    let file = drop_in(place, unit);
+async fn remove_drop_in(
+    place: &AgentEnvironment,
+    manager: &ManagerProxy<'_>,
+    unit: &str,
+) -> zbus::Result<()> {
+    let file = drop_in_path(place, unit);
     if tokio::fs::remove_file(&file).await.is_err() {
         // The cluster did not start this unit.
         return Ok(());

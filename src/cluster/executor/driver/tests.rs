@@ -3,13 +3,13 @@
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::executor::{Command, Execution, Order, Pending};
+use crate::executor::{Command, Execution, OperationCommand, PendingWriteMode};
 use crate::terms::{NodeName, Term, TransitionKey};
 
 struct Lab {
     dir: tempfile::TempDir,
     handle: Handle,
-    out: mpsc::UnboundedReceiver<Out>,
+    out: mpsc::UnboundedReceiver<ExecutorOutput>,
     orders: i64,
 }
 
@@ -18,14 +18,14 @@ impl Lab {
         Self::guarded_by(None)
     }
 
-    fn guarded_by(guard: Option<Guard>) -> Self {
+    fn guarded_by(guard: Option<GuardNotifier>) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let root = dir.path();
         // Leftover processes are found machine-wide by node and resource name, so the name must be
         // unique.
         let node = format!("lab-{}", root.display());
         std::fs::create_dir_all(root.join("ocf/resource.d/test")).expect("writable");
-        let place = Place {
+        let place = AgentEnvironment {
             node: NodeName::from(node.clone()),
             ocf_root: root.join("ocf"),
             own_agents: root.join("own"),
@@ -78,7 +78,7 @@ impl Lab {
             ("CRM_meta_timeout", timeout_ms.to_string()),
             ("word", "a b".into()),
         ];
-        let order = Order {
+        let order = OperationCommand {
             term: Term(1),
             key,
             op: op.parse().expect("an operation key"),
@@ -86,7 +86,7 @@ impl Lab {
             node: NodeName::from("lab"),
             feature_set: "3.20".into(),
             params: params.map(|(name, value)| (name.to_owned(), value)).into(),
-            pending: Pending::Written,
+            pending: PendingWriteMode::Written,
             shutdown_lock: None,
         };
         self.handle
@@ -100,7 +100,7 @@ impl Lab {
             let out = tokio::time::timeout(wait, self.out.recv())
                 .await
                 .expect("a result in time");
-            let Some(Out::Reports(reports)) = out else {
+            let Some(ExecutorOutput::Reports(reports)) = out else {
                 continue;
             };
             for report in reports {
@@ -132,7 +132,7 @@ async fn remote_connection_ignores_installed_agent() {
     let remote = AgentName::new("ocf", Some("pacemaker"), "remote");
     lab.order_of(remote.clone(), "r_start_0", 5000).await;
     let wanted = tokio::time::timeout(Duration::from_secs(20), lab.out.recv()).await;
-    let Ok(Some(Out::Link(run, order))) = wanted else {
+    let Ok(Some(ExecutorOutput::Link(run, order))) = wanted else {
         panic!("{wanted:?}");
     };
     assert_eq!(
@@ -276,7 +276,7 @@ async fn handles_signaled_agent_and_background_child() {
 async fn nothing_is_started_before_the_guard_knows_how_to_stop_it() {
     let answers = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let told = Arc::clone(&answers);
-    let guard = Guard(Arc::new(move |_, _| told.load(Ordering::SeqCst)));
+    let guard = GuardNotifier(Arc::new(move |_, _| told.load(Ordering::SeqCst)));
     let mut lab = Lab::guarded_by(Some(guard));
     let text = "#!/bin/sh\n[ \"$1\" = start ] && touch \"$HA_RSCTMP/started\"\nexit 0\n";
     lab.agent("plain", text, 0o755);
@@ -348,7 +348,7 @@ async fn emergency_address_stop_survives_kill_all() {
 async fn agents_of_a_crashed_daemon_are_found() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let register = dir.path().to_path_buf();
-    let mut spec = process::Spec::new("/bin/sleep").arg("1000");
+    let mut spec = process::ProcessSpec::new("/bin/sleep").arg("1000");
     spec.register = Some(register.clone());
     let run = tokio::spawn(process::run(spec, std::future::pending()));
     let written = || {
@@ -360,7 +360,7 @@ async fn agents_of_a_crashed_daemon_are_found() {
     }
     assert_eq!(process::kill_leftovers(&register), 1);
     let ended = run.await.expect("no panic");
-    assert_eq!(ended.how, How::Signaled(9));
+    assert_eq!(ended.how, ProcessExit::Signaled(9));
     // A PID that has been reused by another process is not killed.
     std::fs::write(register.join(std::process::id().to_string()), "1").expect("writable");
     assert_eq!(process::kill_leftovers(&register), 0);

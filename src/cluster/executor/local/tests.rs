@@ -8,7 +8,7 @@ const START: Ticks = Ticks(1_000);
 
 struct Host {
     dir: tempfile::TempDir,
-    local: Local,
+    local: LocalResourceTracker,
 }
 
 impl Host {
@@ -16,7 +16,7 @@ impl Host {
         let dir = tempfile::tempdir().unwrap();
         let mut host = Self {
             dir,
-            local: Local::default(),
+            local: LocalResourceTracker::default(),
         };
         host.restart_daemon();
         host.spawn(1, "systemd", 0, "init.scope");
@@ -24,8 +24,8 @@ impl Host {
     }
 
     fn restart_daemon(&mut self) {
-        self.local = Local::default();
-        self.local.state().processes = ProcessTable::at(&self.dir.path().join("proc"));
+        self.local = LocalResourceTracker::default();
+        self.local.state().processes = ProcessTable::new(&self.dir.path().join("proc"));
     }
 
     fn cgroup(&self, name: &str) -> PathBuf {
@@ -54,7 +54,9 @@ impl Host {
     fn run(&self, rsc: &str, task: Verb, agent: impl FnOnce()) {
         self.local.set_may_run(&rsc.into(), true);
         let cgroup = Some(self.cgroup(rsc));
-        let call = self.local.before_in(&rsc.into(), &task, cgroup, START);
+        let call = self
+            .local
+            .begin_observation_in(&rsc.into(), &task, cgroup, START);
         agent();
         self.local
             .observe_at(&call, &Outcome::done(0), Ticks(1_010));
@@ -90,8 +92,8 @@ fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
     });
     assert!(!host.is_contained("app"));
     // Its supervisor replaces it later.
-    let later = Ticks::now().plus_seconds(DOUBT_SECONDS);
-    host.local.state().review_doubts(later);
+    let later = Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S);
+    host.local.state().review_all_strays(later);
     host.exit(21);
     host.run("app", Verb::Monitor, || {});
     assert!(!host.is_contained("app"));
@@ -152,8 +154,11 @@ fn restarted_daemon_trusts_only_a_recorded_verdict() {
 fn real_process_table_lists_this_process() {
     let mut table = ProcessTable::default();
     let me = |all: Vec<Process>| all.into_iter().find(|it| it.pid == std::process::id());
-    let found = me(table.outsiders(Ticks(0), |_| None).unwrap()).unwrap();
+    let found = me(table.unaccounted_processes(Ticks(0), |_| None).unwrap()).unwrap();
     assert!(table.is_alive(&found));
     let later = Ticks::now().plus_seconds(1);
-    assert_eq!(me(table.outsiders(later, |_| None).unwrap()), None);
+    assert_eq!(
+        me(table.unaccounted_processes(later, |_| None).unwrap()),
+        None
+    );
 }

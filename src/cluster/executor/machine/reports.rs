@@ -3,24 +3,24 @@
 use super::*;
 
 /// Whether an operation is reported as pending before it starts.
-pub(super) fn is_announced(order: &Order) -> bool {
-    order.pending == Pending::Report && order.recordable() && !seeded(Bug::StartUnrecorded)
+pub(super) fn is_reported_pending(order: &OperationCommand) -> bool {
+    order.pending == PendingWriteMode::Report && order.recordable() && !seeded(Bug::StartUnrecorded)
 }
 
 /// Reports an operation as pending, and returns whether it must wait for that entry to be
 /// committed. The entry carries the report time, so that readers can see how long it has been
 /// pending.
 pub(super) fn report_pending(
-    order: &Order,
+    order: &OperationCommand,
     call_id: i64,
     now_s: i64,
     effects: &mut Vec<Effect>,
 ) -> bool {
-    if !is_announced(order) {
+    if !is_reported_pending(order) {
         return false;
     }
     let outcome = Outcome::failed(ExecStatus::Pending, OcfExit::PENDING, "");
-    let mut execution = execution(order, -1, &outcome, Some(now_s), None);
+    let mut execution = build_execution(order, -1, &outcome, Some(now_s), None);
     execution.ticket = call_id;
     execution.digests = digests::digests(order, None);
     effects.push(Effect::Report(Box::new(Report::Pending(execution))));
@@ -28,18 +28,18 @@ pub(super) fn report_pending(
     order.changes_state() && order.op.task != Verb::Stop
 }
 
-pub(super) fn not_done(order: &Order, why: Refusal) -> Effect {
+pub(super) fn rejection_report(order: &OperationCommand, why: CommandRejection) -> Effect {
     let (key, why) = (order.key.clone(), format!("{}: {why}", order.op));
     Effect::Report(Box::new(Report::NotDone { key, why }))
 }
 
-pub(super) fn withdrawn(op: OpKey, key: TransitionKey) -> Effect {
+pub(super) fn withdrawal_report(op: OpKey, key: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Withdrawn { op, key }))
 }
 
 /// Reports the cancellation of an operation without a recorded result. Any CIB entry with its id
 /// belongs to an earlier operation and is removed too.
-pub(super) fn cancelled_unrecorded(op: OpKey, by: TransitionKey) -> Effect {
+pub(super) fn unrecorded_cancellation_report(op: OpKey, by: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Cancelled {
         op,
         call_id: None,
@@ -48,7 +48,11 @@ pub(super) fn cancelled_unrecorded(op: OpKey, by: TransitionKey) -> Effect {
     }))
 }
 
-pub(super) fn cancelled(order: &Order, call_id: i64, by: Option<TransitionKey>) -> Effect {
+pub(super) fn cancellation_report(
+    order: &OperationCommand,
+    call_id: i64,
+    by: Option<TransitionKey>,
+) -> Effect {
     let (op, key) = (order.op.clone(), Some(order.key.clone()));
     Effect::Report(Box::new(Report::Cancelled {
         op,
@@ -58,8 +62,8 @@ pub(super) fn cancelled(order: &Order, call_id: i64, by: Option<TransitionKey>) 
     }))
 }
 
-pub(super) fn execution(
-    order: &Order,
+pub(super) fn build_execution(
+    order: &OperationCommand,
     call_id: i64,
     outcome: &Outcome,
     last_rc_change_s: Option<i64>,
@@ -101,7 +105,7 @@ pub(super) fn execution(
 }
 
 /// `reload` is recorded as `start` if it succeeded, otherwise as `monitor`. // rules/cluster §13.1
-fn recorded_op(order: &Order, status: ExecStatus, rc: OcfExit) -> OpKey {
+fn recorded_op(order: &OperationCommand, status: ExecStatus, rc: OcfExit) -> OpKey {
     let task = match &order.op.task {
         Verb::Reload | Verb::ReloadAgent if status == ExecStatus::Done && rc == OcfExit::OK => {
             Verb::Start
@@ -117,7 +121,7 @@ fn recorded_op(order: &Order, status: ExecStatus, rc: OcfExit) -> OpKey {
 
 /// A successful stop and a probe that finds the resource stopped keep the shutdown lock; any other
 /// result clears it.
-fn shutdown_lock(order: &Order, rc: OcfExit) -> Option<i64> {
+fn shutdown_lock(order: &OperationCommand, rc: OcfExit) -> Option<i64> {
     match (&order.op.task, rc.0) {
         (Verb::Stop, 0) => order.shutdown_lock,
         (Verb::Monitor, 7) => None,

@@ -4,24 +4,24 @@ use super::*;
 
 #[derive(Debug, Default)]
 pub(super) struct Resource {
-    pub(super) queue: VecDeque<Op>,
-    pub(super) running: Option<Running>,
-    pub(super) recurring: BTreeMap<OpKey, Recurring>,
-    pub(super) memory: Memory,
+    pub(super) queue: VecDeque<QueuedOp>,
+    pub(super) running: Option<RunningOp>,
+    pub(super) recurring: BTreeMap<OpKey, RecurringOp>,
+    pub(super) memory: CachedResourceHistory,
     /// For an address: the last command that started, used as the template for a stop without a
     /// command.
-    pub(super) last_order: Option<Box<Order>>,
+    pub(super) last_order: Option<Box<OperationCommand>>,
 }
 
 /// A queued operation.
 #[derive(Debug)]
-pub(super) struct Op {
-    pub(super) order: Order,
+pub(super) struct QueuedOp {
+    pub(super) order: OperationCommand,
     pub(super) call_id: i64,
     /// Position in the queue order across all resources.
     pub(super) turn: u64,
     pub(super) queued: Mono,
-    pub(super) entry: Entry,
+    pub(super) entry: PendingEntryState,
     /// An unrecorded stop that the coordinator did not know about. If set, this operation never
     /// runs.
     pub(super) unaware_of: Option<OpKey>,
@@ -35,7 +35,7 @@ pub(super) struct Op {
 
 /// State of a queued operation's pending entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entry {
+pub(super) enum PendingEntryState {
     /// To be reported once all earlier operations have finished. Their results use the same CIB id
     /// and would overwrite the entry.
     Due,
@@ -45,10 +45,10 @@ pub(super) enum Entry {
     Settled,
 }
 
-impl Entry {
+impl PendingEntryState {
     /// Returns the initial state for a newly queued command.
-    pub(super) fn of(order: &Order) -> Self {
-        match is_announced(order) {
+    pub(super) fn for_command(order: &OperationCommand) -> Self {
+        match is_reported_pending(order) {
             true => Self::Due,
             false => Self::Settled,
         }
@@ -56,16 +56,22 @@ impl Entry {
 }
 
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct RunningOp {
     pub(super) run: RunId,
-    pub(super) op: Op,
+    pub(super) op: QueuedOp,
     pub(super) queue_ms: u64,
     /// Whether the result is to be discarded.
     pub(super) dropped: bool,
 }
 
-impl Op {
-    pub(super) fn new(order: Order, call_id: i64, turn: u64, queued: Mono, entry: Entry) -> Self {
+impl QueuedOp {
+    pub(super) fn new(
+        order: OperationCommand,
+        call_id: i64,
+        turn: u64,
+        queued: Mono,
+        entry: PendingEntryState,
+    ) -> Self {
         Self {
             order,
             call_id,
@@ -81,28 +87,28 @@ impl Op {
 
     /// Reports the pending entry, if one is required. Called once all earlier operations have
     /// finished.
-    pub(super) fn announce(&mut self, now_s: i64, effects: &mut Vec<Effect>) {
+    pub(super) fn report_pending_entry(&mut self, now_s: i64, effects: &mut Vec<Effect>) {
         self.entry = match report_pending(&self.order, self.call_id, now_s, effects) {
-            true => Entry::Awaited,
-            false => Entry::Settled,
+            true => PendingEntryState::Awaited,
+            false => PendingEntryState::Settled,
         };
     }
 
     /// Whether the operation at the head of its queue may run. The first call begins its start
     /// delay.
-    pub(super) fn ready(&mut self, now: Mono) -> bool {
+    pub(super) fn check_ready(&mut self, now: Mono) -> bool {
         let delay = self.order.start_delay_ms();
         if self.not_before.is_none() && delay > 0 && !self.again {
             self.not_before = Some(now.plus(delay));
         }
         self.waited = self.not_before.is_none_or(|at| at <= now);
-        self.waited && self.entry == Entry::Settled && self.unaware_of.is_none()
+        self.waited && self.entry == PendingEntryState::Settled && self.unaware_of.is_none()
     }
 }
 
 impl Resource {
     /// Whether the operation with this key is running, queued or recurring.
-    pub(super) fn is_at_it(&self, key: &TransitionKey) -> bool {
+    pub(super) fn has_operation(&self, key: &TransitionKey) -> bool {
         let running = self.running.as_ref().filter(|running| !running.dropped);
         let mut once = running.map(|r| &r.op).into_iter().chain(&self.queue);
         let mut repeated = self.recurring.values();
@@ -111,12 +117,12 @@ impl Resource {
 
     /// Whether a non-recurring operation newer than this call has been reported as pending and has
     /// not finished.
-    pub(super) fn has_announced_after(&self, call_id: i64) -> bool {
+    pub(super) fn has_pending_after(&self, call_id: i64) -> bool {
         let running = self.running.as_ref().map(|running| &running.op);
         let mut ops = running.into_iter().chain(&self.queue);
         ops.any(|op| {
-            let once = !op.order.recurring() && is_announced(&op.order);
-            once && op.entry != Entry::Due && op.call_id > call_id
+            let once = !op.order.recurring() && is_reported_pending(&op.order);
+            once && op.entry != PendingEntryState::Due && op.call_id > call_id
         })
     }
 
@@ -127,10 +133,10 @@ impl Resource {
 
     /// Adds a recurring operation, or merges it into the existing one. Returns true if it was
     /// merged and may be due now.
-    pub(super) fn take_recurring(
+    pub(super) fn add_recurring(
         &mut self,
         now: Now,
-        order: Order,
+        order: OperationCommand,
         call_id: i64,
         turn: u64,
         effects: &mut Vec<Effect>,
@@ -140,9 +146,9 @@ impl Resource {
             report_pending(&order, call_id, now.wall_s, effects);
             return true;
         }
-        let mut recurring = Recurring::new(order.clone(), call_id, now.mono);
-        if let Some(outcome) = recurring.confirmed_at_once() {
-            let mut execution = execution(&order, call_id, &outcome, Some(now.wall_s), None);
+        let mut recurring = RecurringOp::new(order.clone(), call_id, now.mono);
+        if let Some(outcome) = recurring.synthetic_success() {
+            let mut execution = build_execution(&order, call_id, &outcome, Some(now.wall_s), None);
             execution.digests = digests::digests(&order, None);
             effects.push(Effect::Report(Box::new(Report::Result(execution))));
         } else {
@@ -150,12 +156,12 @@ impl Resource {
         }
         if order.start_delay_ms() == 0 {
             recurring.due = None;
-            self.queue.push_back(Op::new(
+            self.queue.push_back(QueuedOp::new(
                 order.clone(),
                 call_id,
                 turn,
                 now.mono,
-                Entry::Settled,
+                PendingEntryState::Settled,
             ));
         }
         self.recurring.insert(order.op, recurring);
@@ -167,13 +173,17 @@ impl Resource {
     pub(super) fn cancel_recurring(&mut self, effects: &mut Vec<Effect>) {
         for (op, recurring) in std::mem::take(&mut self.recurring) {
             self.drop_recurring(&op, effects);
-            effects.push(cancelled(&recurring.order, recurring.call_id, None));
+            effects.push(cancellation_report(
+                &recurring.order,
+                recurring.call_id,
+                None,
+            ));
         }
     }
 
     pub(super) fn drop_recurring(&mut self, op: &OpKey, effects: &mut Vec<Effect>) {
         self.queue.retain(|queued| queued.order.op != *op);
-        self.memory.cancelled(op);
+        self.memory.remove_cancelled(op);
         if let Some(running) = &mut self.running
             && running.op.order.op == *op
         {
@@ -193,8 +203,8 @@ impl Resource {
             let recorded = self.memory.has_recorded(order, call_id);
             self.drop_recurring(op, effects);
             effects.push(match recorded {
-                true => cancelled(order, call_id, Some(by.clone())),
-                false => cancelled_unrecorded(op.clone(), by.clone()),
+                true => cancellation_report(order, call_id, Some(by.clone())),
+                false => unrecorded_cancellation_report(op.clone(), by.clone()),
             });
             return Some(());
         }
@@ -203,7 +213,11 @@ impl Resource {
         }
         if let Some(at) = self.queue.iter().position(|queued| queued.order.op == *op) {
             let queued = self.queue.remove(at)?;
-            effects.push(cancelled(&queued.order, queued.call_id, Some(by.clone())));
+            effects.push(cancellation_report(
+                &queued.order,
+                queued.call_id,
+                Some(by.clone()),
+            ));
             return Some(());
         }
         let running = self
@@ -212,7 +226,7 @@ impl Resource {
             .filter(|running| running.op.order.op == *op)?;
         running.dropped = true;
         effects.push(Effect::Kill(running.run));
-        effects.push(cancelled(
+        effects.push(cancellation_report(
             &running.op.order,
             running.op.call_id,
             Some(by.clone()),
@@ -220,26 +234,26 @@ impl Resource {
         Some(())
     }
 
-    pub(super) fn begin(&mut self, now: Mono, run: RunId, effects: &mut Vec<Effect>) {
+    pub(super) fn start_next(&mut self, now: Mono, run: RunId, effects: &mut Vec<Effect>) {
         let mut op = self.queue.pop_front().expect("a ready resource has a head");
         if op.order.op.task == Verb::Stop {
-            op.order.params = self.memory.for_stop(&op.order);
+            op.order.params = self.memory.stop_parameters(&op.order);
         }
         let order = &op.order;
         if order.agent.kind.starts_with("IPaddr") {
             self.last_order = Some(Box::new(order.clone()));
         }
-        self.memory.begins(order);
-        self.memory.tell_guard(&order.op.rsc, effects);
+        self.memory.record_run_start(order);
+        self.memory.notify_guard(&order.op.rsc, effects);
         effects.push(if order.agent.is_fencing() {
             Effect::Device(run, device_task(order))
         } else if order.agent.is_connection() {
             Effect::Link(run, Box::new(order.clone()))
         } else {
-            Effect::Run(run, invocation(order))
+            Effect::Run(run, build_invocation(order))
         });
         let queue_ms = now.since(op.queued);
-        self.running = Some(Running {
+        self.running = Some(RunningOp {
             run,
             op,
             queue_ms,
@@ -248,7 +262,7 @@ impl Resource {
     }
 }
 
-fn invocation(order: &Order) -> Invocation {
+fn build_invocation(order: &OperationCommand) -> Invocation {
     Invocation {
         agent: order.agent.clone(),
         rsc: order.op.rsc.clone(),
@@ -259,7 +273,7 @@ fn invocation(order: &Order) -> Invocation {
     }
 }
 
-fn device_task(order: &Order) -> DeviceTask {
+fn device_task(order: &OperationCommand) -> DeviceTask {
     // The device's own monitor timeout overrides the operation's. // rules/cluster §14.2
     let own = order
         .param("pcmk_monitor_timeout")

@@ -99,7 +99,7 @@ impl Play {
             .find(|(n, _)| n == "agent")
             .map(|(_, v)| v.clone());
         all.retain(|(n, _)| n != "agent");
-        Event::Command(Box::new(Command::Execute(Order {
+        Event::Command(Box::new(Command::Execute(OperationCommand {
             term: Term(term),
             key: TransitionKey {
                 action: self.transition,
@@ -115,7 +115,7 @@ impl Play {
             node: NodeName::from("h1"),
             feature_set: "3.20".into(),
             params: all,
-            pending: Pending::Written,
+            pending: PendingWriteMode::Written,
             shutdown_lock: None,
         })))
     }
@@ -126,7 +126,7 @@ impl Play {
         if let Event::Command(command) = &mut order
             && let Command::Execute(order) = &mut **command
         {
-            order.pending = Pending::Report;
+            order.pending = PendingWriteMode::Report;
         }
         order
     }

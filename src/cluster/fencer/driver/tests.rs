@@ -3,18 +3,18 @@
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::fencer::{Action, Command, Delay, Device};
+use crate::fencer::{Action, Command, Device, PriorityDelay};
 
 struct Lab {
     dir: tempfile::TempDir,
     handle: Handle,
-    out: mpsc::UnboundedReceiver<Out>,
+    out: mpsc::UnboundedReceiver<FencerOutput>,
 }
 
 impl Lab {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let place = Place {
+        let place = FenceAgentEnv {
             agents: vec![dir.path().to_path_buf()],
             path: "/usr/bin:/bin".into(),
             secrets: dir.path().join("secrets"),
@@ -61,7 +61,7 @@ impl Lab {
             target: "h2".into(),
             action: Action::Off,
             timeout_ms: 10_000,
-            delay: Delay::None,
+            delay: PriorityDelay::None,
             client: "test".into(),
             allow_self: false,
             tag: String::new(),
@@ -75,7 +75,7 @@ impl Lab {
             let out = tokio::time::timeout(wait, self.out.recv())
                 .await
                 .expect("an end in time");
-            if let Some(Out::Done(_, _, outcome)) = out {
+            if let Some(FencerOutput::Done(_, _, outcome)) = out {
                 return outcome;
             }
         }

@@ -6,17 +6,17 @@
 use std::collections::VecDeque;
 
 use crate::clock::Mono;
-use crate::fencer::device::{Check, hosts};
-use crate::fencer::step::{Now, Out};
+use crate::fencer::device::{HostCheck, parse_host_list};
+use crate::fencer::step::{Now, StepOutput};
 use crate::fencer::types::{AgentRun, Effect, Failure, RunId};
 use crate::terms::{NodeName, RscId};
 
-use super::{Job, Jobs, Kind, LIST_GOOD_MS, STATUS_OFF};
+use super::{EXIT_POWERED_OFF, Job, JobKind, Jobs, LIST_CACHE_TTL_MS};
 
 /// Shortest time between the starts of two queries for one node.
-const INTERVAL_MS: u64 = 1_000;
+const MIN_QUERY_INTERVAL_MS: u64 = 1_000;
 /// Timeout of an agent call, unless the device sets its own.
-const TIMEOUT_MS: u64 = 10_000;
+const POWER_CALL_TIMEOUT_MS: u64 = 10_000;
 
 /// The current or latest query for one node.
 #[derive(Debug)]
@@ -26,11 +26,11 @@ pub(super) struct PowerQuery {
     /// level report that.
     levels: VecDeque<VecDeque<RscId>>,
     /// The running call of the first device of the first level.
-    call: Option<(RunId, Call)>,
+    call: Option<(RunId, PowerCall)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Call {
+enum PowerCall {
     /// Finds out whether the device can fence the node. The result is cached.
     List,
     Status,
@@ -41,9 +41,9 @@ impl PowerQuery {
         self.levels.front()?.front()
     }
 
-    fn kill_call(&mut self, out: &mut Out) {
+    fn kill_call(&mut self, out: &mut StepOutput) {
         if let Some((run, _)) = self.call.take() {
-            out.effect(Effect::Kill(run));
+            out.push_effect(Effect::Kill(run));
         }
     }
 }
@@ -52,7 +52,7 @@ impl Jobs {
     /// Whether the rate limit allows a new query.
     pub(in crate::fencer) fn may_query_power(&self, now: Now, target: &NodeName) -> bool {
         self.power.get(target).is_none_or(|query| {
-            query.levels.is_empty() && now.mono.since(query.began) >= INTERVAL_MS
+            query.levels.is_empty() && now.mono.since(query.began) >= MIN_QUERY_INTERVAL_MS
         })
     }
 
@@ -66,7 +66,7 @@ impl Jobs {
         if levels.is_empty() {
             levels = self.devices.keys().map(|id| vec![id.clone()]).collect();
         }
-        let can_answer = |id: &RscId| self.power_call(now, id, &target).is_some();
+        let can_answer = |id: &RscId| self.next_power_call(now, id, &target).is_some();
         levels.retain(|level| !level.is_empty() && level.iter().all(can_answer));
         let query = PowerQuery {
             began: now.mono,
@@ -76,7 +76,11 @@ impl Jobs {
         self.power.insert(target, query);
     }
 
-    pub(in crate::fencer) fn cancel_power_query(&mut self, target: &NodeName, out: &mut Out) {
+    pub(in crate::fencer) fn cancel_power_query(
+        &mut self,
+        target: &NodeName,
+        out: &mut StepOutput,
+    ) {
         if let Some(query) = self.power.get_mut(target) {
             query.kill_call(out);
             query.levels.clear();
@@ -84,33 +88,38 @@ impl Jobs {
     }
 
     /// The next call of a device; none if it cannot report the power of this node.
-    fn power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<Call> {
+    fn next_power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<PowerCall> {
         let known = self.devices.get(id)?;
         let (device, target) = (&known.device, target.as_str());
         let features = self.features_of(device);
         if !device.reports_power(features?) {
             return None;
         }
-        match device.check(features)? {
-            Check::StaticList => device.names(target).then_some(Call::Status),
-            Check::None | Check::Status => Some(Call::Status),
-            Check::DynamicList => match &known.listed {
-                Some((_, names)) if device.is_listed(target, names) => Some(Call::Status),
-                Some((at, _)) if now.mono.since(*at) < LIST_GOOD_MS => None,
-                _ => Some(Call::List),
+        match device.host_check(features)? {
+            HostCheck::StaticList => device.has_host(target).then_some(PowerCall::Status),
+            HostCheck::None | HostCheck::Status => Some(PowerCall::Status),
+            HostCheck::DynamicList => match &known.listed {
+                Some((_, names)) if device.is_listed(target, names) => Some(PowerCall::Status),
+                Some((at, _)) if now.mono.since(*at) < LIST_CACHE_TTL_MS => None,
+                _ => Some(PowerCall::List),
             },
         }
     }
 
     /// Whether fencing, or the device lookup that precedes it, uses the device or is about to.
     fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
-        let fences = |job: &Job| matches!(job.kind, Kind::Fence { .. } | Kind::List | Kind::Status);
+        let fences = |job: &Job| {
+            matches!(
+                job.kind,
+                JobKind::Fence { .. } | JobKind::List | JobKind::Status
+            )
+        };
         let mut jobs = self.jobs.iter();
         jobs.any(|job| job.device == *id && job.ready_at() <= now.mono && fences(job))
     }
 
     /// Must precede the start of jobs, so that a query is killed first.
-    pub(super) fn advance_power_queries(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn advance_power_queries(&mut self, now: Now, out: &mut StepOutput) {
         let mut queries = std::mem::take(&mut self.power);
         for (target, query) in &mut queries {
             self.advance_power_query(now, target, query, out);
@@ -123,14 +132,14 @@ impl Jobs {
         now: Now,
         target: &NodeName,
         query: &mut PowerQuery,
-        out: &mut Out,
+        out: &mut StepOutput,
     ) {
         while !query.levels.is_empty() {
             let Some(id) = query.device().cloned() else {
                 query.levels.clear();
-                return out.effect(Effect::PoweredOff(target.clone()));
+                return out.push_effect(Effect::PoweredOff(target.clone()));
             };
-            let call = self.power_call(now, &id, target);
+            let call = self.next_power_call(now, &id, target);
             let Some(call) = call.filter(|_| !self.is_needed_for_fencing(now, &id)) else {
                 query.kill_call(out);
                 query.levels.pop_front();
@@ -146,31 +155,31 @@ impl Jobs {
     fn start_power_call(
         &mut self,
         id: &RscId,
-        call: Call,
+        call: PowerCall,
         target: &NodeName,
-        out: &mut Out,
+        out: &mut StepOutput,
     ) -> RunId {
         self.next += 1;
         let run = RunId(self.next);
         let device = &self.devices[id].device;
         let (name, target) = match call {
-            Call::List => ("list", None),
-            Call::Status => ("status", Some(target.as_str())),
+            PowerCall::List => ("list", None),
+            PowerCall::Status => ("status", Some(target.as_str())),
         };
-        let (action, input) = device.input(name, target, self.features_of(device));
+        let (action, input) = device.agent_input(name, target, self.features_of(device));
         let call = AgentRun {
             agent: device.agent.clone(),
             device: id.clone(),
             action,
             input,
-            timeout_ms: device.timeout_ms(name, TIMEOUT_MS),
+            timeout_ms: device.timeout_ms(name, POWER_CALL_TIMEOUT_MS),
             target: None,
         };
-        out.effect(Effect::Run(run, call));
+        out.push_effect(Effect::Run(run, call));
         run
     }
 
-    pub(super) fn power_run_ended(
+    pub(super) fn on_power_agent_exit(
         &mut self,
         now: Now,
         run: RunId,
@@ -182,12 +191,12 @@ impl Jobs {
                 continue;
             };
             match (call, result) {
-                (Call::List, Ok(0)) => {
+                (PowerCall::List, Ok(0)) => {
                     if let Some(known) = query.device().and_then(|id| self.devices.get_mut(id)) {
-                        known.listed = Some((now.mono, hosts(output)));
+                        known.listed = Some((now.mono, parse_host_list(output)));
                     }
                 }
-                (Call::Status, Ok(STATUS_OFF)) => {
+                (PowerCall::Status, Ok(EXIT_POWERED_OFF)) => {
                     query.levels[0].pop_front();
                 }
                 _ => {

@@ -5,9 +5,10 @@ mod takeover;
 
 use super::*;
 use crate::fencer::sbd_check;
-use crate::fencer::types::{AgentRun, Life, PeerRun};
+use crate::fencer::types::{AgentRun, DeviceRunRequest, FencerIncarnation};
 use crate::fencer::{
-    Device, DeviceCall, DeviceVerb, Features, LevelTarget, Question, RunId, State,
+    Device, DeviceCall, DeviceVerb, FenceAgentFeatures, FencerToolRequest, LevelTarget, RunId,
+    State,
 };
 use crate::terms::Disks;
 
@@ -20,7 +21,7 @@ struct Net {
     runs: Vec<(NodeName, RunId, AgentRun)>,
     log: Vec<String>,
     ms: u64,
-    features: Features,
+    features: FenceAgentFeatures,
 }
 
 impl Net {
@@ -34,9 +35,9 @@ impl Net {
             runs: Vec::new(),
             log: Vec::new(),
             ms: 0,
-            features: Features {
+            features: FenceAgentFeatures {
                 actions: actions.map(str::to_owned).into(),
-                ..Features::default()
+                ..FenceAgentFeatures::default()
             },
         };
         for name in &names {
@@ -190,7 +191,7 @@ fn request(target: &str) -> Request {
         target: target.into(),
         action: Action::Off,
         timeout_ms: 10_000,
-        delay: Delay::None,
+        delay: PriorityDelay::None,
         client: "test".into(),
         allow_self: false,
         tag: "1".into(),
@@ -372,7 +373,7 @@ fn delay_applies_to_first_device_only() {
     let slow = &[("pcmk_host_list", "h2"), ("pcmk_delay_base", "2s")];
     net.configure(&["h1"], &[("f", slow)], &[]);
     let delayed = Request {
-        delay: Delay::Add(1000),
+        delay: PriorityDelay::Add(1000),
         ..request("h2")
     };
     net.fence_with("h1", delayed);
@@ -385,7 +386,7 @@ fn delay_applies_to_first_device_only() {
     net.fence_with(
         "h1",
         Request {
-            delay: Delay::Disabled,
+            delay: PriorityDelay::Disabled,
             ..request("h2")
         },
     );
@@ -448,10 +449,10 @@ fn requests_of_deposed_leader_are_rejected() {
 fn offered_devices_are_void_after_lease_loss() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
-    let run = PeerRun {
-        ask: AskId(9),
+    let run = DeviceRunRequest {
+        ask: PeerRequestId(9),
         term: Some(Term(1)),
-        life: Life(1),
+        life: FencerIncarnation(1),
         op: OpId {
             owner: "h1".into(),
             incarnation: 1,
@@ -461,7 +462,7 @@ fn offered_devices_are_void_after_lease_loss() {
         target: "h3".into(),
         action: Action::Off,
         timeout_ms: 1_000,
-        delay: Delay::None,
+        delay: PriorityDelay::None,
     };
     let asked = Event::Message("h1".into(), Message::Run(run));
     net.tell("h2", asked.clone());
@@ -754,7 +755,10 @@ fn new_peer_receives_history_and_cleanup_reaches_all_nodes() {
     net.tell("h3", Event::Peers(all));
     assert_eq!(net.nodes["h3"].history().len(), 1);
     net.log();
-    net.tell("h3", Event::Asked(7, Question::Cleanup(Some("h3".into()))));
+    net.tell(
+        "h3",
+        Event::Asked(7, FencerToolRequest::Cleanup(Some("h3".into()))),
+    );
     assert_eq!(net.log(), "h3: tool 7 Done");
     for machine in net.nodes.values() {
         assert_eq!(machine.history(), []);
@@ -771,31 +775,31 @@ fn answers_tool_queries_for_devices_levels_and_history() {
     };
     let second = 1_000;
     assert_eq!(
-        ask(&mut net, Question::Register(by_hand)),
+        ask(&mut net, FencerToolRequest::Register(by_hand)),
         "h1: tool 1 Done"
     );
     assert_eq!(
-        ask(&mut net, Question::Registered),
+        ask(&mut net, FencerToolRequest::Registered),
         r#"h1: tool 1 Names(["g"])"#
     );
     assert_eq!(
-        ask(&mut net, Question::Able("h9".into(), second)),
+        ask(&mut net, FencerToolRequest::Able("h9".into(), second)),
         r#"h1: tool 1 Names(["g"])"#
     );
     assert_eq!(
-        ask(&mut net, Question::Able("h1".into(), second)),
+        ask(&mut net, FencerToolRequest::Able("h1".into(), second)),
         "h1: tool 1 Names([])"
     );
     assert_eq!(
-        ask(&mut net, Question::Targets("g".into(), second)),
+        ask(&mut net, FencerToolRequest::Targets("g".into(), second)),
         r#"h1: tool 1 Names(["h2", "h9"])"#
     );
     assert_eq!(
-        ask(&mut net, Question::Targets("none".into(), second)),
+        ask(&mut net, FencerToolRequest::Targets("none".into(), second)),
         r#"h1: tool 1 NoDevice("none")"#
     );
     assert_eq!(
-        ask(&mut net, Question::Status("g".into(), second)),
+        ask(&mut net, FencerToolRequest::Status("g".into(), second)),
         "h1: g monitor -"
     );
     net.end(0);
@@ -807,28 +811,34 @@ fn answers_tool_queries_for_devices_levels_and_history() {
         index,
         devices: vec![device.into()],
     };
-    ask(&mut net, Question::Level(level(1, "missing")));
+    ask(&mut net, FencerToolRequest::Level(level(1, "missing")));
     net.fence("h1", "h2", Action::Off);
     let log = net.log();
     assert!(log.starts_with("h1: done h2 failed: "), "{log}");
     ask(
         &mut net,
-        Question::Unlevel(LevelTarget::Node("h2".into()), 0),
+        FencerToolRequest::Unlevel(LevelTarget::Node("h2".into()), 0),
     );
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h1: g off h2");
     net.end(0);
     net.log();
     net.deaf.insert("h2".into());
-    assert_eq!(ask(&mut net, Question::History { gather: true }), "");
+    assert_eq!(
+        ask(&mut net, FencerToolRequest::History { gather: true }),
+        ""
+    );
     net.at(1_999);
     assert_eq!(net.log(), "");
     net.at(2_000);
     let log = net.log();
     assert!(log.starts_with("h1: tool 1 History(["), "{log}");
     assert_eq!(log.matches("Record {").count(), 2, "{log}");
-    ask(&mut net, Question::Deregister("g".into()));
-    assert_eq!(ask(&mut net, Question::Registered), "h1: tool 1 Names([])");
+    ask(&mut net, FencerToolRequest::Deregister("g".into()));
+    assert_eq!(
+        ask(&mut net, FencerToolRequest::Registered),
+        "h1: tool 1 Names([])"
+    );
 }
 
 #[test]

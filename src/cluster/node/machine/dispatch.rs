@@ -3,11 +3,11 @@
 
 use super::{Effect, Machine, Now};
 use crate::cib::{self, Command};
-use crate::coordinator::{self, Authority, Deed};
+use crate::coordinator::{self, CommandAuthority, NodeLevelAction};
 use crate::executor;
 use crate::fencer;
-use crate::node::convert::{self, COORDINATOR};
-use crate::node::reports::{self, Batch};
+use crate::node::convert::{self, COORDINATOR_CLIENT};
+use crate::node::reports::{self, ReportBatch};
 use crate::presence;
 use crate::terms::{NodeId, NodeName, Term, TransitionKey};
 
@@ -30,11 +30,11 @@ impl Machine {
             // Forwarded in order with the coordinator's effects, not directly from the failure
             // detector: commands decided earlier may still be queued.
             Wanted::Life(node, life) => effects.push(Effect::Life(node, life)),
-            Wanted::Order(node, order) => self.order(node, &order, effects),
-            Wanted::Tell(node, key, deed) => self.tell(node, key, deed, effects),
+            Wanted::Order(node, order) => self.dispatch_graph_action(node, &order, effects),
+            Wanted::Tell(node, key, deed) => self.dispatch_node_action(node, key, deed, effects),
             Wanted::Through(host, node, key, deed) => {
-                if let Some(command) = convert::deed_command(self.term(), key, deed) {
-                    self.through(host, node, self.term(), command, effects);
+                if let Some(command) = convert::node_action_command(self.term(), key, deed) {
+                    self.send_via_connection_host(host, node, self.term(), command, effects);
                 }
             }
             Wanted::Fence {
@@ -61,7 +61,7 @@ impl Machine {
                 let condemned = presence::Event::Condemned(node, life);
                 effects.push(Effect::Presence(condemned));
             }
-            Wanted::Write(id, command) => self.write(now, id, command, effects),
+            Wanted::Write(id, command) => self.write_cib(now, id, command, effects),
             Wanted::Settled { transition } => {
                 let text =
                     format!("nothing to do after transition {transition}: the cluster is stable");
@@ -72,7 +72,12 @@ impl Machine {
         }
     }
 
-    fn order(&self, node: NodeId, order: &coordinator::Order, effects: &mut Vec<Effect>) {
+    fn dispatch_graph_action(
+        &self,
+        node: NodeId,
+        order: &coordinator::ActionCommand,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(command) = convert::executor_command(order) else {
             let key = &order.action.key;
             let text = format!("action {key} cannot be run by an executor");
@@ -81,25 +86,37 @@ impl Machine {
         };
         match (&order.action.router, &order.action.node) {
             (Some(_), Some(remote)) => {
-                self.through(node, remote.name.clone(), order.term, command, effects);
+                self.send_via_connection_host(
+                    node,
+                    remote.name.clone(),
+                    order.term,
+                    command,
+                    effects,
+                );
             }
-            _ => self.command(node, order.term, command, effects),
+            _ => self.send_command(node, order.term, command, effects),
         }
     }
 
-    fn tell(&self, node: NodeId, key: TransitionKey, deed: Deed, effects: &mut Vec<Effect>) {
+    fn dispatch_node_action(
+        &self,
+        node: NodeId,
+        key: TransitionKey,
+        deed: NodeLevelAction,
+        effects: &mut Vec<Effect>,
+    ) {
         match deed {
-            Deed::Shutdown if node == self.settings.me => effects.push(Effect::MayLeave),
-            Deed::Shutdown => effects.push(Effect::Dismiss(node, self.term())),
+            NodeLevelAction::Shutdown if node == self.settings.me => effects.push(Effect::MayLeave),
+            NodeLevelAction::Shutdown => effects.push(Effect::Dismiss(node, self.term())),
             deed => {
-                if let Some(command) = convert::deed_command(self.term(), key, deed) {
-                    self.command(node, self.term(), command, effects);
+                if let Some(command) = convert::node_action_command(self.term(), key, deed) {
+                    self.send_command(node, self.term(), command, effects);
                 }
             }
         }
     }
 
-    fn command(
+    fn send_command(
         &self,
         to: NodeId,
         term: Term,
@@ -120,7 +137,7 @@ impl Machine {
     }
 
     /// Sends a command for a remote node to its connection host, which may be this node.
-    fn through(
+    fn send_via_connection_host(
         &self,
         host: NodeId,
         node: NodeName,
@@ -140,14 +157,14 @@ impl Machine {
         });
     }
 
-    fn write(
+    fn write_cib(
         &mut self,
         now: &Now,
         id: coordinator::WriteId,
         command: Command,
         effects: &mut Vec<Effect>,
     ) {
-        let command = self.signed(now, command);
+        let command = self.with_origin(now, command);
         if self.alone {
             let result = self.write_overlay(now, &command, effects);
             let written = coordinator::Event::Written { id, result };
@@ -155,16 +172,16 @@ impl Machine {
             return;
         }
         let term = match self.authority {
-            Authority::Leader(term) => Some(term),
-            Authority::None | Authority::Alone(_) => None,
+            CommandAuthority::Leader(term) => Some(term),
+            CommandAuthority::None | CommandAuthority::Alone(_) => None,
         };
         effects.push(Effect::Write(id, term, command));
     }
 
-    pub(super) fn signed(&self, now: &Now, command: Command) -> Command {
+    pub(super) fn with_origin(&self, now: &Now, command: Command) -> Command {
         let origin = cib::Origin {
             node: self.settings.name.to_string(),
-            client: COORDINATOR.into(),
+            client: COORDINATOR_CLIENT.into(),
             ..cib::Origin::default()
         };
         command.from(origin).at(now.wall_s)
@@ -176,11 +193,11 @@ impl Machine {
         reports: Vec<executor::Report>,
         effects: &mut Vec<Effect>,
     ) {
-        for key in reports::done(&reports) {
+        for key in reports::completed_actions(&reports) {
             let done = coordinator::Event::Done(key.clone());
             effects.push(Effect::Coordinator(done));
         }
-        for (key, why) in reports::not_done(&reports) {
+        for (key, why) in reports::rejected_actions(&reports) {
             let text = format!("action was not executed: {why}");
             effects.push(Effect::Say(tracing::Level::INFO, text));
             effects.push(Effect::NotDone {
@@ -195,11 +212,11 @@ impl Machine {
         }
         let mut waiting = reports.into();
         let (me, name) = (self.settings.me, self.settings.name.clone());
-        while let Some(batch) = Batch::next(&mut waiting, me, &name) {
+        while let Some(batch) = ReportBatch::take_next(&mut waiting, me, &name) {
             let Some(command) = batch.command(&self.cib, None) else {
                 continue;
             };
-            let command = self.signed(now, command);
+            let command = self.with_origin(now, command);
             let written = self.write_overlay(now, &command, effects);
             if let Err(why) = &written {
                 let text = format!("failed to record an operation result: {why}");

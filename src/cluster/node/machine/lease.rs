@@ -8,7 +8,7 @@ use crate::fencer;
 use crate::node::types::Lease;
 use crate::node::{convert, devices, two_node};
 use crate::presence;
-use crate::raft::{TwoNodePhase, Want};
+use crate::raft::{TwoNodePhase, TwoNodeRequest};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Term;
 use crate::xml::Element;
@@ -27,11 +27,11 @@ impl Machine {
                 self.knowledge.life = Some(incarnation);
                 self.lost_at = None;
                 self.killed = false;
-                self.ownership_changed();
+                self.on_ownership_changed();
                 // Update the guard before anything starts under this lease, or it would enforce the
                 // previous one.
                 self.lease_until = self.lease_until.max(until);
-                self.feed_guard(now, effects);
+                self.send_lease_to_guard(now, effects);
                 let lease = executor::Event::Lease(self.lease_until);
                 effects.push(Effect::Executor(lease));
                 let taken = !self.knowledge.leaving_alone;
@@ -51,15 +51,15 @@ impl Machine {
                 ));
             }
             presence::Effect::Peer(id, state) => {
-                let peer = coordinator::Event::Peer(id, convert::peer(state));
+                let peer = coordinator::Event::Peer(id, convert::convert_peer_state(state));
                 effects.push(Effect::Coordinator(peer));
-                self.tell_fencer_peers(now, effects);
+                self.update_fencer_peers(now, effects);
                 self.query_power(now, effects);
             }
             presence::Effect::Startup(id, startup) => {
-                effects.push(Effect::Coordinator(convert::started(id, startup)));
+                effects.push(Effect::Coordinator(convert::startup_event(id, startup)));
             }
-            presence::Effect::ShortLeaseLapsed => self.short_lease_lapsed(now, effects),
+            presence::Effect::ShortLeaseLapsed => self.on_short_lease_expired(now, effects),
             presence::Effect::Pledged(id, pledge) => {
                 let pledged = coordinator::Event::Pledged(id, pledge);
                 effects.push(Effect::Coordinator(pledged));
@@ -101,7 +101,7 @@ impl Machine {
         let due = self
             .lost_at
             .is_some_and(|at| now.mono >= at.plus(deadline_ms));
-        if due && !self.killed && active && !self.keeps(now) {
+        if due && !self.killed && active && !self.keeps_running_without_lease(now) {
             self.killed = true;
             let why =
                 "the stop deadline is about to expire: killing resources that have not stopped";
@@ -116,38 +116,38 @@ impl Machine {
             self.configure_fencer(now, effects);
         }
         // Two-node mode may have been enabled, or the two nodes may have just made contact.
-        self.pledge(now, effects);
+        self.publish_expiry_policy(now, effects);
         self.takeover_tick(now, effects);
-        self.feed_guard(now, effects);
+        self.send_lease_to_guard(now, effects);
     }
 
     /// Publishes this node's lease-expiry policy if it has changed. The guard is told first,
     /// because a frozen daemon could not tell it later.
-    pub(super) fn pledge(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+    pub(super) fn publish_expiry_policy(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         if self.alone {
             return;
         }
         // Keep the lease short if recovery waits for it, as with watchdog fencing and in two-node
         // mode.
         let waits =
-            self.two_node(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
+            self.two_node_phase(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
         let is_fenced = self.has_device && !waits;
         if self.is_fenced != is_fenced {
             self.is_fenced = is_fenced;
             effects.push(Effect::Presence(presence::Event::Fenced(is_fenced)));
         }
-        let mut pledge = convert::pledge(&self.cib, self.watchdog_ms, self.disks);
-        pledge.lets_go &= self.two_node(now).is_none();
+        let mut pledge = convert::lease_expiry_policy(&self.cib, self.watchdog_ms, self.disks);
+        pledge.lets_go &= self.two_node_phase(now).is_none();
         if self.pledged == Some(pledge) {
             return;
         }
         self.pledged = Some(pledge);
-        self.feed_guard(now, effects);
+        self.send_lease_to_guard(now, effects);
         effects.push(Effect::Presence(presence::Event::Pledge(pledge)));
     }
 
     /// Sends the lease expiry to the guard.
-    fn feed_guard(&self, now: &Now, effects: &mut Vec<Effect>) {
+    fn send_lease_to_guard(&self, now: &Now, effects: &mut Vec<Effect>) {
         if seeded(Bug::GuardNotFed) {
             return;
         }
@@ -155,37 +155,47 @@ impl Machine {
         effects.push(Effect::Guard(Lease {
             until: self.lease_until.0,
             stop_by: self.lease_until.plus(deadline_ms).0,
-            keep: self.keeps(now),
+            keep: self.keeps_running_without_lease(now),
             heard: now.presence.heard.0,
         }));
     }
 
     /// Whether local resources keep running without a lease.
-    pub(super) fn keeps(&self, now: &Now) -> bool {
-        convert::keeps(&self.cib, now.presence.may_keep) || self.goes_on(now)
+    pub(super) fn keeps_running_without_lease(&self, now: &Now) -> bool {
+        convert::keeps_running_without_lease(&self.cib, now.presence.may_keep)
+            || self.keeps_running_in_two_node(now)
     }
 
     /// Whether local resources keep running because it is unknown which of two nodes is down.
-    pub(super) fn goes_on(&self, now: &Now) -> bool {
-        now.presence.may_keep && self.two_node(now).is_some_and(two_node::goes_on)
+    pub(super) fn keeps_running_in_two_node(&self, now: &Now) -> bool {
+        now.presence.may_keep
+            && self
+                .two_node_phase(now)
+                .is_some_and(two_node::keeps_resources_running)
     }
 
     /// Returns the two-node phase if two-node mode is active and fencing, which it requires, is
     /// enabled.
-    pub(super) fn two_node(&self, now: &Now) -> Option<TwoNodePhase> {
+    pub(super) fn two_node_phase(&self, now: &Now) -> Option<TwoNodePhase> {
         let phase = now.two_node?;
         devices::fencing_enabled(&self.cib).then_some(phase)
     }
 
-    pub(super) fn on_want(&self, now: &Now, want: Want, effects: &mut Vec<Effect>) {
-        let Want::Fence { number, peer, led } = want;
+    pub(super) fn on_two_node_request(
+        &self,
+        now: &Now,
+        want: TwoNodeRequest,
+        effects: &mut Vec<Effect>,
+    ) {
+        let TwoNodeRequest::Fence { number, peer, led } = want;
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
         // A powered-off peer cannot fence this node, so no delay is needed.
         let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
         let shot = (number, led && !is_off);
-        let request = two_node::request(&now.cib, &now.input(), peer, &member.name, shot);
+        let request =
+            two_node::build_fence_request(&now.cib, &now.policy_input(), peer, &member.name, shot);
         // No other node can run the device, and watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));
@@ -202,7 +212,7 @@ impl Machine {
 
     /// Reports the peer loss known to Raft to a coordinator that has just gained authority through
     /// it.
-    pub(super) fn tell_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+    pub(super) fn report_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(loss) = &now.lost_peer else {
             return;
         };

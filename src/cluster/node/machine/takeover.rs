@@ -6,26 +6,26 @@ use std::sync::Arc;
 
 use super::{Effect, Machine, Now};
 use crate::cib::config::options;
-use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::cib::status::record;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
-use crate::coordinator::{self, Authority, WriteId, ownership};
-use crate::node::stop_plan::Planner;
-use crate::node::stop_rules::{LocalResources, Protection, StopRules};
+use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
+use crate::node::stop_plan::StopPlanner;
+use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
 use crate::node::{convert, devices};
 use crate::presence::{self, PeerState, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
 
 /// The loss timeout unless the cluster option or the profile `fast` says otherwise.
-const DEFAULT_LOSS_MS: u64 = 5_000;
+const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
 
 /// The coordinator numbers its writes from 1.
-pub(super) const UNDERTAKINGS: WriteId = WriteId(0);
+pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
 
 /// The client name of this node's writes to the ownership record.
-const CLIENT: &str = "executor";
+const OWNERSHIP_CLIENT: &str = "executor";
 
 /// Silence after which a node is lost, in milliseconds.
 #[doc(hidden)]
@@ -34,17 +34,17 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
     let configured = configured.and_then(|text| crate::terms::span::parse_ms(text).ok());
     configured.unwrap_or(match *timing == Timing::FAST {
         true => timing.suspect_ms,
-        false => DEFAULT_LOSS_MS,
+        false => DEFAULT_LOSS_TIMEOUT_MS,
     })
 }
 
 /// The state of a node whose cluster has reached level 3.
 #[derive(Debug, Default)]
-pub(super) struct Takeover {
+pub(super) struct TakeoverState {
     loss_ms: u64,
-    planner: Planner,
+    planner: StopPlanner,
     /// What the rules were computed from, besides the configuration.
-    rules_for: Option<(Protection, Option<String>)>,
+    rules_for: Option<(NodeProtection, Option<String>)>,
     /// Whether the plan and the record need to be re-evaluated.
     is_stale: bool,
     /// Nodes with addresses under the short lease, as last sent to the lease module.
@@ -57,31 +57,33 @@ pub(super) struct Takeover {
 
 /// What the fencer needs to know of other nodes.
 #[derive(Debug, Default)]
-pub(super) struct Fencing {
+pub(super) struct FencingContext {
     /// Open operations, each with its target and the target's boot id when the operation was first
     /// seen.
     pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
     renewing: BTreeSet<NodeName>,
 }
 
-fn boot_of<'a>(cib: &'a Cib, name: &NodeName) -> Option<&'a str> {
+fn node_boot_id<'a>(cib: &'a Cib, name: &NodeName) -> Option<&'a str> {
     let mut states = cib.status()?.children_named("node_state");
     let state = states.find(|state| state.get("uname") == Some(name.as_str()))?;
-    state.get(coordinator::BOOT).filter(|boot| !boot.is_empty())
+    state
+        .get(coordinator::BOOT_ID_ATTRIBUTE)
+        .filter(|boot| !boot.is_empty())
 }
 
 impl Machine {
     pub(super) fn begin_takeover(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         if self.takeover.is_none() {
-            self.takeover = Some(Takeover::default());
+            self.takeover = Some(TakeoverState::default());
             effects.push(Effect::Coordinator(coordinator::Event::OwnershipKept));
-            self.review_takeover(now, true, effects);
+            self.update_takeover_config(now, true, effects);
         }
     }
 
     /// Applies configuration changes. A node without a lease keeps the plan that the majority
     /// relies on.
-    pub(super) fn review_takeover(
+    pub(super) fn update_takeover_config(
         &mut self,
         now: &Now,
         configured: bool,
@@ -89,7 +91,7 @@ impl Machine {
     ) {
         let (timing, is_fenced) = (
             self.settings.timing,
-            self.is_fenced || self.two_node(now).is_some(),
+            self.is_fenced || self.two_node_phase(now).is_some(),
         );
         let Some(takeover) = &mut self.takeover else {
             return;
@@ -108,7 +110,7 @@ impl Machine {
         }
         let has_short =
             !devices::fencing_enabled(&self.cib) && timing.run_lease_ms(loss_ms) > timing.lease_ms;
-        let protection = Protection {
+        let protection = NodeProtection {
             has_device: is_fenced,
             short_lease_ms: has_short.then_some(timing.lease_ms),
         };
@@ -131,15 +133,20 @@ impl Machine {
             .is_some_and(|at| now.wall_s > at);
         if configured || is_due || takeover.rules_for != basis {
             takeover.rules_for = basis;
-            let rules = StopRules::read(&self.cib, &now.input(), &self.settings.name, protection);
+            let rules = StopRules::evaluate(
+                &self.cib,
+                &now.policy_input(),
+                &self.settings.name,
+                protection,
+            );
             if *takeover.planner.rules != rules {
                 takeover.planner.rules = Arc::new(rules);
-                self.review_plan(now, effects);
+                self.update_stop_plan(now, effects);
             }
         }
     }
 
-    pub(super) fn ownership_changed(&mut self) {
+    pub(super) fn on_ownership_changed(&mut self) {
         if let Some(takeover) = &mut self.takeover {
             takeover.is_stale = true;
         }
@@ -147,17 +154,17 @@ impl Machine {
 
     pub(super) fn on_local_resources(&mut self, local: LocalResources) {
         self.local = local;
-        self.ownership_changed();
+        self.on_ownership_changed();
     }
 
     /// The guard gets the plan before the record does.
-    fn review_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        let Some(Takeover { planner, .. }) = &mut self.takeover else {
+    fn update_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(TakeoverState { planner, .. }) = &mut self.takeover else {
             return;
         };
         let id = self.settings.me.to_string();
         planner.local.clone_from(&self.local);
-        planner.review(&self.cib, &id);
+        planner.recompute(&self.cib, &id);
         effects.push(Effect::StopPlan(
             Arc::clone(&planner.plan),
             Arc::clone(&planner.rules),
@@ -169,39 +176,40 @@ impl Machine {
         else {
             return;
         };
-        let mut commands = planner.updates(&self.cib, &id);
+        let mut commands = planner.next_writes(&self.cib, &id);
         if !commands.is_empty() {
-            let place = Place::new(self.settings.me, self.settings.name.clone());
+            let place = NodeIdentity::new(self.settings.me, self.settings.name.clone());
             commands.insert(0, record::in_life(&place, life));
-            let mut command = self.signed(now, Command::transaction(commands));
-            command.origin.client = CLIENT.into();
-            effects.push(Effect::Write(UNDERTAKINGS, None, command));
+            let mut command = self.with_origin(now, Command::transaction(commands));
+            command.origin.client = OWNERSHIP_CLIENT.into();
+            effects.push(Effect::Write(STOP_PLAN_WRITE_ID, None, command));
         }
     }
 
-    pub(super) fn undertakings_written(&mut self, is_committed: bool) {
+    pub(super) fn on_stop_plan_written(&mut self, is_committed: bool) {
         if let Some(takeover) = &mut self.takeover {
-            takeover.planner.written(is_committed);
+            takeover.planner.on_written(is_committed);
             takeover.is_stale = true;
         }
     }
 
     /// Changes are collected between ticks: a mass start changes the record thousands of times.
     pub(super) fn takeover_tick(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.review_takeover(now, false, effects);
+        self.update_takeover_config(now, false, effects);
         self.withdraw_obsolete_fencing(now, effects);
         let is_leased = !self.alone && self.knowledge.held != Some(false);
         let Some(takeover) = &mut self.takeover else {
             return;
         };
         let life = self.knowledge.life;
-        if !takeover.planner.has_caught_up && convert::belongs(&self.cib, self.settings.me, life) {
+        if !takeover.planner.has_caught_up && convert::has_joined(&self.cib, self.settings.me, life)
+        {
             takeover.planner.has_caught_up = true;
             takeover.is_stale = true;
         }
         if is_leased && std::mem::take(&mut takeover.is_stale) {
-            let is_short = |it: &ownership::Owner<'_>| {
-                it.open_undertaking()
+            let is_short = |it: &ownership::OwnershipEntry<'_>| {
+                it.pending_commitment()
                     .is_some_and(|it| it.short_lease_ms.is_some())
             };
             let holders = ownership::owners(&self.cib).filter(is_short);
@@ -212,13 +220,13 @@ impl Machine {
                 takeover.short_leases.clone_from(&holders);
                 effects.push(Effect::Presence(presence::Event::ShortLeases(holders)));
             }
-            self.review_plan(now, effects);
+            self.update_stop_plan(now, effects);
         }
         // A start may have been ordered since the lapse.
         if now.presence.held && now.mono.since(now.presence.heard) > self.settings.timing.lease_ms {
-            self.short_lease_lapsed(now, effects);
+            self.on_short_lease_expired(now, effects);
         }
-        self.pass_on_lapses(now, effects);
+        self.report_lease_lapses(now, effects);
         self.query_power(now, effects);
     }
 
@@ -236,20 +244,22 @@ impl Machine {
     }
 
     /// Reports a lapse to the coordinator once it is long enough to release a resource.
-    fn pass_on_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
-        if !matches!(self.authority, Authority::Leader(_)) {
+    fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
+        if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         for proof in &now.presence.lapses {
             let until = now.mono.min(proof.valid_until);
             let passed = |since: Option<Mono>| until.0.checked_sub(since?.0);
-            let lapse = coordinator::Lapse {
+            let lapse = coordinator::TimeWithoutLease {
                 unrenewed_ms: passed(proof.unrenewed_since),
                 expired_ms: passed(proof.expires),
             };
             let id = proof.node.to_string();
             let mut owners = ownership::owners_on(&self.cib, &id);
-            if owners.any(|it| lapse.outlasts(it) || lapse.outlasts_short(it)) {
+            if owners.any(|it| {
+                lapse.exceeds_stop_budget(it) || lapse.short_lease_exceeds_stop_budget(it)
+            }) {
                 effects.push(Effect::Coordinator(coordinator::Event::Lapsed(
                     proof.node, lapse,
                 )));
@@ -265,7 +275,7 @@ impl Machine {
         let peers = now.presence.peers.iter();
         let suspects = peers.filter(|(_, state, _)| *state == PeerState::Suspect { heard: true });
         let mut suspects: Vec<NodeId> = suspects.map(|(id, ..)| *id).collect();
-        if self.two_node(now) == Some(crate::raft::TwoNodePhase::Together) {
+        if self.two_node_phase(now) == Some(crate::raft::TwoNodePhase::Together) {
             suspects.clone_from(&now.presence.unheard);
         }
         if let Some(takeover) = &mut self.takeover
@@ -290,7 +300,7 @@ impl Machine {
     }
 
     /// A power device reports a node as off, so its fencing need not wait for the loss timeout.
-    pub(super) fn powered_off(&mut self, now: &Now, name: &NodeName, effects: &mut Vec<Effect>) {
+    pub(super) fn on_powered_off(&mut self, now: &Now, name: &NodeName, effects: &mut Vec<Effect>) {
         let Some(id) = self
             .members
             .iter()
@@ -300,7 +310,7 @@ impl Machine {
             return;
         };
         effects.push(Effect::Presence(presence::Event::PoweredOff(id)));
-        if self.two_node(now).is_some()
+        if self.two_node_phase(now).is_some()
             && now.presence.unheard.contains(&id)
             && let Some(takeover) = &mut self.takeover
         {
@@ -310,13 +320,17 @@ impl Machine {
     }
 
     /// The leader may be moving these addresses now, although the run lease is still valid.
-    pub(super) fn short_lease_lapsed(&self, now: &Now, effects: &mut Vec<Effect>) {
-        let Some(takeover) = self.takeover.as_ref().filter(|_| !self.keeps(now)) else {
+    pub(super) fn on_short_lease_expired(&self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(takeover) = self
+            .takeover
+            .as_ref()
+            .filter(|_| !self.keeps_running_without_lease(now))
+        else {
             return;
         };
         let addresses = takeover
             .planner
-            .local_where(|it| it.short_lease_ms.is_some());
+            .local_resources_where(|it| it.short_lease_ms.is_some());
         if !addresses.is_empty() {
             let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
             let text = format!("the short lease has lapsed: stopping {}", names.join(", "));
@@ -327,8 +341,12 @@ impl Machine {
 
     /// Stop budgets have no room for the rest of a start or promotion.
     pub(super) fn interrupt_starts(&self, now: &Now, effects: &mut Vec<Effect>) {
-        if let Some(takeover) = self.takeover.as_ref().filter(|_| !self.keeps(now)) {
-            let bound = takeover.planner.bound();
+        if let Some(takeover) = self
+            .takeover
+            .as_ref()
+            .filter(|_| !self.keeps_running_without_lease(now))
+        {
+            let bound = takeover.planner.lease_bound_resources();
             effects.push(Effect::Executor(executor::Event::Interrupt(bound)));
         }
     }
@@ -340,7 +358,7 @@ impl Machine {
             .iter()
             .filter(|record| record.completed_ms.is_none())
         {
-            let boot = boot_of(&self.cib, &record.target).map(str::to_owned);
+            let boot = node_boot_id(&self.cib, &record.target).map(str::to_owned);
             pending
                 .entry(record.op.clone())
                 .or_insert((record.target.clone(), boot));
@@ -350,7 +368,7 @@ impl Machine {
     /// Whether the target has rebooted and rejoined since the operation began. If the device hits
     /// the new boot after all, that boot becomes unresponsive and is fenced separately.
     fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
-        let boots = boot.as_deref().zip(boot_of(&self.cib, target));
+        let boots = boot.as_deref().zip(node_boot_id(&self.cib, target));
         boots.is_some_and(|(then, now)| then != now)
     }
 
@@ -362,7 +380,7 @@ impl Machine {
 
     /// A node is marked lost only after a majority has refused it a lease, so one that is still
     /// online may be feeding its watchdog.
-    pub(super) fn tell_renewing(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
         let mut renewing = BTreeSet::new();
         if !self.watchdogs.is_empty() {
             let online = NodeState::all(&self.cib)

@@ -1,10 +1,10 @@
 //! Tests for the node's effects and their order.
 
 use super::*;
-use crate::coordinator::{Effect as Wanted, Peer, WriteId};
+use crate::coordinator::{Effect as Wanted, PeerLiveness, WriteId};
 use crate::node::Lease;
-use crate::presence::{Timing, View};
-use crate::raft::{Loss, TwoNodePhase, Want};
+use crate::presence::{LeaseSnapshot, Timing};
+use crate::raft::{PeerLoss, TwoNodePhase, TwoNodeRequest};
 use crate::terms::TransitionKey;
 use crate::xml::Limits;
 
@@ -43,7 +43,7 @@ impl Node {
             utc_offset_s: 0,
             cib: cib(""),
             index: 10,
-            presence: View::default(),
+            presence: LeaseSnapshot::default(),
             two_node: None,
             lost_peer: None,
         };
@@ -93,7 +93,7 @@ impl Node {
         node.step(leads(4));
         node.step(Event::CaughtUp(Term(4)));
         node.step(Event::Coordinator(Wanted::Heard));
-        assert_eq!(node.machine.authority(), Authority::Leader(Term(4)));
+        assert_eq!(node.machine.authority(), CommandAuthority::Leader(Term(4)));
         node
     }
 
@@ -187,7 +187,7 @@ fn in_two_node_mode_no_watchdog_counts() {
     node.now.two_node = Some(TwoNodePhase::Together);
     let told = node.does(Event::Began);
     assert!(told.contains(&"fencer: 0 watchdogs".into()), "{told:?}");
-    let want = Want::Fence {
+    let want = TwoNodeRequest::Fence {
         number: 1,
         peer: NodeId(2),
         led: false,
@@ -268,10 +268,10 @@ fn coordinator_gets_authority_before_peer_states() {
     let told = node.does(leads(4));
     assert_eq!(told.last().map(String::as_str), Some("CatchUp(Term(4))"));
     let told = node.does(Event::CaughtUp(Term(4)));
-    let peer = |id, peer: Peer| format!("coordinator: Peer(NodeId({id}), {peer:?})");
+    let peer = |id, peer: PeerLiveness| format!("coordinator: Peer(NodeId({id}), {peer:?})");
     assert_eq!(told[0], "coordinator: Leader(Term(4))");
-    assert_eq!(told[1], peer(1, Peer::Alive { incarnation: 7 }));
-    assert_eq!(told[2], peer(2, Peer::Expired));
+    assert_eq!(told[1], peer(1, PeerLiveness::Alive { incarnation: 7 }));
+    assert_eq!(told[2], peer(2, PeerLiveness::Expired));
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn remaining_resources_are_killed_before_stop_deadline() {
 fn two_node_peer_loss_is_reported_to_coordinator_once() {
     let mut node = Node::new();
     node.now.two_node = Some(TwoNodePhase::Alone);
-    node.now.lost_peer = Some(Loss {
+    node.now.lost_peer = Some(PeerLoss {
         number: 1,
         peer: NodeId(2),
         by: "power".into(),

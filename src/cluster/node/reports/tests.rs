@@ -15,7 +15,7 @@ fn forgotten(rsc: &str) -> Report {
 fn sizes(reports: Vec<Report>) -> Vec<usize> {
     let mut waiting = reports.into();
     let name = NodeName::from("h1");
-    let batches = std::iter::from_fn(|| Batch::next(&mut waiting, NodeId(1), &name));
+    let batches = std::iter::from_fn(|| ReportBatch::take_next(&mut waiting, NodeId(1), &name));
     batches.map(|batch| batch.reports.len()).collect()
 }
 
@@ -52,7 +52,7 @@ fn every_result_shows_in_some_version_of_the_document() {
     let name = NodeName::from("h1");
     let mut cib = Cib::empty();
     let mut seen = Vec::new();
-    while let Some(batch) = Batch::next(&mut waiting, NodeId(1), &name) {
+    while let Some(batch) = ReportBatch::take_next(&mut waiting, NodeId(1), &name) {
         let applied = apply(
             &cib,
             &batch.command(&cib, None).expect("something to write"),
@@ -70,9 +70,9 @@ fn unexecuted_action_is_not_written_to_cib() {
     let key = execution("a_start_0", 0).key;
     let why = "a_start_0: leaves".to_owned();
     let reports = vec![Report::NotDone { key, why }];
-    assert_eq!(not_done(&reports).count(), 1);
+    assert_eq!(rejected_actions(&reports).count(), 1);
     let name = NodeName::from("h1");
-    let batch = Batch::next(&mut reports.into(), NodeId(1), &name).expect("a batch");
+    let batch = ReportBatch::take_next(&mut reports.into(), NodeId(1), &name).expect("a batch");
     assert!(batch.command(&Cib::empty(), None).is_none());
 }
 
@@ -86,7 +86,7 @@ fn result_of_earlier_incarnation_is_rejected() {
     };
     let name = NodeName::from("h1");
     let mut waiting = VecDeque::from([result("a_start_0", 0)]);
-    let batch = Batch::next(&mut waiting, NodeId(1), &name).expect("a batch");
+    let batch = ReportBatch::take_next(&mut waiting, NodeId(1), &name).expect("a batch");
     let write = |cib: &Cib| apply(cib, &batch.command(cib, Some(7)).expect("a write"));
     let same = write(&entry("7"));
     same.answer.expect("it is taken");
@@ -105,7 +105,7 @@ fn result_of_earlier_incarnation_is_rejected() {
 fn claim_after(reports: Vec<Report>) -> Option<(bool, bool, bool)> {
     let mut cib = Cib::empty();
     for report in reports {
-        let batch = Batch::next(&mut [report].into(), NodeId(1), &"h1".into());
+        let batch = ReportBatch::take_next(&mut [report].into(), NodeId(1), &"h1".into());
         let command = batch
             .and_then(|it| it.command(&cib, None))
             .expect("a write");

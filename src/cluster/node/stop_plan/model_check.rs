@@ -4,7 +4,7 @@
 //! S21: the coordinator releases a migration target on the strength of its watchdog only if the
 //! target's guard stops the keepalives when the lease ends.
 
-use super::super::stop_rules::Protection;
+use super::super::stop_rules::NodeProtection;
 use super::*;
 use crate::cib::apply;
 use crate::policy::Input;
@@ -51,7 +51,7 @@ struct World {
     committed: Cib,
     /// The target's copy.
     local: Cib,
-    planner: Planner,
+    planner: StopPlanner,
     guard: Option<StopStep>,
     proposed: Vec<Command>,
     migrations: u32,
@@ -62,14 +62,14 @@ impl World {
     fn new() -> Self {
         let cib = Cib::parse(CIB, &Limits::default()).expect("a CIB");
         let input = Input::at(1_800_000_000);
-        let rules = StopRules::read(&cib, &input, &"h2".into(), Protection::default());
+        let rules = StopRules::evaluate(&cib, &input, &"h2".into(), NodeProtection::default());
         Self {
             initial: cib.clone(),
             committed: cib.clone(),
             local: cib,
-            planner: Planner {
+            planner: StopPlanner {
                 rules: Arc::new(rules),
-                ..Planner::default()
+                ..StopPlanner::default()
             },
             guard: None,
             proposed: Vec::new(),
@@ -89,7 +89,8 @@ impl World {
         match step {
             Step::Claim if !is_claimed && self.migrations < MIGRATIONS => {
                 next.migrations += 1;
-                let key = ownership::key(TARGET, VM).with("pending", next.migrations.to_string());
+                let key = ownership::identity_element(TARGET, VM)
+                    .with("pending", next.migrations.to_string());
                 next.write(&ownership::merge(key));
             }
             Step::Release if is_claimed => next.write(&ownership::release(TARGET, VM, "")),
@@ -101,11 +102,11 @@ impl World {
                 }
             }
             Step::Review => {
-                next.planner.review(&self.local, TARGET);
+                next.planner.recompute(&self.local, TARGET);
                 let step = next.planner.plan[&RscId::from(VM)].clone();
-                next.guard = Some(step.following(self.guard.as_ref()));
+                next.guard = Some(step.merged_after(self.guard.as_ref()));
                 if self.planner.has_caught_up {
-                    let writes = next.planner.updates(&self.local, TARGET);
+                    let writes = next.planner.next_writes(&self.local, TARGET);
                     next.proposed.extend(writes);
                 }
             }
@@ -113,14 +114,14 @@ impl World {
                 for command in std::mem::take(&mut next.proposed) {
                     next.write(&command);
                 }
-                next.planner.written(true);
+                next.planner.on_written(true);
             }
             Step::Restart if !self.has_restarted => {
                 next.has_restarted = true;
                 next.local = self.initial.clone();
-                next.planner = Planner {
+                next.planner = StopPlanner {
                     rules: Arc::clone(&self.planner.rules),
-                    ..Planner::default()
+                    ..StopPlanner::default()
                 };
             }
             _ => return None,
@@ -129,7 +130,7 @@ impl World {
     }
 
     fn is_released_by_watchdog(&self) -> bool {
-        !ownership::fulfilled_by_watchdog(&self.committed, TARGET).is_empty()
+        !ownership::releases_proven_by_watchdog(&self.committed, TARGET).is_empty()
     }
 
     /// Identifies the state, leaving out version counters.

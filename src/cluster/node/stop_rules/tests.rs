@@ -3,7 +3,7 @@
 use super::*;
 use crate::xml::Limits;
 
-const UNFENCED: Protection = Protection {
+const UNFENCED: NodeProtection = NodeProtection {
     has_device: false,
     short_lease_ms: Some(1_100),
 };
@@ -39,7 +39,7 @@ fn rules(
     options: &[(&str, &str)],
     resources: &str,
     constraints: &str,
-    protection: Protection,
+    protection: NodeProtection,
 ) -> StopRules {
     let text = format!(
         r#"<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config>{}</crm_config>
@@ -48,14 +48,14 @@ fn rules(
         pairs("cluster_property_set", "o", options)
     );
     let cib = Cib::parse(text, &Limits::default()).expect("a CIB");
-    StopRules::read(&cib, &Input::at(1_800_000_000), &"h1".into(), protection)
+    StopRules::evaluate(&cib, &Input::at(1_800_000_000), &"h1".into(), protection)
 }
 
-fn undertaking(rules: &StopRules, local: &[(&str, bool)], id: &str) -> Undertaking {
+fn undertaking(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryCommitment {
     let local = local
         .iter()
         .map(|(id, contained)| (RscId::from(*id), *contained));
-    rules.undertakings(&local.collect())[&RscId::from(id)]
+    rules.commitments(&local.collect())[&RscId::from(id)]
 }
 
 #[test]
@@ -64,8 +64,9 @@ fn only_a_contained_service_gets_the_short_grace() {
         + &primitive("fs", "heartbeat:Filesystem", &[])
         + &primitive("db", "heartbeat:pgsql", &[("stop-grace", "9s")]);
     let unfenced = rules(&[], &resources, "", UNFENCED);
-    let budget =
-        |rules, id, contained| undertaking(rules, &[(id, contained)], id).budget_ms - KILL_MS;
+    let budget = |rules, id, contained| {
+        undertaking(rules, &[(id, contained)], id).budget_ms - KILL_RESERVE_MS
+    };
     assert_eq!(budget(&unfenced, "web", true), 2_000);
     assert_eq!(budget(&unfenced, "web", false), 30_000);
     assert_eq!(
@@ -74,7 +75,7 @@ fn only_a_contained_service_gets_the_short_grace() {
         "a FUSE helper is not the mount"
     );
     assert_eq!(budget(&unfenced, "db", true), 9_000);
-    let protection = Protection {
+    let protection = NodeProtection {
         has_device: true,
         short_lease_ms: None,
     };
@@ -89,7 +90,7 @@ fn invalid_stop_grace_falls_back_to_the_stop_timeout() {
     let resources = primitive("db", "heartbeat:pgsql", &[("stop-grace", "long")]);
     let rules = rules(&[], &resources, "", UNFENCED);
     let budget_ms = undertaking(&rules, &[("db", true)], "db").budget_ms;
-    assert_eq!(budget_ms, 30_000 + KILL_MS);
+    assert_eq!(budget_ms, 30_000 + KILL_RESERVE_MS);
 }
 
 #[test]
@@ -107,10 +108,10 @@ fn budgets_add_up_along_the_chain_of_what_runs_here() {
         UNFENCED,
     );
     let all = [("fs", false), ("db", true), ("app", true)];
-    let budgets = all.map(|(id, _)| undertaking(&rules, &all, id).budget_ms - KILL_MS);
+    let budgets = all.map(|(id, _)| undertaking(&rules, &all, id).budget_ms - KILL_RESERVE_MS);
     assert_eq!(budgets, [34_000, 4_000, 2_000]);
     assert_eq!(
-        undertaking(&rules, &all[..2], "fs").budget_ms - KILL_MS,
+        undertaking(&rules, &all[..2], "fs").budget_ms - KILL_RESERVE_MS,
         32_000
     );
 }
@@ -128,9 +129,9 @@ fn the_configuration_decides_between_stop_demote_and_keep() {
     let actions = |options| {
         let rules = rules(options, &resources, "", UNFENCED);
         ["plain", "unmanaged", "anywhere", "db"]
-            .map(|id| rules.initial(id).expect("a rule").on_loss)
+            .map(|id| rules.initial_commitment(id).expect("a rule").on_loss)
     };
-    use OnLoss::{Demote, Ignore, Keep, Stop};
+    use LeaseExpiryAction::{Demote, Ignore, Keep, Stop};
     assert_eq!(actions(&[]), [Stop, Keep, Ignore, Stop]);
     assert_eq!(
         actions(&[("no-quorum-policy", "demote")]),
@@ -160,7 +161,13 @@ fn only_an_address_that_can_move_by_itself_has_the_short_lease() {
         <rsc_colocation id="c2" rsc="db" with-rsc="tied" score="INFINITY"/>
         <rsc_order id="o2" first="tied" then="follower"/>"#;
     let rules = rules(&[], &resources, constraints, UNFENCED);
-    let is_short = |id: &&str| rules.initial(id).expect("a rule").short_lease_ms.is_some();
+    let is_short = |id: &&str| {
+        rules
+            .initial_commitment(id)
+            .expect("a rule")
+            .short_lease_ms
+            .is_some()
+    };
     let all = [
         "lone", "front", "tied", "follower", "left", "right", "member",
     ];

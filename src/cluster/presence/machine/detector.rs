@@ -4,58 +4,58 @@
 //! loss timeout, counted while the leader itself hears a majority, and a majority of voters that do
 //! not hear the node either and refuse it a lease.
 
-use super::voter_leases::Lead;
+use super::voter_leases::DetectorState;
 use super::*;
-use crate::presence::types::{Lapse, Question};
+use crate::presence::types::{LeaseLapseProof, QuorumHeartbeat};
 
 /// A node that other voters hear and the leader does not can take no commands. This long after
 /// the loss timeout it is declared lost without their agreement.
-const UNREACHABLE_MS: u64 = 15_000;
+const UNREACHABLE_GRACE_MS: u64 = 15_000;
 
-/// A [`Lapse`] stays valid for this long: more than the time between two views.
+/// A [`LeaseLapseProof`] stays valid for this long: more than the time between two views.
 const LAPSE_VALID_MS: u64 = 250;
 
 fn is_lost(state: PeerState) -> bool {
     matches!(state, PeerState::Lost { .. } | PeerState::Expired)
 }
 
-fn is_silent(state: PeerState) -> bool {
+fn is_unresponsive(state: PeerState) -> bool {
     !matches!(state, PeerState::Alive { .. })
 }
 
 impl Machine {
     /// Returns the leader's part of a heartbeat: unresponsive nodes to refuse, and fenced
     /// incarnations.
-    pub(super) fn accusations(&self) -> Question {
+    pub(super) fn leader_heartbeat_fields(&self) -> QuorumHeartbeat {
         let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
-            return Question::default();
+            return QuorumHeartbeat::default();
         };
         let doubted = lead.doubted.iter().map(|(id, ms)| (*id, *ms));
         let (doubts, suspects): (Vec<_>, Vec<_>) = doubted.partition(|(_, ms)| *ms == 0);
         let ears = self.promised.ears.iter();
-        Question {
+        QuorumHeartbeat {
             doubts: doubts.into_iter().map(|(id, _)| id).collect(),
             suspects,
             dead: ears
                 .filter_map(|(id, ear)| Some((*id, ear.dead?)))
                 .collect(),
-            ..Question::default()
+            ..QuorumHeartbeat::default()
         }
     }
 
     /// Evaluates all peers while this node is the leader.
-    pub(super) fn lead(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    pub(super) fn run_failure_detector(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.leader != Some(self.me) {
             self.promised.lead = None;
             return;
         }
-        let mut lead = self.promised.lead.take().unwrap_or_else(|| Lead {
+        let mut lead = self.promised.lead.take().unwrap_or_else(|| DetectorState {
             since: now,
-            ..Lead::default()
+            ..DetectorState::default()
         });
         let votes = |id: &NodeId| self.voters.iter().any(|set| set.contains(id));
         lead.followed.retain(|id, _| votes(id));
-        let moment = majority_moment(&self.voters, &lead.followed, self.me, now);
+        let moment = majority_ack_time(&self.voters, &lead.followed, self.me, now);
         // Nodes send heartbeats to voters only, so a leader that is no longer a voter receives
         // none.
         let majority =
@@ -65,12 +65,12 @@ impl Machine {
             effects.push(Effect::Majority(majority));
         }
         if majority {
-            self.judge(now, &mut lead, effects);
+            self.evaluate_peers(now, &mut lead, effects);
         }
         self.promised.lead = Some(lead);
     }
 
-    fn judge(&mut self, now: Mono, lead: &mut Lead, effects: &mut Vec<Effect>) {
+    fn evaluate_peers(&mut self, now: Mono, lead: &mut DetectorState, effects: &mut Vec<Effect>) {
         lead.told.retain(|id, _| self.members.contains(id));
         lead.pledges.retain(|id, _| self.members.contains(id));
         lead.doubted.retain(|id, _| self.members.contains(id));
@@ -85,8 +85,8 @@ impl Machine {
                 };
                 (state, self.pledge, self.startup)
             } else {
-                let verdict = self.judge_peer(now, id, lead);
-                match self.refusal_wanted(now, id, verdict, lead) {
+                let verdict = self.evaluate_peer(now, id, lead);
+                match self.refusal_threshold_ms(now, id, verdict, lead) {
                     Some(ms) if lead.doubted.insert(id, ms) != Some(ms) => self.ask_at = now,
                     Some(_) => {}
                     None => drop(lead.doubted.remove(&id)),
@@ -94,13 +94,13 @@ impl Machine {
                 let ear = self.promised.ears.get(&id);
                 let word = ear.and_then(|ear| ear.said).unwrap_or_default().0;
                 (
-                    self.confirmed(now, id, verdict, known),
+                    self.confirmed_peer_state(now, id, verdict, known),
                     word.pledge,
                     word.startup,
                 )
             };
             if let Some(state) = state.filter(|state| known != Some(*state)) {
-                if !is_silent(state) {
+                if !is_unresponsive(state) {
                     lead.powered_off.remove(&id);
                     if lead.startups.insert(id, startup).unwrap_or_default() != startup {
                         effects.push(Effect::Startup(id, startup));
@@ -123,14 +123,14 @@ impl Machine {
 
     /// Recovery relies on the lost node getting no new lease, so a loss is reported only once a
     /// majority refuses the node.
-    fn confirmed(
+    fn confirmed_peer_state(
         &self,
         now: Mono,
         id: NodeId,
         verdict: Option<PeerState>,
         known: Option<PeerState>,
     ) -> Option<PeerState> {
-        let is_refused = || known.is_some_and(is_lost) || self.free_from(now, id).is_some();
+        let is_refused = || known.is_some_and(is_lost) || self.lease_free_from(now, id).is_some();
         match verdict {
             Some(PeerState::Lost { heard }) if !is_refused() => match self.loss_ms {
                 0 => known,
@@ -142,12 +142,12 @@ impl Machine {
 
     /// Returns whether the voters should refuse a node, as the minimum time for which it must have
     /// been silent to them.
-    fn refusal_wanted(
+    fn refusal_threshold_ms(
         &self,
         now: Mono,
         id: NodeId,
         verdict: Option<PeerState>,
-        lead: &Lead,
+        lead: &DetectorState,
     ) -> Option<u64> {
         // Heartbeats do not reach all voters at the same moment.
         let agreed = |ms: u64| ms.saturating_sub(2 * self.timing.renew_ms).max(1);
@@ -155,7 +155,7 @@ impl Machine {
             PeerState::Alive { .. } => None,
             PeerState::Suspect { .. } => {
                 let lapsed = self
-                    .short_lease_lapses(id, lead)
+                    .peer_short_lease_expiry(id, lead)
                     .is_some_and(|at| at <= now);
                 lapsed.then(|| agreed(self.timing.lease_ms))
             }
@@ -163,7 +163,7 @@ impl Machine {
                 let is_settled = self.loss_ms == 0
                     || lead.told.get(&id).copied().is_some_and(is_lost)
                     || lead.powered_off.contains(&id)
-                    || now > self.lost_at(id, lead).plus(UNREACHABLE_MS);
+                    || now > self.lost_at(id, lead).plus(UNREACHABLE_GRACE_MS);
                 Some(if is_settled {
                     0
                 } else {
@@ -174,18 +174,18 @@ impl Machine {
     }
 
     /// When a node that holds addresses under the short lease has been silent for its length.
-    fn short_lease_lapses(&self, id: NodeId, lead: &Lead) -> Option<Mono> {
-        let heard = self.promised.heard(id, lead.since);
+    fn peer_short_lease_expiry(&self, id: NodeId, lead: &DetectorState) -> Option<Mono> {
+        let heard = self.promised.last_heartbeat(id, lead.since);
         let holds = self.promised.short_leases.contains(&id);
         holds.then(|| heard.plus(self.timing.lease_ms))
     }
 
     /// The leader's own opinion of a peer.
-    fn judge_peer(&self, now: Mono, id: NodeId, lead: &Lead) -> Option<PeerState> {
+    fn evaluate_peer(&self, now: Mono, id: NodeId, lead: &DetectorState) -> Option<PeerState> {
         let known = lead.told.get(&id).copied();
         let ear = self.promised.ears.get(&id);
         let life = ear.and_then(|ear| ear.heard);
-        let patience = self.patience_with(id);
+        let patience = self.suspicion_timeout_for(id);
         if let Some((heard, incarnation)) = life
             && (now.since(heard) <= patience || seeded(Bug::NeverSuspect))
         {
@@ -199,7 +199,7 @@ impl Machine {
                 false => known,
             };
         }
-        if !known.is_some_and(is_silent) && now <= self.suspect_at(id, lead) {
+        if !known.is_some_and(is_unresponsive) && now <= self.suspect_at(id, lead) {
             return known;
         }
         let heard = life.is_some();
@@ -209,7 +209,7 @@ impl Machine {
         if !lost {
             return Some(PeerState::Suspect { heard });
         }
-        let stopped = self.stopped_by(now, id).is_some_and(|at| now > at);
+        let stopped = self.stop_deadline(now, id).is_some_and(|at| now > at);
         Some(match stopped || known == Some(PeerState::Expired) {
             true => PeerState::Expired,
             false => PeerState::Lost { heard },
@@ -218,18 +218,22 @@ impl Machine {
 
     /// Silence counts from the last heartbeat, or from when this node last had no contact with a
     /// majority, whichever is later.
-    fn silent_since(&self, id: NodeId, lead: &Lead) -> Mono {
-        let heard = self.promised.heard(id, lead.since);
+    fn unresponsive_since(&self, id: NodeId, lead: &DetectorState) -> Mono {
+        let heard = self.promised.last_heartbeat(id, lead.since);
         heard.max(self.promised.deaf_until)
     }
 
-    fn suspect_at(&self, id: NodeId, lead: &Lead) -> Mono {
-        let since = self.silent_since(id, lead).max(self.promised.slept_until);
-        since.plus(self.patience_with(id))
+    fn suspect_at(&self, id: NodeId, lead: &DetectorState) -> Mono {
+        let since = self
+            .unresponsive_since(id, lead)
+            .max(self.promised.slept_until);
+        since.plus(self.suspicion_timeout_for(id))
     }
 
-    fn lost_at(&self, id: NodeId, lead: &Lead) -> Mono {
-        let lost = self.silent_since(id, lead).plus(self.loss_timeout(id));
+    fn lost_at(&self, id: NodeId, lead: &DetectorState) -> Mono {
+        let lost = self
+            .unresponsive_since(id, lead)
+            .plus(self.loss_timeout(id));
         lost.max(self.suspect_at(id, lead))
     }
 
@@ -244,43 +248,44 @@ impl Machine {
 
     /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
     /// restart.
-    fn patience_with(&self, id: NodeId) -> u64 {
+    fn suspicion_timeout_for(&self, id: NodeId) -> u64 {
         let ear = self.promised.ears.get(&id);
-        let suspect_ms = ear.map_or(0, |ear| ear.suspect_ms(&self.timing));
-        suspect_ms.max(patience(&self.timing, &self.hung_up, id))
+        let suspect_ms = ear.map_or(0, |ear| ear.suspicion_timeout_ms(&self.timing));
+        suspect_ms.max(suspicion_timeout_ms(&self.timing, &self.hung_up, id))
     }
 
     /// Returns the nodes that this voter has seen before and that are now unresponsive.
-    pub(super) fn unheard(&self, now: Mono) -> Vec<NodeId> {
+    pub(super) fn unresponsive_nodes(&self, now: Mono) -> Vec<NodeId> {
         let is_unheard = |id: &NodeId| {
             let heard = self.promised.ears.get(id).and_then(|ear| ear.heard);
-            heard.is_some_and(|(at, _)| now.since(at) > self.patience_with(*id))
+            heard.is_some_and(|(at, _)| now.since(at) > self.suspicion_timeout_for(*id))
         };
         self.members.iter().copied().filter(is_unheard).collect()
     }
 
-    fn rolls(&self) -> (Roll, Roll) {
-        (self.promised.roll, self.promised.newest_roll())
+    fn voter_config_ids(&self) -> (VoterConfigId, VoterConfigId) {
+        (self.promised.roll, self.promised.newest_voter_config())
     }
 
-    fn free_from(&self, now: Mono, id: NodeId) -> Option<Mono> {
+    fn lease_free_from(&self, now: Mono, id: NodeId) -> Option<Mono> {
         let judge = &self.promised.judge;
-        judge.free_from(now, id, &self.voters, self.rolls())
+        judge.lease_free_from(now, id, &self.voters, self.voter_config_ids())
     }
 
     /// Proofs for the nodes that a majority refuses.
-    pub(super) fn lapses(&self, now: Mono) -> Vec<Lapse> {
+    pub(super) fn lapse_proofs(&self, now: Mono) -> Vec<LeaseLapseProof> {
         let valid_until = now.plus(LAPSE_VALID_MS);
         let lapse = |&node: &NodeId| {
             let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
             let drift_ms = said.map_or(0, |(word, _)| word.drift_ms);
             let drifted = |at: Mono| at.plus(drift_ms.max(self.timing.drift_ms));
             let renewals = &self.promised.renewals;
-            let renewed = renewals.free_from(valid_until, node, &self.voters, self.rolls());
-            Lapse {
+            let renewed =
+                renewals.lease_free_from(valid_until, node, &self.voters, self.voter_config_ids());
+            LeaseLapseProof {
                 node,
                 unrenewed_since: renewed.map(drifted),
-                expires: self.free_from(valid_until, node).map(drifted),
+                expires: self.lease_free_from(valid_until, node).map(drifted),
                 valid_until,
             }
         };
@@ -293,31 +298,31 @@ impl Machine {
     /// Returns when the last lease of each other node ends. This is proven for a node that a
     /// majority refuses. For the others it is derived from this voter's own promise, since all
     /// voters answered the same heartbeats and learn of a refusal in time.
-    pub(super) fn lease_ends(&self, now: Mono) -> Vec<(NodeId, Mono)> {
+    pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
         if !self.promises {
             return Vec::new();
         }
         let others = self.members.iter().filter(|id| **id != self.me);
         let end = |id: NodeId| {
-            let promised = self.promised.voter.promised_until(id);
+            let promised = self.promised.voter.granted_until(id);
             let unheard = promised.max(now).plus(self.timing.suspect_ms);
-            self.free_from(now, id).unwrap_or(unheard)
+            self.lease_free_from(now, id).unwrap_or(unheard)
         };
         others.map(|id| (*id, end(*id))).collect()
     }
 
     /// When a node that a majority refuses is past its lease and its stop deadline.
-    fn stopped_by(&self, now: Mono, id: NodeId) -> Option<Mono> {
-        let free = self.free_from(now, id)?;
+    fn stop_deadline(&self, now: Mono, id: NodeId) -> Option<Mono> {
+        let free = self.lease_free_from(now, id)?;
         let Some(ear) = self.promised.ears.get(&id) else {
             return Some(free.plus(self.timing.drift_ms + self.timing.stop_deadline_ms));
         };
-        let stopped = free.plus(ear.stops_after(&self.timing));
-        Some(stopped.max(ear.gives_up_at(&self.timing)))
+        let stopped = free.plus(ear.stop_duration_ms(&self.timing));
+        Some(stopped.max(ear.first_lease_deadline(&self.timing)))
     }
 
     /// Returns the next time at which a timeout changes the state of a peer.
-    pub(super) fn next_judgement(&self, now: Mono) -> Mono {
+    pub(super) fn next_peer_timeout(&self, now: Mono) -> Mono {
         let never = Mono(u64::MAX);
         let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
             return never;
@@ -325,10 +330,13 @@ impl Machine {
         let others = self.members.iter().filter(|id| **id != self.me);
         let due = others.filter_map(|&id| match lead.told.get(&id) {
             Some(PeerState::Expired) => None,
-            Some(PeerState::Lost { .. }) => Some(self.stopped_by(now, id)?.plus(1)),
+            Some(PeerState::Lost { .. }) => Some(self.stop_deadline(now, id)?.plus(1)),
             Some(PeerState::Suspect { .. }) => {
                 let lost = self.lost_at(id, lead).plus(1);
-                let moments = self.short_lease_lapses(id, lead).into_iter().chain([lost]);
+                let moments = self
+                    .peer_short_lease_expiry(id, lead)
+                    .into_iter()
+                    .chain([lost]);
                 moments.filter(|at| *at > now).min()
             }
             // The peer must be refused first, and the voters' responses wake this node.

@@ -20,7 +20,7 @@ struct World {
     wire: Vec<(Mono, u32, u32, Event)>,
     log: Vec<(Mono, u32, Effect)>,
     /// Each node's note on disk.
-    notes: BTreeMap<u32, Note>,
+    notes: BTreeMap<u32, VoterRecord>,
 }
 
 impl World {
@@ -535,7 +535,7 @@ fn renewals_continue_while_raft_briefly_loses_leader() {
 #[test]
 fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     let keeps = |lets_go| {
-        Event::Pledge(Pledge {
+        Event::Pledge(LeaseExpiryPolicy {
             lets_go,
             watchdog_ms: 0,
             disks: Disks::NONE,
@@ -549,7 +549,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
         let watchdog_ms = 0;
         Effect::Pledged(
             NodeId(3),
-            Pledge {
+            LeaseExpiryPolicy {
                 lets_go,
                 watchdog_ms,
                 disks: Disks::NONE,
@@ -582,7 +582,7 @@ fn node_with_watchdog_expires_after_watchdog_timeout() {
     let watchdog_ms = 5_000;
     w.step(
         3,
-        Event::Pledge(Pledge {
+        Event::Pledge(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms,
             disks: Disks::NONE,
@@ -607,14 +607,14 @@ fn node_with_watchdog_expires_after_watchdog_timeout() {
 }
 
 /// Delivers a renewal from node 2 to the leader and returns the effects.
-fn heard(leader: &mut Machine, now: Mono, renewal: &Renewal) -> Vec<Effect> {
+fn heard(leader: &mut Machine, now: Mono, renewal: &RenewalRequest) -> Vec<Effect> {
     let mut effects = Vec::new();
     leader.step(now, Event::Renewal(renewal.clone()), &mut effects);
     effects
 }
 
-fn asked(incarnation: u64, ask: u64) -> Renewal {
-    Renewal {
+fn asked(incarnation: u64, ask: u64) -> RenewalRequest {
+    RenewalRequest {
         term: Term(1),
         node: NodeId(2),
         incarnation,
@@ -637,7 +637,7 @@ fn leader_of_two(now: Mono) -> (Machine, u64) {
     };
     leader.step(now, elected, &mut Vec::new());
     let grant = granted(&heard(&mut leader, now, &asked(7, 5_000))).expect("answered");
-    let echoed = Renewal {
+    let echoed = RenewalRequest {
         echo: Some(grant.grant),
         ..asked(7, 5_001)
     };
@@ -646,7 +646,7 @@ fn leader_of_two(now: Mono) -> (Machine, u64) {
     (leader, grant.grant)
 }
 
-fn granted(effects: &[Effect]) -> Option<Grant> {
+fn granted(effects: &[Effect]) -> Option<LeaderGrant> {
     effects.iter().find_map(|effect| match effect {
         Effect::Answer(_, grant) => Some(grant.clone()),
         _ => None,
@@ -686,8 +686,8 @@ fn delayed_duplicate_request_is_no_sign_of_life() {
 fn delayed_request_of_earlier_incarnation_is_ignored() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
-    let holds_on = Renewal {
-        pledge: Some(Pledge {
+    let holds_on = RenewalRequest {
+        pledge: Some(LeaseExpiryPolicy {
             lets_go: false,
             watchdog_ms: 0,
             disks: Disks::NONE,
@@ -695,8 +695,8 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
         ..asked(8, 6_000)
     };
     assert!(granted(&heard(&mut leader, now.plus(5), &holds_on)).is_some());
-    let let_go = Renewal {
-        pledge: Some(Pledge {
+    let let_go = RenewalRequest {
+        pledge: Some(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 9,
             disks: Disks::NONE,
@@ -708,7 +708,7 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
         [],
         "a former life"
     );
-    let unheard = Renewal {
+    let unheard = RenewalRequest {
         incarnation: 6,
         ..let_go.clone()
     };
@@ -750,7 +750,7 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
         Effect::Ask(_, renewal) => Some(renewal.ask),
         _ => None,
     });
-    let grant = Grant {
+    let grant = LeaderGrant {
         term: Term(1),
         ask: asked.expect("asks its leader"),
         grant: 1,

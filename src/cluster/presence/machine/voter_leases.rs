@@ -3,28 +3,28 @@
 //! leader starts with what it observed as a voter.
 
 use super::*;
-use crate::presence::types::{Answer, Question, Refusal, Word};
+use crate::presence::types::{AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, VoterResponse};
 
 /// The cluster level from which quorum leases are used.
 pub const PROMISES: u32 = 2;
 
 /// A node's state as lease holder, as voter and, while it leads, as leader.
 #[derive(Debug)]
-pub(super) struct Promised {
+pub(super) struct QuorumLeaseState {
     /// The voter configuration that this node uses.
-    pub(super) roll: Roll,
+    pub(super) roll: VoterConfigId,
     /// The newest voter configuration in its log.
-    pub(super) roll_seen: Roll,
+    pub(super) roll_seen: VoterConfigId,
     /// Whether a fence device can prove the loss of this node.
     pub(super) is_fenced: bool,
-    pub(super) holder: Holder,
+    pub(super) holder: LeaseHolder,
     pub(super) voter: Voter,
-    pub(super) judge: Judge,
+    pub(super) judge: RefusalTracker,
     /// This voter's persistent state.
-    pub(super) notes: Notes,
+    pub(super) notes: VoterRecordTracker,
     /// The newest heartbeat that each voter has answered.
     pub(super) answered: BTreeMap<NodeId, u64>,
-    pub(super) ears: BTreeMap<NodeId, Ear>,
+    pub(super) ears: BTreeMap<NodeId, PeerTracker>,
     /// The last time at which this node had no contact with a majority. Peer silence before it does
     /// not count.
     pub(super) deaf_until: Mono,
@@ -33,19 +33,19 @@ pub(super) struct Promised {
     /// When this daemon started. It may have renewed any lease until then.
     pub(super) began: Mono,
     /// Tracks last renewals as `judge` tracks lease ends: a renewal is a promise of length zero.
-    pub(super) renewals: Judge,
+    pub(super) renewals: RefusalTracker,
     /// Nodes that hold addresses under the short lease.
     pub(super) short_leases: BTreeSet<NodeId>,
     /// A voter configuration that is newer than this node's log.
-    pub(super) borrowed: Option<Borrowed>,
-    pub(super) lead: Option<Lead>,
+    pub(super) borrowed: Option<LearnedVoterConfig>,
+    pub(super) lead: Option<DetectorState>,
 }
 
 /// A voter configuration learned from a lease response, so that a stalled disk does not cost the
 /// lease.
 #[derive(Debug)]
-pub(super) struct Borrowed {
-    roll: Roll,
+pub(super) struct LearnedVoterConfig {
+    roll: VoterConfigId,
     voters: Vec<BTreeSet<NodeId>>,
     /// When a voter last confirmed that it uses this configuration. Its log entry may have been
     /// truncated since.
@@ -53,15 +53,15 @@ pub(super) struct Borrowed {
 }
 
 /// Lengths for tracking renewals.
-const RENEWALS: Lengths = Lengths {
+const RENEWAL_LENGTHS: LeaseDurations = LeaseDurations {
     longest_ms: 0,
-    ..Lengths::AGREED
+    ..LeaseDurations::STANDARD
 };
 
 /// A voter's state for one peer.
 #[derive(Debug, Default)]
-pub(super) struct Ear {
-    pub(super) lives: Lives,
+pub(super) struct PeerTracker {
+    pub(super) lives: SeenIncarnations,
     /// Time and incarnation of the last heartbeat. Updated only while the peer is known to receive
     /// our responses.
     pub(super) heard: Option<(Mono, u64)>,
@@ -73,7 +73,7 @@ pub(super) struct Ear {
     pub(super) replies: VecDeque<(u64, Mono)>,
     /// The peer's lease-expiry policy and when it was reported, to this voter or to another that
     /// relayed it.
-    pub(super) said: Option<(Word, Mono)>,
+    pub(super) said: Option<(AdvertisedPolicy, Mono)>,
     /// An incarnation of the peer that is proven dead.
     pub(super) dead: Option<u64>,
     /// When this voter last made the peer a promise.
@@ -82,7 +82,7 @@ pub(super) struct Ear {
 
 /// The leader's state for its current term.
 #[derive(Debug, Default)]
-pub(super) struct Lead {
+pub(super) struct DetectorState {
     pub(super) since: Mono,
     /// Send time of the newest heartbeat that each voter answered while following this leader.
     pub(super) followed: BTreeMap<NodeId, Mono>,
@@ -93,13 +93,13 @@ pub(super) struct Lead {
     pub(super) powered_off: BTreeSet<NodeId>,
     pub(super) startups: BTreeMap<NodeId, Startup>,
     pub(super) told: BTreeMap<NodeId, PeerState>,
-    pub(super) pledges: BTreeMap<NodeId, Pledge>,
+    pub(super) pledges: BTreeMap<NodeId, LeaseExpiryPolicy>,
     pub(super) majority: bool,
 }
 
-impl Ear {
+impl PeerTracker {
     /// Returns how long the node needs to stop its resources after its lease expires.
-    pub(super) fn stops_after(&self, timing: &Timing) -> u64 {
+    pub(super) fn stop_duration_ms(&self, timing: &Timing) -> u64 {
         let own = timing.drift_ms + timing.stop_deadline_ms;
         let said = self.said.map_or(0, |(word, _)| {
             let watchdog_ms = word.pledge.map_or(0, |pledge| pledge.watchdog_ms);
@@ -110,44 +110,44 @@ impl Ear {
 
     /// Returns the node's suspicion timeout. A node with a slower profile sends heartbeats less
     /// often.
-    pub(super) fn suspect_ms(&self, timing: &Timing) -> u64 {
+    pub(super) fn suspicion_timeout_ms(&self, timing: &Timing) -> u64 {
         let said = self.said.map_or(0, |(word, _)| word.suspect_ms);
         timing.suspect_ms.max(said)
     }
 
     /// Returns when an incarnation that sent heartbeats but never obtained a lease ends
     /// automatically.
-    pub(super) fn gives_up_at(&self, timing: &Timing) -> Mono {
+    pub(super) fn first_lease_deadline(&self, timing: &Timing) -> Mono {
         let Some((heard, _)) = self.heard else {
             return Mono(0);
         };
         let drift_ms = self.said.map_or(timing.drift_ms, |(word, _)| word.drift_ms);
-        heard.plus(in_vain_ms(self.suspect_ms(timing)) + drift_ms)
+        heard.plus(unleased_timeout_ms(self.suspicion_timeout_ms(timing)) + drift_ms)
     }
 
-    fn take_word(&mut self, word: Word, at: Mono) {
+    fn update_policy(&mut self, word: AdvertisedPolicy, at: Mono) {
         if self.said.is_none_or(|(_, known)| at >= known) {
             self.said = Some((word, at));
         }
     }
 }
 
-impl Promised {
+impl QuorumLeaseState {
     pub(super) fn new() -> Self {
         Self {
-            roll: Roll::default(),
-            roll_seen: Roll::default(),
+            roll: VoterConfigId::default(),
+            roll_seen: VoterConfigId::default(),
             is_fenced: false,
-            holder: Holder::default(),
-            voter: Voter::new(Mono(0), Lengths::AGREED, None),
-            judge: Judge::new(Mono(0), Lengths::AGREED, None),
-            notes: Notes::default(),
+            holder: LeaseHolder::default(),
+            voter: Voter::new(Mono(0), LeaseDurations::STANDARD, None),
+            judge: RefusalTracker::new(Mono(0), LeaseDurations::STANDARD, None),
+            notes: VoterRecordTracker::default(),
             answered: BTreeMap::new(),
             ears: BTreeMap::new(),
             deaf_until: Mono(0),
             slept_until: Mono(0),
             began: Mono(0),
-            renewals: Judge::new(Mono(0), RENEWALS, None),
+            renewals: RefusalTracker::new(Mono(0), RENEWAL_LENGTHS, None),
             short_leases: BTreeSet::new(),
             borrowed: None,
             lead: None,
@@ -155,36 +155,37 @@ impl Promised {
     }
 
     /// Initializes the state at daemon start.
-    pub(super) fn begin(&mut self, now: Mono) {
-        let found = self.notes.kept();
-        self.voter = Voter::new(now, Lengths::AGREED, found);
-        self.judge = Judge::new(now, Lengths::AGREED, found);
-        self.renewals = Judge::new(now, RENEWALS, None);
+    pub(super) fn initialize(&mut self, now: Mono) {
+        let found = self.notes.durable();
+        self.voter = Voter::new(now, LeaseDurations::STANDARD, found);
+        self.judge = RefusalTracker::new(now, LeaseDurations::STANDARD, found);
+        self.renewals = RefusalTracker::new(now, RENEWAL_LENGTHS, None);
         self.began = now;
     }
 
-    pub(super) fn counts_by(&mut self, roll: Roll) {
+    pub(super) fn set_voter_config(&mut self, roll: VoterConfigId) {
         self.roll = roll;
-        self.judge.counts_by(roll);
+        self.judge.set_voter_config(roll);
     }
 
-    pub(super) fn noted(&mut self) {
-        self.notes.written(&mut self.voter);
+    pub(super) fn on_record_persisted(&mut self) {
+        self.notes.on_persisted(&mut self.voter);
     }
 
     /// Returns the note to write to disk now, if any.
-    pub(super) fn note(&mut self, now: Mono) -> Option<Note> {
-        let rolls = (self.roll, self.newest_roll());
+    pub(super) fn next_record(&mut self, now: Mono) -> Option<VoterRecord> {
+        let rolls = (self.roll, self.newest_voter_config());
         let about = (&mut self.voter, &self.judge);
-        self.notes.next(now, Lengths::AGREED, about, rolls)
+        self.notes
+            .next_to_write(now, LeaseDurations::STANDARD, about, rolls)
     }
 
     /// Returns the newest voter configuration that this voter knows.
-    pub(super) fn newest_roll(&self) -> Roll {
+    pub(super) fn newest_voter_config(&self) -> VoterConfigId {
         self.roll.max(self.roll_seen)
     }
 
-    pub(super) fn powered_off(&mut self, node: NodeId) {
+    pub(super) fn mark_powered_off(&mut self, node: NodeId) {
         // The report may be older than a heartbeat that has arrived since.
         if let Some(lead) = &mut self.lead
             && matches!(lead.told.get(&node), Some(PeerState::Suspect { .. }))
@@ -198,30 +199,33 @@ impl Promised {
         all.map(|(id, startup)| (*id, *startup)).collect()
     }
 
-    pub(super) fn condemn(&mut self, node: NodeId, life: u64) {
+    pub(super) fn mark_fenced(&mut self, node: NodeId, life: u64) {
         self.ears.entry(node).or_default().dead = Some(life);
     }
 
-    pub(super) fn new_life(&mut self) {
-        self.holder = Holder::default();
+    pub(super) fn reset_for_new_incarnation(&mut self) {
+        self.holder = LeaseHolder::default();
         self.answered.clear();
     }
 
     /// Records a pause of this thread, during which peer silence does not cause suspicion.
-    pub(super) fn slept(&mut self, now: Mono) {
+    pub(super) fn record_pause(&mut self, now: Mono) {
         self.slept_until = now;
     }
 
     /// Returns the leader's peer states and lease-expiry policies, for the snapshot.
-    pub(super) fn known(
+    pub(super) fn peer_snapshot(
         &self,
         me: NodeId,
         now: Mono,
-    ) -> (Vec<(NodeId, PeerState, u64)>, Vec<(NodeId, Pledge)>) {
+    ) -> (
+        Vec<(NodeId, PeerState, u64)>,
+        Vec<(NodeId, LeaseExpiryPolicy)>,
+    ) {
         let Some(lead) = &self.lead else {
             return Default::default();
         };
-        let silent = |id: &NodeId| now.since(self.heard(*id, lead.since));
+        let silent = |id: &NodeId| now.since(self.last_heartbeat(*id, lead.since));
         let others = lead.told.iter().filter(|(id, _)| **id != me);
         (
             others
@@ -232,7 +236,7 @@ impl Promised {
     }
 
     /// Returns the time of a node's last heartbeat, or the start of the term if there was none.
-    pub(super) fn heard(&self, node: NodeId, since: Mono) -> Mono {
+    pub(super) fn last_heartbeat(&self, node: NodeId, since: Mono) -> Mono {
         let heard = self.ears.get(&node).and_then(|ear| ear.heard);
         heard.map_or(since, |(at, _)| at)
     }
@@ -240,39 +244,43 @@ impl Promised {
 
 /// Returns the time after which an incarnation without a first lease ends. It allows for a newly
 /// started voter, which promises nothing at first.
-fn in_vain_ms(suspect_ms: u64) -> u64 {
-    suspect_ms + Lengths::AGREED.refusal_ms
+fn unleased_timeout_ms(suspect_ms: u64) -> u64 {
+    suspect_ms + LeaseDurations::STANDARD.refusal_ms
 }
 
 /// Tells a node that still requests leases from the leader to switch to quorum leases.
-pub(super) fn tell_level(renewal: &Renewal, term: Term, effects: &mut Vec<Effect>) {
-    let answer = Answer {
+pub(super) fn announce_quorum_leases(
+    renewal: &RenewalRequest,
+    term: Term,
+    effects: &mut Vec<Effect>,
+) {
+    let answer = VoterResponse {
         number: renewal.ask,
         term,
-        ..Answer::default()
+        ..VoterResponse::default()
     };
     effects.push(Effect::Reply(renewal.node, answer));
 }
 
 impl Machine {
     /// Switches to quorum leases. The current lease and the leader's peer state carry over.
-    pub(super) fn begin_promises(&mut self, now: Mono) {
+    pub(super) fn switch_to_quorum_leases(&mut self, now: Mono) {
         if self.promises {
             return;
         }
         self.promises = true;
         self.ask_at = now;
-        if self.promised.notes.kept().is_none() {
-            self.promised.voter.begins_to_promise(now);
+        if self.promised.notes.durable().is_none() {
+            self.promised.voter.start_granting(now);
         }
         let Some(reign) = self.reign.take() else {
             return;
         };
-        let mut lead = Lead {
+        let mut lead = DetectorState {
             since: reign.since,
             followed: reign.followed,
             majority: reign.majority,
-            ..Lead::default()
+            ..DetectorState::default()
         };
         for (id, peer) in reign.peers {
             let ear = self.promised.ears.entry(id).or_default();
@@ -287,17 +295,17 @@ impl Machine {
     }
 
     /// Returns the time after which an incarnation without a first lease ends.
-    pub(super) fn in_vain_ms(&self) -> u64 {
+    pub(super) fn first_lease_timeout_ms(&self) -> u64 {
         match self.promises {
-            true => in_vain_ms(self.timing.suspect_ms),
+            true => unleased_timeout_ms(self.timing.suspect_ms),
             false => self.timing.suspect_ms,
         }
     }
 
     /// Detects loss of contact with a majority. That indicates a network failure, after which all
     /// peers need a moment to be heard again.
-    pub(super) fn listen(&mut self, now: Mono) {
-        let heard = of_majority(&self.voters, |voter| match voter == self.me {
+    pub(super) fn check_majority_contact(&mut self, now: Mono) {
+        let heard = majority_value(&self.voters, |voter| match voter == self.me {
             true => Some(now),
             false => Some(self.promised.ears.get(&voter)?.heard?.0),
         });
@@ -305,7 +313,7 @@ impl Machine {
             0 => self.timing.lease_ms,
             _ => {
                 let ears = self.promised.ears.values();
-                let each = ears.map(|ear| ear.suspect_ms(&self.timing));
+                let each = ears.map(|ear| ear.suspicion_timeout_ms(&self.timing));
                 each.fold(self.timing.suspect_ms, u64::max)
             }
         };
@@ -317,39 +325,46 @@ impl Machine {
     /// Leases may still depend on the former voters for the longest length that nodes request. This
     /// voter's limit covers the recent requests, and a node requests more only after a
     /// configuration change that the leader knows of.
-    pub(super) fn voters_changed(&mut self, now: Mono) {
-        self.promised.renewals.voters_changed(now);
+    pub(super) fn on_voters_changed(&mut self, now: Mono) {
+        self.promised.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
-            return self.promised.judge.voters_changed(now);
+            return self.promised.judge.record_voter_change(now);
         }
-        let promised_ms = self.promised.voter.limit_ms().max(self.wanted_ms());
+        let promised_ms = self
+            .promised
+            .voter
+            .limit_ms()
+            .max(self.requested_lease_ms());
         let votes = self.voters.iter().any(|set| set.contains(&self.me));
         match votes {
-            true => self.promised.judge.voters_changed_within(now, promised_ms),
-            false => self.promised.judge.voters_changed(now),
+            true => self
+                .promised
+                .judge
+                .record_voter_change_within(now, promised_ms),
+            false => self.promised.judge.record_voter_change(now),
         }
     }
 
     /// Returns the lease length that this node requests.
-    fn wanted_ms(&self) -> u64 {
+    fn requested_lease_ms(&self) -> u64 {
         match self.promised.is_fenced {
-            true => Lengths::AGREED.longest_ms,
+            true => LeaseDurations::STANDARD.longest_ms,
             false if seeded(Bug::ShortRunLease) => self.timing.lease_ms,
             false => self.timing.run_lease_ms(self.loss_ms),
         }
     }
 
     /// Returns the voter configuration from which this node computes its own lease.
-    fn lease_voters(&self) -> (Roll, &[BTreeSet<NodeId>]) {
+    fn lease_voters(&self) -> (VoterConfigId, &[BTreeSet<NodeId>]) {
         match &self.promised.borrowed {
             Some(newer) if newer.roll > self.promised.roll => (newer.roll, &newer.voters),
             _ => (self.promised.roll, &self.voters),
         }
     }
 
-    fn borrow_voters(&mut self, now: Mono, answer: &Answer) {
+    fn learn_voter_config(&mut self, now: Mono, answer: &VoterResponse) {
         if !answer.voters.is_empty() && answer.roll > self.lease_voters().0 {
-            self.promised.borrowed = Some(Borrowed {
+            self.promised.borrowed = Some(LearnedVoterConfig {
                 roll: answer.roll,
                 voters: answer.voters.clone(),
                 confirmed: now,
@@ -361,14 +376,21 @@ impl Machine {
         {
             borrowed.confirmed = now;
         }
-        let is_stale = |it: &mut Borrowed| now.since(it.confirmed) > Lengths::AGREED.longest_ms;
+        let is_stale = |it: &mut LearnedVoterConfig| {
+            now.since(it.confirmed) > LeaseDurations::STANDARD.longest_ms
+        };
         self.promised.borrowed.take_if(is_stale);
     }
 
     /// Handles a heartbeat from another node.
-    pub(super) fn on_question(&mut self, now: Mono, question: Question, effects: &mut Vec<Effect>) {
-        self.begin_promises(now);
-        let roll = self.promised.newest_roll();
+    pub(super) fn on_heartbeat(
+        &mut self,
+        now: Mono,
+        question: QuorumHeartbeat,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.switch_to_quorum_leases(now);
+        let roll = self.promised.newest_voter_config();
         let node = question.node;
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
         // they wake less often.
@@ -379,14 +401,17 @@ impl Machine {
         let recent = ear
             .heard
             .is_some_and(|(at, _)| now.since(at) < self.timing.suspect_ms);
-        if !ear.lives.is_told(question.life, question.number, recent) {
+        if !ear
+            .lives
+            .record_heartbeat(question.life, question.number, recent)
+        {
             return;
         }
-        let mut answer = Answer {
+        let mut answer = VoterResponse {
             number: question.number,
             term: self.term,
             roll: self.promised.roll,
-            ..Answer::default()
+            ..VoterResponse::default()
         };
         if self.loss_ms > 0 && question.roll < answer.roll {
             answer.voters.clone_from(&self.voters);
@@ -396,17 +421,17 @@ impl Machine {
             .iter()
             .find(|(number, _)| *number == question.heard);
         ear.reached = arrived.map(|(_, at)| *at).or(ear.reached);
-        ear.take_word(question.word, now);
+        ear.update_policy(question.word, now);
         ear.term = ear.term.max(question.term);
         if question.term >= self.term {
             for (node, life) in question.dead {
                 if (node, life) == (self.me, self.incarnation) {
                     self.lets_go_until = now.plus(self.timing.stop_deadline_ms);
                 }
-                self.promised.condemn(node, life);
+                self.promised.mark_fenced(node, life);
             }
             let suspects = question.suspects.iter();
-            let agreed = suspects.filter(|(node, ms)| self.is_silent_for(now, *node, *ms));
+            let agreed = suspects.filter(|(node, ms)| self.is_unresponsive_for(now, *node, *ms));
             let agreed: Vec<NodeId> = agreed.map(|(node, _)| *node).collect();
             let doubts = question.doubts.into_iter().chain(agreed);
             answer.refusals = doubts.map(|node| self.refuse(now, node)).collect();
@@ -417,42 +442,44 @@ impl Machine {
         } else {
             // A node that sends but cannot receive (a one-way link) counts as unresponsive, because
             // it cannot take commands.
-            let patience = 2 * ear.suspect_ms(&self.timing);
+            let patience = 2 * ear.suspicion_timeout_ms(&self.timing);
             let hears_us = |at: Mono| now.since(at) <= patience;
             if ear.reached.is_some_and(hears_us) {
                 ear.heard = Some((now, question.life));
                 self.hung_up.remove(&node);
-                self.promised.judge.forget(node);
-                self.promised.renewals.forget(node);
+                self.promised.judge.clear_refusals(node);
+                self.promised.renewals.clear_refusals(node);
             }
             // A promise that cannot arrive would only delay the recovery by one more lease.
             let is_deaf = self.loss_ms > 0 && ear.reached.is_some_and(|at| !hears_us(at));
             // A node that was removed from the cluster gets no promise and so runs nothing.
             if self.members.contains(&node) && !is_deaf {
                 let rolls = (question.roll, roll);
-                self.promised.notes.asked(now, node, question.wanted_ms);
+                self.promised
+                    .notes
+                    .record_requested_length(now, node, question.wanted_ms);
                 let voter = &mut self.promised.voter;
-                answer.promise_ms = voter.promise(now, node, question.wanted_ms, rolls);
+                answer.promise_ms = voter.grant(now, node, question.wanted_ms, rolls);
             }
             if answer.promise_ms > 0 {
                 ear.renewed = now;
             }
         }
         ear.replies.push_back((question.number, now));
-        while ear.replies.len() > REMEMBERED {
+        while ear.replies.len() > MAX_TRACKED_HEARTBEATS {
             ear.replies.pop_front();
         }
         effects.push(Effect::Reply(node, answer));
     }
 
     /// Whether this voter agrees that another node has been silent for this long.
-    fn is_silent_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
+    fn is_unresponsive_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
         let heard = self.promised.ears.get(&node).and_then(|ear| ear.heard);
         node != self.me && heard.is_none_or(|(at, _)| now.since(at) >= silent_ms)
     }
 
     /// Returns the latest time at which this voter may have made a promise to a node.
-    fn renewed(&self, node: NodeId) -> Mono {
+    fn last_grant_time(&self, node: NodeId) -> Mono {
         let renewed = match node == self.me {
             true => self.asks.back().map(|(_, asked)| *asked).or(self.last_step),
             false => self.promised.ears.get(&node).map(|ear| ear.renewed),
@@ -460,20 +487,20 @@ impl Machine {
         renewed.unwrap_or_default().max(self.promised.began)
     }
 
-    fn refuse(&mut self, now: Mono, node: NodeId) -> Refusal {
+    fn refuse(&mut self, now: Mono, node: NodeId) -> LeaseRefusal {
         let ends = self.promised.voter.refuse(now, node);
         let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
-        Refusal {
+        LeaseRefusal {
             node,
             ends_in_ms: ends.0.cast_signed() - now.0.cast_signed(),
             said: said.map(|(word, at)| (word, now.since(at))),
-            renewed_ago_ms: Some(now.since(self.renewed(node))),
+            renewed_ago_ms: Some(now.since(self.last_grant_time(node))),
         }
     }
 
     /// Handles a voter's response.
-    pub(super) fn on_answer(&mut self, now: Mono, from: NodeId, answer: &Answer) {
-        self.begin_promises(now);
+    pub(super) fn on_voter_response(&mut self, now: Mono, from: NodeId, answer: &VoterResponse) {
+        self.switch_to_quorum_leases(now);
         let asked = self
             .asks
             .iter()
@@ -502,13 +529,13 @@ impl Machine {
             }
             Some(_) => {}
         }
-        self.borrow_voters(now, answer);
+        self.learn_voter_config(now, answer);
         if !self.held {
             self.unheeded_since.get_or_insert(now);
         }
         let (number, ms) = (answer.number, answer.promise_ms);
-        self.promised.holder.promised(from, number, asked, ms);
-        self.count_promises(now);
+        self.promised.holder.record_grant(from, number, asked, ms);
+        self.recompute_lease(now);
         let Some(lead) = &mut self.promised.lead else {
             return;
         };
@@ -519,22 +546,25 @@ impl Machine {
         for refusal in &answer.refusals {
             let ends = Mono(now.0.saturating_add_signed(refusal.ends_in_ms));
             let judge = &mut self.promised.judge;
-            judge.refused(refusal.node, from, asked, ends);
+            judge.record_refusal(refusal.node, from, asked, ends);
             if let Some(ago_ms) = refusal.renewed_ago_ms {
                 let renewals = &mut self.promised.renewals;
-                renewals.refused(refusal.node, from, asked, now.minus(ago_ms));
+                renewals.record_refusal(refusal.node, from, asked, now.minus(ago_ms));
             }
             if let Some((word, ago_ms)) = refusal.said {
                 let ear = self.promised.ears.entry(refusal.node).or_default();
-                ear.take_word(word, now.minus(ago_ms));
+                ear.update_policy(word, now.minus(ago_ms));
             }
         }
     }
 
     /// Recomputes the lease from the promises of all voters.
-    fn count_promises(&mut self, now: Mono) {
+    fn recompute_lease(&mut self, now: Mono) {
         let (holder, (_, voters)) = (&self.promised.holder, self.lease_voters());
-        let (Some(until), heard) = (holder.until(voters), holder.heard(voters)) else {
+        let (Some(until), heard) = (
+            holder.valid_until(voters),
+            holder.last_granted_heartbeat(voters),
+        ) else {
             return;
         };
         if until > self.lease_until {
@@ -557,7 +587,7 @@ impl Machine {
     }
 
     /// Sends a heartbeat to all voters, including this node.
-    pub(super) fn ask_voters(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    pub(super) fn send_heartbeats(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if now < self.ask_at {
             return;
         }
@@ -568,24 +598,27 @@ impl Machine {
             return;
         }
         if voters.iter().eq([&self.me]) {
-            self.promised.voter.is_alone();
+            self.promised.voter.skip_startup_wait();
         }
-        let number = self.next_question(now);
-        let accused = self.accusations();
+        let number = self.next_heartbeat_seq(now);
+        let accused = self.leader_heartbeat_fields();
         let renew_ms = match accused.doubts.is_empty() && accused.suspects.is_empty() {
             true => self.timing.renew_ms,
-            false => self.timing.renew_ms.min(Lengths::AGREED.refusal_ms / 3),
+            false => self
+                .timing
+                .renew_ms
+                .min(LeaseDurations::STANDARD.refusal_ms / 3),
         };
         self.ask_at = now.plus(renew_ms);
-        let question = Question {
+        let question = QuorumHeartbeat {
             node: self.me,
             life: self.incarnation,
             number,
             heard: 0,
             term: self.term,
             roll,
-            wanted_ms: self.wanted_ms(),
-            word: Word {
+            wanted_ms: self.requested_lease_ms(),
+            word: AdvertisedPolicy {
                 pledge: self.pledge,
                 drift_ms: self.timing.drift_ms,
                 stop_ms: self.timing.stop_deadline_ms,
@@ -597,34 +630,38 @@ impl Machine {
         };
         for voter in voters.iter().filter(|voter| **voter != self.me) {
             let heard = self.promised.answered.get(voter).copied().unwrap_or(0);
-            let question = Question {
+            let question = QuorumHeartbeat {
                 heard,
                 ..question.clone()
             };
             effects.push(Effect::Question(*voter, question));
         }
         if voters.contains(&self.me) {
-            self.ask_myself(now, &question);
+            self.process_own_heartbeat(now, &question);
         }
     }
 
     /// Processes this node's heartbeat as its own voter.
-    fn ask_myself(&mut self, now: Mono, question: &Question) {
-        let rolls = (question.roll, self.promised.newest_roll());
-        self.promised.notes.asked(now, self.me, question.wanted_ms);
+    fn process_own_heartbeat(&mut self, now: Mono, question: &QuorumHeartbeat) {
+        let rolls = (question.roll, self.promised.newest_voter_config());
+        self.promised
+            .notes
+            .record_requested_length(now, self.me, question.wanted_ms);
         let voter = &mut self.promised.voter;
-        let ms = voter.promise(now, self.me, question.wanted_ms, rolls);
+        let ms = voter.grant(now, self.me, question.wanted_ms, rolls);
         self.promised
             .holder
-            .promised(self.me, question.number, now, ms);
-        self.count_promises(now);
+            .record_grant(self.me, question.number, now, ms);
+        self.recompute_lease(now);
         let suspects = question.suspects.iter().map(|(node, _)| node);
         for node in question.doubts.iter().chain(suspects) {
-            let renewed = self.renewed(*node);
-            self.promised.renewals.refused(*node, self.me, now, renewed);
+            let renewed = self.last_grant_time(*node);
+            self.promised
+                .renewals
+                .record_refusal(*node, self.me, now, renewed);
             let ends = self.promised.voter.refuse(now, *node);
             let judge = &mut self.promised.judge;
-            judge.refused(*node, self.me, now, ends);
+            judge.record_refusal(*node, self.me, now, ends);
         }
     }
 }

@@ -2,33 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::of_majority;
+use super::majority_value;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
 /// The promises held by one incarnation of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Holder {
-    promises: BTreeMap<NodeId, Promise>,
+pub(crate) struct LeaseHolder {
+    promises: BTreeMap<NodeId, VoterGrant>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Promise {
+struct VoterGrant {
     until: Mono,
     /// The newest heartbeat that was answered with a promise.
     question: u64,
 }
 
-impl Holder {
+impl LeaseHolder {
     /// Records a voter's promise for heartbeat `question`, sent at `asked`. The promise counts from
     /// the send time, so duplicate and late responses do not extend it.
-    pub(crate) fn promised(&mut self, voter: NodeId, question: u64, asked: Mono, ms: u64) {
+    pub(crate) fn record_grant(&mut self, voter: NodeId, question: u64, asked: Mono, ms: u64) {
         if ms == 0 {
             return;
         }
         let (until, new) = (
             asked.plus(ms),
-            Promise {
+            VoterGrant {
                 until: asked,
                 question,
             },
@@ -39,13 +39,13 @@ impl Holder {
     }
 
     /// Returns the time until which a majority supports this incarnation.
-    pub(crate) fn until(&self, voters: &[BTreeSet<NodeId>]) -> Option<Mono> {
-        of_majority(voters, |voter| Some(self.promises.get(&voter)?.until))
+    pub(crate) fn valid_until(&self, voters: &[BTreeSet<NodeId>]) -> Option<Mono> {
+        majority_value(voters, |voter| Some(self.promises.get(&voter)?.until))
     }
 
     /// Returns the newest heartbeat that a majority answered with a promise.
-    pub(crate) fn heard(&self, voters: &[BTreeSet<NodeId>]) -> Option<u64> {
-        of_majority(voters, |voter| Some(self.promises.get(&voter)?.question))
+    pub(crate) fn last_granted_heartbeat(&self, voters: &[BTreeSet<NodeId>]) -> Option<u64> {
+        majority_value(voters, |voter| Some(self.promises.get(&voter)?.question))
     }
 
     /// Visits every stored timestamp, for the model checker.

@@ -3,35 +3,35 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Lengths, Note, Roll, of_majority};
+use super::{LeaseDurations, VoterConfigId, VoterRecord, majority_value};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
 /// The refusals reported by the voters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Judge {
-    lengths: Lengths,
+pub(crate) struct RefusalTracker {
+    lengths: LeaseDurations,
     /// Until this time, a lease may still depend on former voters.
     former_until: Mono,
     /// The configuration that the note on disk recorded as settled (no lease depends on other
     /// voters), and the time of this daemon's start.
-    settled: Option<(Roll, Mono)>,
+    settled: Option<(VoterConfigId, Mono)>,
     /// By node, then by voter.
-    refusals: BTreeMap<NodeId, BTreeMap<NodeId, Refusal>>,
+    refusals: BTreeMap<NodeId, BTreeMap<NodeId, ReportedRefusal>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Refusal {
+struct ReportedRefusal {
     /// The voter promises the node nothing until this time.
     until: Mono,
     /// When the voter's last promise ends, or ended.
     ends: Mono,
 }
 
-impl Judge {
+impl RefusalTracker {
     /// Creates the judge of a daemon that has just started, with the note found on disk.
-    pub(crate) fn new(now: Mono, lengths: Lengths, found: Option<Note>) -> Self {
+    pub(crate) fn new(now: Mono, lengths: LeaseDurations, found: Option<VoterRecord>) -> Self {
         Self {
             lengths,
             former_until: now.plus(lengths.longest_ms),
@@ -41,19 +41,19 @@ impl Judge {
     }
 
     /// Records a voter change: leases may depend on the former voters for one maximum lease length.
-    pub(crate) fn voters_changed(&mut self, now: Mono) {
+    pub(crate) fn record_voter_change(&mut self, now: Mono) {
         if !seeded(Bug::FormerVotersForgotten) {
             self.former_until = now.plus(self.lengths.longest_ms);
         }
     }
 
     /// Records a voter change where no promise of the former voters was longer than `promised_ms`.
-    pub(crate) fn voters_changed_within(&mut self, now: Mono, promised_ms: u64) {
+    pub(crate) fn record_voter_change_within(&mut self, now: Mono, promised_ms: u64) {
         self.former_until = self.former_until.max(now.plus(promised_ms));
     }
 
     /// Sets the voter configuration in use. Call it after recording the voter change.
-    pub(crate) fn counts_by(&mut self, roll: Roll) {
+    pub(crate) fn set_voter_config(&mut self, roll: VoterConfigId) {
         if let Some((_, since)) = self.settled.filter(|(settled, _)| *settled == roll) {
             self.former_until = self.former_until.min(since);
         }
@@ -66,35 +66,38 @@ impl Judge {
 
     /// Records a voter's refusal of a node. The request was sent at `asked`, and the voter's last
     /// promise ends at `ends`.
-    pub(crate) fn refused(&mut self, node: NodeId, voter: NodeId, asked: Mono, ends: Mono) {
+    pub(crate) fn record_refusal(&mut self, node: NodeId, voter: NodeId, asked: Mono, ends: Mono) {
         let until = asked.plus(self.lengths.refusal_ms);
         let of_node = self.refusals.entry(node).or_default();
-        let refusal = of_node.entry(voter).or_insert(Refusal { until, ends });
+        let refusal = of_node
+            .entry(voter)
+            .or_insert(ReportedRefusal { until, ends });
         refusal.until = refusal.until.max(until);
         refusal.ends = refusal.ends.max(ends);
     }
 
     /// Discards the refusals of a node that responds again.
-    pub(crate) fn forget(&mut self, node: NodeId) {
+    pub(crate) fn clear_refusals(&mut self, node: NodeId) {
         self.refusals.remove(&node);
     }
 
     /// Returns the time from which no incarnation of the node holds a lease, which may be in the
     /// future. Returns `None` while no majority refuses the node, or while the configuration in use
     /// is not the newest in the log.
-    pub(crate) fn free_from(
+    pub(crate) fn lease_free_from(
         &self,
         now: Mono,
         node: NodeId,
         voters: &[BTreeSet<NodeId>],
-        (counted, newest): (Roll, Roll),
+        (counted, newest): (VoterConfigId, VoterConfigId),
     ) -> Option<Mono> {
         if counted < newest && !seeded(Bug::OutdatedJudge) {
             return None;
         }
         let refusals = self.refusals.get(&node)?;
-        let counts = |refusal: &&Refusal| refusal.until > now || seeded(Bug::OldRefusalCounts);
-        let ends = of_majority(voters, |voter| {
+        let counts =
+            |refusal: &&ReportedRefusal| refusal.until > now || seeded(Bug::OldRefusalCounts);
+        let ends = majority_value(voters, |voter| {
             Some(Reverse(refusals.get(&voter).filter(counts)?.ends))
         });
         Some(ends?.0.max(self.former_until))

@@ -34,9 +34,9 @@
 //!
 //! Threats to this argument, and the rule that handles each:
 //! - *A restarted voter* has forgotten its promises. It reports that they may last until its
-//!   persisted length limit ([`Note`]) has elapsed since its start, or [`Lengths::longest_ms`] if
+//!   persisted length limit ([`VoterRecord`]) has elapsed since its start, or [`LeaseDurations::longest_ms`] if
 //!   there is no note. It has also forgotten its refusals, so it promises nothing for
-//!   [`Lengths::refusal_ms`].
+//!   [`LeaseDurations::refusal_ms`].
 //! - *Leader-granted leases* (the older protocol) derive from a time at which a majority followed
 //!   the leader. Once a voter switches to promises it follows no such leader, and the switch counts
 //!   as a restart: no leader-granted lease outlasts it by more than the maximum lease length.
@@ -63,10 +63,10 @@ use std::collections::BTreeSet;
 
 use crate::terms::NodeId;
 
-pub(super) use holder::Holder;
-pub(super) use judge::Judge;
-pub use notes::Note;
-pub(super) use notes::Notes;
+pub(super) use holder::LeaseHolder;
+pub(super) use judge::RefusalTracker;
+pub use notes::VoterRecord;
+pub(super) use notes::VoterRecordTracker;
 pub(super) use voter::Voter;
 
 #[cfg(test)]
@@ -75,7 +75,7 @@ mod model_check;
 /// Identifies a voter configuration by the position of its log entry. Later configurations compare
 /// greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Roll {
+pub struct VoterConfigId {
     /// Term of the entry.
     pub term: u64,
     /// Index of the entry.
@@ -96,7 +96,7 @@ enum Past {
 
 /// Protocol constants shared by all voters and nodes. No later release may change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Lengths {
+pub(super) struct LeaseDurations {
     /// Maximum length of a promise. It is long enough to outlast a switch reboot or a storage
     /// stall. Recovery without a fence device waits this long only after a voter change.
     pub(super) longest_ms: u64,
@@ -105,11 +105,11 @@ pub(super) struct Lengths {
 }
 
 /// Maximum lease length in a cluster that uses quorum leases.
-pub const LONGEST_LEASE_MS: u64 = Lengths::AGREED.longest_ms;
+pub const LONGEST_LEASE_MS: u64 = LeaseDurations::STANDARD.longest_ms;
 
-impl Lengths {
+impl LeaseDurations {
     /// The values used by every cluster.
-    pub(super) const AGREED: Self = Self {
+    pub(super) const STANDARD: Self = Self {
         longest_ms: 10_000,
         refusal_ms: 600,
     };
@@ -117,7 +117,7 @@ impl Lengths {
 
 /// Returns the highest value that a majority of each voter set has reached, or `None` if too few
 /// values are known. Without voters there is no majority.
-pub(super) fn of_majority<T: Ord + Copy>(
+pub(super) fn majority_value<T: Ord + Copy>(
     voters: &[BTreeSet<NodeId>],
     of: impl Fn(NodeId) -> Option<T>,
 ) -> Option<T> {

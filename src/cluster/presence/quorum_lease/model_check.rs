@@ -13,13 +13,16 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use indexmap::IndexSet;
 
-use super::{Holder, Judge, Lengths, Note, Notes, Past, Roll, Voter};
+use super::{
+    LeaseDurations, LeaseHolder, Past, RefusalTracker, Voter, VoterConfigId, VoterRecord,
+    VoterRecordTracker,
+};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seed, seeded};
 use crate::terms::NodeId;
 
 const NOW: Mono = Mono(1_000);
-const LENGTHS: Lengths = Lengths {
+const LENGTHS: LeaseDurations = LeaseDurations {
     longest_ms: 2,
     refusal_ms: 2,
 };
@@ -100,11 +103,11 @@ struct World {
     newest_roll: u8,
     /// Which nodes have switched to promises.
     promises: [bool; 3],
-    notes: [Notes; 3],
+    notes: [VoterRecordTracker; 3],
     /// Each node's note on disk, and the note being written.
-    disks: [(Option<Note>, Option<Note>); 3],
-    holder: Holder,
-    judges: [Judge; 3],
+    disks: [(Option<VoterRecord>, Option<VoterRecord>); 3],
+    holder: LeaseHolder,
+    judges: [RefusalTracker; 3],
     leader: usize,
     wire: BTreeSet<Message>,
     /// When the last lease of node 0 ends, or ended.
@@ -149,8 +152,8 @@ fn sets(roll: u8) -> Vec<BTreeSet<NodeId>> {
     }
 }
 
-fn roll(number: u8) -> Roll {
-    Roll {
+fn roll(number: u8) -> VoterConfigId {
+    VoterConfigId {
         term: 1,
         index: u64::from(number),
     }
@@ -210,10 +213,10 @@ impl World {
             rolls: [0; 3],
             newest_roll: 0,
             promises: [!left.older; 3],
-            notes: std::array::from_fn(|_| Notes::default()),
+            notes: std::array::from_fn(|_| VoterRecordTracker::default()),
             disks: [(None, None); 3],
-            holder: Holder::default(),
-            judges: std::array::from_fn(|_| Judge::new(long_ago, LENGTHS, None)),
+            holder: LeaseHolder::default(),
+            judges: std::array::from_fn(|_| RefusalTracker::new(long_ago, LENGTHS, None)),
             leader: if left.changes { 2 } else { 1 },
             wire: BTreeSet::new(),
             held_until: NOW.minus(STOP),
@@ -234,7 +237,7 @@ impl World {
     fn is_proven(&self) -> bool {
         let (judge, voters) = (&self.judges[self.leader], sets(self.rolls[self.leader]));
         let rolls = (roll(self.rolls[self.leader]), roll(self.newest_roll));
-        let free = judge.free_from(NOW, NodeId(0), &voters, rolls);
+        let free = judge.lease_free_from(NOW, NodeId(0), &voters, rolls);
         free.is_some_and(|free| free.plus(STOP) <= NOW)
     }
 
@@ -321,12 +324,12 @@ impl World {
                 self.left.restarts -= 1;
                 let (found, _) = self.disks[node];
                 self.disks[node] = (found, None);
-                self.notes[node] = Notes::new(found);
+                self.notes[node] = VoterRecordTracker::new(found);
                 self.voters[node] = Voter::new(NOW, LENGTHS, found);
-                self.judges[node] = Judge::new(NOW, LENGTHS, found);
-                self.judges[node].counts_by(roll(self.rolls[node]));
+                self.judges[node] = RefusalTracker::new(NOW, LENGTHS, found);
+                self.judges[node].set_voter_config(roll(self.rolls[node]));
                 if node == 0 {
-                    self.holder = Holder::default();
+                    self.holder = LeaseHolder::default();
                 }
             }
             Step::Elect => {
@@ -337,8 +340,8 @@ impl World {
             Step::Learn(node) => {
                 self.rolls[node] += 1;
                 if node == self.leader {
-                    self.judges[node].voters_changed(NOW);
-                    self.judges[node].counts_by(roll(self.rolls[node]));
+                    self.judges[node].record_voter_change(NOW);
+                    self.judges[node].set_voter_config(roll(self.rolls[node]));
                 }
             }
             Step::Grant => self.held_until = self.held_until.max(NOW.plus(LENGTHS.longest_ms)),
@@ -346,11 +349,11 @@ impl World {
             Step::Write(node) => self.disks[node].0 = self.disks[node].1,
             Step::Noted(node) => {
                 self.disks[node].1 = None;
-                self.notes[node].written(&mut self.voters[node]);
+                self.notes[node].on_persisted(&mut self.voters[node]);
             }
         }
         self.note();
-        let until = self.holder.until(&sets(self.rolls[0]));
+        let until = self.holder.valid_until(&sets(self.rolls[0]));
         if let Some(until) = until.filter(|until| *until > NOW) {
             self.held_until = self.held_until.max(until);
         }
@@ -362,7 +365,7 @@ impl World {
             return;
         }
         let about = (&mut self.voters[node], &self.judges[node]);
-        if let Some(note) = self.notes[node].next(NOW, LENGTHS, about, (own, own)) {
+        if let Some(note) = self.notes[node].next_to_write(NOW, LENGTHS, about, (own, own)) {
             self.disks[node].1 = Some(note);
         }
     }
@@ -370,7 +373,7 @@ impl World {
     fn hears_of_promises(&mut self, node: usize) {
         if !self.promises[node] {
             self.promises[node] = true;
-            self.voters[node].begins_to_promise(NOW);
+            self.voters[node].start_granting(NOW);
         }
     }
 
@@ -393,15 +396,15 @@ impl World {
                 self.hears_of_promises(voter);
                 let rolls = (roll(theirs), roll(self.rolls[voter]));
                 if self.left.notes && self.left.lengths && voter == self.leader {
-                    self.notes[voter].asked(NOW, NodeId(0), wanted);
+                    self.notes[voter].record_requested_length(NOW, NodeId(0), wanted);
                 }
-                let ms = self.voters[voter].promise(NOW, NodeId(0), wanted, rolls);
+                let ms = self.voters[voter].grant(NOW, NodeId(0), wanted, rolls);
                 if ms > 0 {
                     self.send(Message::Promise { voter, asked, ms }, late);
                 }
             }
             Message::Promise { voter, asked, ms } => {
-                self.holder.promised(NodeId(voter as u32), 0, asked, ms);
+                self.holder.record_grant(NodeId(voter as u32), 0, asked, ms);
             }
             Message::Doubt {
                 judge,
@@ -425,7 +428,7 @@ impl World {
                 ends,
             } => {
                 let voter = NodeId(voter as u32);
-                self.judges[judge].refused(NodeId(0), voter, asked, ends);
+                self.judges[judge].record_refusal(NodeId(0), voter, asked, ends);
             }
         }
     }
@@ -458,7 +461,7 @@ impl World {
         older(&mut self.held_until, Past::Ended);
         if held && self.held_until <= NOW {
             // An incarnation ends with its lease.
-            self.holder = Holder::default();
+            self.holder = LeaseHolder::default();
         }
         let mut wire = BTreeSet::new();
         for mut message in std::mem::take(&mut self.wire) {

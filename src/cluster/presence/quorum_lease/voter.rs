@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Lengths, Note, Roll};
+use super::{LeaseDurations, VoterConfigId, VoterRecord};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
@@ -10,26 +10,26 @@ use crate::terms::NodeId;
 /// The promises and refusals that this voter has made since it started.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Voter {
-    lengths: Lengths,
+    lengths: LeaseDurations,
     /// Maximum length of a promise.
     limit_ms: u64,
     /// Promises made before the restart are unknown and may last until this time.
     forgotten_until: Mono,
     /// A leader may rely on refusals made before the restart until this time.
     awake: Mono,
-    nodes: BTreeMap<NodeId, Given>,
+    nodes: BTreeMap<NodeId, IssuedGrant>,
 }
 
 /// The expiry of the promise and the refusal for one node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-struct Given {
+struct IssuedGrant {
     promised_until: Mono,
     refused_until: Mono,
 }
 
 impl Voter {
     /// Creates a voter that has just started, with the note found on disk.
-    pub(crate) fn new(now: Mono, lengths: Lengths, found: Option<Note>) -> Self {
+    pub(crate) fn new(now: Mono, lengths: LeaseDurations, found: Option<VoterRecord>) -> Self {
         let awake = match seeded(Bug::PromiseAtOnce) {
             true => now,
             false => now.plus(lengths.refusal_ms),
@@ -46,19 +46,19 @@ impl Voter {
 
     /// Skips the startup wait of a sole voter: no other voter can have been refused by it or rely
     /// on it.
-    pub(crate) fn is_alone(&mut self) {
+    pub(crate) fn skip_startup_wait(&mut self) {
         self.awake = Mono(0);
     }
 
     /// Switches to promises. Until now this voter followed a leader that granted leases.
-    pub(crate) fn begins_to_promise(&mut self, now: Mono) {
+    pub(crate) fn start_granting(&mut self, now: Mono) {
         if !seeded(Bug::OlderLeasesForgotten) {
             self.forgotten_until = now.plus(self.lengths.longest_ms);
         }
     }
 
     /// Sets the maximum length of future promises.
-    pub(super) fn keep_to(&mut self, limit_ms: u64) {
+    pub(super) fn set_limit_ms(&mut self, limit_ms: u64) {
         self.limit_ms = limit_ms;
     }
 
@@ -68,7 +68,7 @@ impl Voter {
     }
 
     /// Returns when the last of this voter's promises ends, or ended.
-    pub(super) fn last_until(&self) -> Mono {
+    pub(super) fn last_grant_expiry(&self) -> Mono {
         let promised = self.nodes.values().map(|given| given.promised_until);
         promised.fold(self.forgotten_until, Mono::max)
     }
@@ -76,12 +76,12 @@ impl Voter {
     /// Promises not to support a takeover from a node, and returns the promised duration, at most
     /// `wanted_ms`. Returns 0 while the voter refuses the node, has only just started, or knows a
     /// newer voter configuration than the node.
-    pub(crate) fn promise(
+    pub(crate) fn grant(
         &mut self,
         now: Mono,
         node: NodeId,
         wanted_ms: u64,
-        (theirs, ours): (Roll, Roll),
+        (theirs, ours): (VoterConfigId, VoterConfigId),
     ) -> u64 {
         let given = self.nodes.entry(node).or_default();
         let refuses = given.refused_until > now && !seeded(Bug::RefusalForgotten);
@@ -105,12 +105,12 @@ impl Voter {
         given.refused_until = now.plus(self.lengths.refusal_ms);
         match seeded(Bug::PromiseForgotten) {
             true => given.promised_until,
-            false => self.promised_until(node),
+            false => self.granted_until(node),
         }
     }
 
     /// Returns when the last promise to a node ends, or ended.
-    pub(crate) fn promised_until(&self, node: NodeId) -> Mono {
+    pub(crate) fn granted_until(&self, node: NodeId) -> Mono {
         let given = self.nodes.get(&node).map(|given| given.promised_until);
         given.map_or(self.forgotten_until, |until| {
             until.max(self.forgotten_until)

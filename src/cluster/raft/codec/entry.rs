@@ -8,7 +8,9 @@ use super::super::store::Identity;
 use super::super::type_config::{
     Entry, LogId, Membership, Request, SnapshotMeta, StoredMembership, Vote, term_of,
 };
-use super::{Numbered, all, each, known, must, perhaps, uuid};
+use super::{
+    Numbered, decode_all, decode_optional, decode_required, decode_uuid, encode_all, require_field,
+};
 use crate::terms::NodeId;
 use crate::wire::store;
 
@@ -86,8 +88,8 @@ impl Numbered for StoredMembership {
     }
 
     fn of_message(message: store::StoredMembership) -> Result<Self, String> {
-        let membership = must(message.membership, "a membership")?;
-        Ok(Self::new(perhaps(message.at)?, membership))
+        let membership = decode_required(message.membership, "a membership")?;
+        Ok(Self::new(decode_optional(message.at)?, membership))
     }
 }
 
@@ -100,7 +102,7 @@ impl Numbered for Entry {
             EntryPayload::Blank => Payload::Blank(store::Nothing {}),
             EntryPayload::Membership(membership) => Payload::Membership(membership.to_message()),
             EntryPayload::Normal(request) => Payload::Writes(store::Writes {
-                writes: each(&request.0),
+                writes: encode_all(&request.0),
             }),
         };
         store::Entry {
@@ -111,15 +113,15 @@ impl Numbered for Entry {
 
     fn of_message(message: store::Entry) -> Result<Self, String> {
         use store::entry::Payload;
-        let payload = match known(message.payload, "an entry type")? {
+        let payload = match require_field(message.payload, "an entry type")? {
             Payload::Blank(store::Nothing {}) => EntryPayload::Blank,
             Payload::Membership(membership) => {
                 EntryPayload::Membership(Numbered::of_message(membership)?)
             }
-            Payload::Writes(writes) => EntryPayload::Normal(Request(all(writes.writes)?)),
+            Payload::Writes(writes) => EntryPayload::Normal(Request(decode_all(writes.writes)?)),
         };
         Ok(Self {
-            log_id: must(message.id, "a log id")?,
+            log_id: decode_required(message.id, "a log id")?,
             payload,
         })
     }
@@ -139,9 +141,9 @@ impl Numbered for Identity {
 
     fn of_message(message: store::Identity) -> Result<Self, String> {
         Ok(Self {
-            cluster: uuid(&message.cluster)?,
+            cluster: decode_uuid(&message.cluster)?,
             node: NodeId(message.node),
-            incarnation: uuid(&message.incarnation)?,
+            incarnation: decode_uuid(&message.incarnation)?,
             founder: message.founder,
         })
     }
@@ -163,8 +165,8 @@ impl Numbered for (SnapshotMeta, usize) {
 
     fn of_message(message: store::SnapshotHead) -> Result<Self, String> {
         let meta = SnapshotMeta {
-            last_log_id: perhaps(message.last)?,
-            last_membership: must(message.membership, "a membership")?,
+            last_log_id: decode_optional(message.last)?,
+            last_membership: decode_required(message.membership, "a membership")?,
             snapshot_id: message.name,
         };
         let bytes = usize::try_from(message.bytes).map_err(|e| e.to_string())?;

@@ -4,15 +4,15 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
 
-use super::super::network::{Message, Reply, WouldVote};
-use super::super::two_node::{Hello, Place, Proof, Record, Says};
+use super::super::network::{Message, PreVoteRequest, Reply};
+use super::super::two_node::{Hello, LogPosition, PeerDownProof, ReportedState, TwoNodeRecord};
 use super::super::type_config::SnapshotMeta;
 use super::super::types::Level;
-use super::{Numbered, all, each, known, must, perhaps};
+use super::{Numbered, decode_all, decode_optional, decode_required, encode_all, require_field};
 use crate::terms::NodeId;
 use crate::wire::store;
 
-const VOTE: &str = "a vote";
+const VOTE_FIELD: &str = "a vote";
 
 impl Numbered for Message {
     type Message = store::Message;
@@ -23,7 +23,7 @@ impl Numbered for Message {
             Self::Append(rpc) => Is::Append(store::Append {
                 vote: Some(rpc.vote.to_message()),
                 before: rpc.prev_log_id.as_ref().map(Numbered::to_message),
-                entries: each(&rpc.entries),
+                entries: encode_all(&rpc.entries),
                 committed: rpc.leader_commit.as_ref().map(Numbered::to_message),
             }),
             Self::Vote(rpc) => Is::Ballot(store::Ballot {
@@ -52,24 +52,24 @@ impl Numbered for Message {
 
     fn of_message(message: store::Message) -> Result<Self, String> {
         use store::message::Message as Is;
-        Ok(match known(message.message, "a request")? {
+        Ok(match require_field(message.message, "a request")? {
             Is::Append(it) => Self::Append(AppendEntriesRequest {
-                vote: must(it.vote, VOTE)?,
-                prev_log_id: perhaps(it.before)?,
-                entries: all(it.entries)?,
-                leader_commit: perhaps(it.committed)?,
+                vote: decode_required(it.vote, VOTE_FIELD)?,
+                prev_log_id: decode_optional(it.before)?,
+                entries: decode_all(it.entries)?,
+                leader_commit: decode_optional(it.committed)?,
             }),
             Is::Ballot(it) => Self::Vote(VoteRequest {
-                vote: must(it.vote, VOTE)?,
-                last_log_id: perhaps(it.last)?,
+                vote: decode_required(it.vote, VOTE_FIELD)?,
+                last_log_id: decode_optional(it.last)?,
             }),
             Is::Snapshot(it) => {
-                let (meta, _): (SnapshotMeta, usize) = must(it.head, "a snapshot")?;
-                Self::Snapshot(must(it.vote, VOTE)?, meta)
+                let (meta, _): (SnapshotMeta, usize) = decode_required(it.head, "a snapshot")?;
+                Self::Snapshot(decode_required(it.vote, VOTE_FIELD)?, meta)
             }
-            Is::WouldVote(it) => Self::WouldVote(WouldVote {
+            Is::WouldVote(it) => Self::WouldVote(PreVoteRequest {
                 term: it.term,
-                last: perhaps(it.last)?,
+                last: decode_optional(it.last)?,
             }),
             Is::Write(write) => Self::Write(Numbered::of_message(write)?),
             Is::Barrier(store::Nothing {}) => Self::Barrier,
@@ -88,7 +88,7 @@ impl Numbered for Reply {
         // A remote error is only logged, so it is sent as text.
         let failed = |why: &dyn std::fmt::Display| Is::Refused(why.to_string());
         let reply = match self {
-            Self::Append(Ok(response)) => Is::Appended(appended(response)),
+            Self::Append(Ok(response)) => Is::Appended(encode_append_response(response)),
             Self::Append(Err(e)) => failed(e),
             Self::Vote(Ok(response)) => Is::Voted(store::Voted {
                 vote: Some(response.vote.to_message()),
@@ -114,12 +114,12 @@ impl Numbered for Reply {
 
     fn of_message(message: store::Reply) -> Result<Self, String> {
         use store::reply::Reply as Is;
-        Ok(match known(message.reply, "a response")? {
-            Is::Appended(it) => Self::Append(Ok(response(it)?)),
+        Ok(match require_field(message.reply, "a response")? {
+            Is::Appended(it) => Self::Append(Ok(decode_append_response(it)?)),
             Is::Voted(it) => Self::Vote(Ok(VoteResponse {
-                vote: must(it.vote, VOTE)?,
+                vote: decode_required(it.vote, VOTE_FIELD)?,
                 vote_granted: it.granted,
-                last_log_id: perhaps(it.last)?,
+                last_log_id: decode_optional(it.last)?,
             })),
             Is::Installed(vote) => {
                 let vote = Numbered::of_message(vote)?;
@@ -137,7 +137,7 @@ impl Numbered for Reply {
     }
 }
 
-fn appended(response: &AppendEntriesResponse<NodeId>) -> store::Appended {
+fn encode_append_response(response: &AppendEntriesResponse<NodeId>) -> store::Appended {
     use store::appended::Result as Is;
     let result = match response {
         AppendEntriesResponse::Success => Is::All(store::Nothing {}),
@@ -152,11 +152,13 @@ fn appended(response: &AppendEntriesResponse<NodeId>) -> store::Appended {
     }
 }
 
-fn response(message: store::Appended) -> Result<AppendEntriesResponse<NodeId>, String> {
+fn decode_append_response(
+    message: store::Appended,
+) -> Result<AppendEntriesResponse<NodeId>, String> {
     use store::appended::Result as Is;
-    Ok(match known(message.result, "a response")? {
+    Ok(match require_field(message.result, "a response")? {
         Is::All(store::Nothing {}) => AppendEntriesResponse::Success,
-        Is::Part(part) => AppendEntriesResponse::PartialSuccess(perhaps(part.upto)?),
+        Is::Part(part) => AppendEntriesResponse::PartialSuccess(decode_optional(part.upto)?),
         Is::Conflict(store::Nothing {}) => AppendEntriesResponse::Conflict,
         Is::HigherVote(vote) => AppendEntriesResponse::HigherVote(Numbered::of_message(vote)?),
     })
@@ -167,12 +169,12 @@ impl Numbered for Hello {
 
     fn to_message(&self) -> store::Hello {
         let says = match self.says {
-            Says::Other => store::Says::Other,
-            Says::Both => store::Says::Both,
-            Says::Sole => store::Says::Sole,
-            Says::Outside => store::Says::Outside,
-            Says::Deciding => store::Says::Deciding,
-            Says::Leaving => store::Says::Leaving,
+            ReportedState::Other => store::Says::Other,
+            ReportedState::Both => store::Says::Both,
+            ReportedState::Sole => store::Says::Sole,
+            ReportedState::Outside => store::Says::Outside,
+            ReportedState::Deciding => store::Says::Deciding,
+            ReportedState::Leaving => store::Says::Leaving,
         };
         store::Hello {
             life: self.life,
@@ -187,19 +189,19 @@ impl Numbered for Hello {
 
     fn of_message(message: store::Hello) -> Result<Self, String> {
         let says = match store::Says::try_from(message.says).unwrap_or_default() {
-            store::Says::Unknown => return known(None, "a two-node state"),
-            store::Says::Other => Says::Other,
-            store::Says::Both => Says::Both,
-            store::Says::Sole => Says::Sole,
-            store::Says::Outside => Says::Outside,
-            store::Says::Deciding => Says::Deciding,
-            store::Says::Leaving => Says::Leaving,
+            store::Says::Unknown => return require_field(None, "a two-node state"),
+            store::Says::Other => ReportedState::Other,
+            store::Says::Both => ReportedState::Both,
+            store::Says::Sole => ReportedState::Sole,
+            store::Says::Outside => ReportedState::Outside,
+            store::Says::Deciding => ReportedState::Deciding,
+            store::Says::Leaving => ReportedState::Leaving,
         };
-        let place = known(message.place, "a log id")?;
+        let place = require_field(message.place, "a log id")?;
         Ok(Self {
             life: message.life,
             says,
-            place: Place {
+            place: LogPosition {
                 term: place.term,
                 index: place.index,
             },
@@ -208,15 +210,15 @@ impl Numbered for Hello {
     }
 }
 
-impl Numbered for Record {
+impl Numbered for TwoNodeRecord {
     type Message = store::PeerDead;
 
     fn to_message(&self) -> store::PeerDead {
         use store::proof::By;
         let by = match &self.proof {
-            Proof::Device(by) => By::Device(by.clone()),
-            Proof::Human(who) => By::Human(who.clone()),
-            Proof::Left => By::Left(store::Nothing {}),
+            PeerDownProof::Device(by) => By::Device(by.clone()),
+            PeerDownProof::Human(who) => By::Human(who.clone()),
+            PeerDownProof::Left => By::Left(store::Nothing {}),
         };
         store::PeerDead {
             peer: self.peer.0,
@@ -231,10 +233,10 @@ impl Numbered for Record {
         let by = message.proof.and_then(|proof| proof.by);
         Ok(Self {
             peer: NodeId(message.peer),
-            proof: match known(by, "a proof")? {
-                By::Device(by) => Proof::Device(by),
-                By::Human(who) => Proof::Human(who),
-                By::Left(store::Nothing {}) => Proof::Left,
+            proof: match require_field(by, "a proof")? {
+                By::Device(by) => PeerDownProof::Device(by),
+                By::Human(who) => PeerDownProof::Human(who),
+                By::Left(store::Nothing {}) => PeerDownProof::Left,
             },
             at_s: message.at_s,
             alone: message.alone,

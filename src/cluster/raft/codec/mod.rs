@@ -41,16 +41,16 @@ pub(crate) fn decode<T: Numbered>(bytes: &[u8]) -> Result<T, String> {
 
 /// Encoding of records and messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum RecordEncoding {
     /// JSON, as used by releases that predate levels.
     Json,
     /// Protobuf.
     Numbered,
 }
 
-impl Form {
+impl RecordEncoding {
     /// Returns the format number of a store whose newest encoding is this one.
-    pub(crate) fn format(self) -> u32 {
+    pub(crate) fn format_number(self) -> u32 {
         match self {
             Self::Json => 1,
             Self::Numbered => 2,
@@ -58,13 +58,13 @@ impl Form {
     }
 
     /// Returns the encoding for a format number, or `None` if it is newer than this release.
-    pub(crate) fn of(format: u32) -> Option<Self> {
+    pub(crate) fn from_format_number(format: u32) -> Option<Self> {
         [Self::Json, Self::Numbered]
             .into_iter()
-            .find(|form| form.format() == format)
+            .find(|form| form.format_number() == format)
     }
 
-    pub(crate) fn write<T: Serialize + Numbered>(self, value: &T) -> Vec<u8> {
+    pub(crate) fn encode_value<T: Serialize + Numbered>(self, value: &T) -> Vec<u8> {
         match self {
             Self::Json => serde_json::to_vec(value).expect("our types have only string map keys"),
             Self::Numbered => encode(value),
@@ -73,7 +73,7 @@ impl Form {
 }
 
 /// Decodes either encoding.
-pub(crate) fn read<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, String> {
+pub(crate) fn decode_any<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, String> {
     match is_json(content) {
         true => serde_json::from_slice(content).map_err(|e| e.to_string()),
         false => decode(content),
@@ -87,45 +87,45 @@ pub(crate) fn is_json(content: &[u8]) -> bool {
 }
 
 /// Returns the format number at the start of a store or snapshot, without decoding the rest.
-pub(crate) fn format_of(bytes: &[u8]) -> Result<u32, String> {
+pub(crate) fn peek_format_number(bytes: &[u8]) -> Result<u32, String> {
     let head = store::Head::decode(bytes).map_err(|e| e.to_string())?;
     Ok(head.format)
 }
 
-pub(crate) fn head(format: u32) -> Vec<u8> {
+pub(crate) fn encode_format_header(format: u32) -> Vec<u8> {
     store::Head { format }.encode_to_vec()
 }
 
-fn each<'a, T: Numbered + 'a>(values: impl IntoIterator<Item = &'a T>) -> Vec<T::Message> {
+fn encode_all<'a, T: Numbered + 'a>(values: impl IntoIterator<Item = &'a T>) -> Vec<T::Message> {
     values.into_iter().map(T::to_message).collect()
 }
 
-fn all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
+fn decode_all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
     messages.into_iter().map(T::of_message).collect()
 }
 
 /// Returns a required value, or an error that names it.
-fn known<T>(value: Option<T>, what: &str) -> Result<T, String> {
+fn require_field<T>(value: Option<T>, what: &str) -> Result<T, String> {
     value.ok_or_else(|| format!("it contains {what} that this release does not know"))
 }
 
-fn must<T: Numbered>(message: Option<T::Message>, what: &str) -> Result<T, String> {
-    T::of_message(known(message, what)?)
+fn decode_required<T: Numbered>(message: Option<T::Message>, what: &str) -> Result<T, String> {
+    T::of_message(require_field(message, what)?)
 }
 
-fn perhaps<T: Numbered>(message: Option<T::Message>) -> Result<Option<T>, String> {
+fn decode_optional<T: Numbered>(message: Option<T::Message>) -> Result<Option<T>, String> {
     message.map(T::of_message).transpose()
 }
 
-fn uuid(bytes: &[u8]) -> Result<Uuid, String> {
+fn decode_uuid(bytes: &[u8]) -> Result<Uuid, String> {
     Uuid::from_slice(bytes).map_err(|e| e.to_string())
 }
 
-fn element(text: &str) -> Result<Element, String> {
+fn decode_element(text: &str) -> Result<Element, String> {
     xml::parse(text.as_bytes(), &Limits::STORED).map_err(|e| e.to_string())
 }
 
-fn text(element: &Element) -> String {
+fn encode_element(element: &Element) -> String {
     compact(element)
 }
 

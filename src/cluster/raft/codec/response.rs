@@ -1,19 +1,22 @@
 //! Protobuf encoding of write responses.
 
-use super::super::types::{Answer, Outcome};
-use super::{Numbered, all, each, element, known, must, text};
+use super::super::types::{Outcome, WriteResponse};
+use super::{
+    Numbered, decode_all, decode_element, decode_required, encode_all, encode_element,
+    require_field,
+};
 use crate::cib::{Error, Version, Violation};
 use crate::terms::{CrmExit, NodeId};
 use crate::wire::store;
 
-impl Numbered for Answer {
+impl Numbered for WriteResponse {
     type Message = store::Answer;
 
     fn to_message(&self) -> store::Answer {
         use store::answer::Outcome as Is;
         let outcome = match &self.outcome {
             Outcome::Done(output) => Is::Done(store::Done {
-                output: output.as_ref().map(text),
+                output: output.as_ref().map(encode_element),
             }),
             Outcome::Joined { id } => Is::Joined(id.0),
             Outcome::Failed(error) => Is::Failed(error.to_message()),
@@ -30,8 +33,10 @@ impl Numbered for Answer {
 
     fn of_message(message: store::Answer) -> Result<Self, String> {
         use store::answer::Outcome as Is;
-        let outcome = match known(message.outcome, "a response")? {
-            Is::Done(done) => Outcome::Done(done.output.as_deref().map(element).transpose()?),
+        let outcome = match require_field(message.outcome, "a response")? {
+            Is::Done(done) => {
+                Outcome::Done(done.output.as_deref().map(decode_element).transpose()?)
+            }
             Is::Joined(id) => Outcome::Joined { id: NodeId(id) },
             Is::Failed(error) => Outcome::Failed(Error::of_message(error)?),
             Is::Refused(refused) => Outcome::Refused {
@@ -55,7 +60,7 @@ impl Numbered for Error {
             Self::NoSuch(what) => Is::NoSuch(what.clone()),
             Self::Exists { what, failed } => Is::Exists(store::Exists {
                 what: what.clone(),
-                failed: text(failed),
+                failed: encode_element(failed),
             }),
             Self::OldData { found, current } => Is::OldData(store::OldData {
                 found: Some(found.to_message()),
@@ -67,7 +72,7 @@ impl Numbered for Error {
             }),
             Self::Invalid(why) => Is::Invalid(why.clone()),
             Self::Schema(violations) => Is::Schema(store::Schema {
-                violations: each(violations),
+                violations: encode_all(violations),
             }),
             Self::DiffFailed(why) => Is::DiffFailed(why.clone()),
             Self::FeatureSet(version) => Is::FeatureSet(version.clone()),
@@ -78,22 +83,22 @@ impl Numbered for Error {
 
     fn of_message(message: store::CibError) -> Result<Self, String> {
         use store::cib_error::Error as Is;
-        Ok(match known(message.error, "a CIB error")? {
+        Ok(match require_field(message.error, "a CIB error")? {
             Is::NoSuch(what) => Self::NoSuch(what),
             Is::Exists(it) => Self::Exists {
                 what: it.what,
-                failed: element(&it.failed)?,
+                failed: decode_element(&it.failed)?,
             },
             Is::OldData(it) => Self::OldData {
-                found: must(it.found, "a version")?,
-                current: must(it.current, "a version")?,
+                found: decode_required(it.found, "a version")?,
+                current: decode_required(it.current, "a version")?,
             },
             Is::Denied(it) => Self::Denied {
                 user: it.user,
                 what: it.what,
             },
             Is::Invalid(why) => Self::Invalid(why),
-            Is::Schema(it) => Self::Schema(all(it.violations)?),
+            Is::Schema(it) => Self::Schema(decode_all(it.violations)?),
             Is::DiffFailed(why) => Self::DiffFailed(why),
             Is::FeatureSet(version) => Self::FeatureSet(version),
             Is::AlreadyLatest(store::Nothing {}) => Self::AlreadyLatest,

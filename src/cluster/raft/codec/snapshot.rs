@@ -2,21 +2,24 @@
 
 use std::sync::Arc;
 
-use super::super::changed_objects::{How, Touched};
-use super::super::confirmed_commit::Trial;
-use super::super::dedup::{Answered, Dedup};
+use super::super::changed_objects::{AffectedObject, ObjectChangeKind};
+use super::super::confirmed_commit::UnconfirmedChange;
+use super::super::dedup::{ClientResponses, Dedup};
 use super::super::history::{History, HistoryEntry};
-use super::super::snapshot::Saved;
+use super::super::snapshot::SnapshotState;
 use super::super::types::{Credential, Level};
-use super::{Numbered, all, each, element, known, must, text, uuid};
+use super::{
+    Numbered, decode_all, decode_element, decode_required, decode_uuid, encode_all, encode_element,
+    require_field,
+};
 use crate::terms::NodeId;
 use crate::wire::store;
 
-impl Numbered for Saved {
+impl Numbered for SnapshotState {
     type Message = store::State;
 
     fn to_message(&self) -> store::State {
-        let client = |(id, it): (&uuid::Uuid, &Answered)| store::Client {
+        let client = |(id, it): (&uuid::Uuid, &ClientResponses)| store::Client {
             id: id.as_bytes().to_vec(),
             newest: it.newest,
             answers: it
@@ -43,23 +46,24 @@ impl Numbered for Saved {
             name: self.name.clone(),
             uuid: self.uuid.map(|uuid| uuid.as_bytes().to_vec()),
             cib: self.cib.clone(),
-            members: each(&self.members),
+            members: encode_all(&self.members),
             next_id: self.next_id.0,
-            tokens: each(&self.tokens),
+            tokens: encode_all(&self.tokens),
             history: Some(self.history.to_message()),
             trial: self.trial.as_ref().map(|trial| trial.to_message()),
             clients: self.dedup.clients.iter().map(client).collect(),
             two_node: self.two_node,
             credentials: self.credentials.iter().map(credential).collect(),
-            authorities: each(&self.authorities),
+            authorities: encode_all(&self.authorities),
         }
     }
 
     fn of_message(message: store::State) -> Result<Self, String> {
         let mut dedup = Dedup::default();
         for client in message.clients {
-            let answer = |it: store::Answered| Ok((it.seq, must(it.answer, "a response")?));
-            let answered = Answered {
+            let answer =
+                |it: store::Answered| Ok((it.seq, decode_required(it.answer, "a response")?));
+            let answered = ClientResponses {
                 newest: client.newest,
                 answers: client
                     .answers
@@ -68,7 +72,7 @@ impl Numbered for Saved {
                     .collect::<Result<_, String>>()?,
                 floor: client.floor,
             };
-            dedup.clients.insert(uuid(&client.id)?, answered);
+            dedup.clients.insert(decode_uuid(&client.id)?, answered);
         }
         let credential = |it: store::Credential| {
             let credential = Credential {
@@ -80,21 +84,24 @@ impl Numbered for Saved {
             };
             (NodeId(it.id), credential)
         };
-        let trial = message.trial.map(Trial::of_message).transpose()?;
+        let trial = message
+            .trial
+            .map(UnconfirmedChange::of_message)
+            .transpose()?;
         Ok(Self {
             format: message.format,
             name: message.name,
-            uuid: message.uuid.as_deref().map(uuid).transpose()?,
+            uuid: message.uuid.as_deref().map(decode_uuid).transpose()?,
             cib: message.cib,
-            members: all(message.members)?,
+            members: decode_all(message.members)?,
             next_id: NodeId(message.next_id),
-            tokens: all(message.tokens)?,
-            history: Arc::new(must(message.history, "a history")?),
+            tokens: decode_all(message.tokens)?,
+            history: Arc::new(decode_required(message.history, "a history")?),
             trial: trial.map(Arc::new),
             dedup,
             two_node: message.two_node,
             credentials: message.credentials.into_iter().map(credential).collect(),
-            authorities: all(message.authorities)?,
+            authorities: decode_all(message.authorities)?,
             level: Level(message.level),
         })
     }
@@ -111,8 +118,8 @@ impl Numbered for History {
     }
 
     fn of_message(message: store::History) -> Result<Self, String> {
-        let entries: Vec<HistoryEntry> = all(message.entries)?;
-        Ok(Self::restored(message.newest, entries))
+        let entries: Vec<HistoryEntry> = decode_all(message.entries)?;
+        Ok(Self::from_snapshot(message.newest, entries))
     }
 }
 
@@ -130,7 +137,7 @@ impl Numbered for HistoryEntry {
             uid: self.uid,
             comment: self.comment.clone(),
             version: self.version.clone(),
-            objects: each(&self.objects),
+            objects: encode_all(&self.objects),
             patch: self.patch.as_deref().map(str::to_owned),
             configuration: self.configuration.as_deref().map(str::to_owned),
         }
@@ -147,21 +154,21 @@ impl Numbered for HistoryEntry {
             uid: message.uid,
             comment: message.comment,
             version: message.version,
-            objects: all(message.objects)?,
+            objects: decode_all(message.objects)?,
             patch: message.patch.map(Arc::from),
             configuration: message.configuration.map(Arc::from),
         })
     }
 }
 
-impl Numbered for Touched {
+impl Numbered for AffectedObject {
     type Message = store::Touched;
 
     fn to_message(&self) -> store::Touched {
         let how = match self.how {
-            How::Added => store::How::Added,
-            How::Changed => store::How::Changed,
-            How::Removed => store::How::Removed,
+            ObjectChangeKind::Added => store::How::Added,
+            ObjectChangeKind::Changed => store::How::Changed,
+            ObjectChangeKind::Removed => store::How::Removed,
         };
         store::Touched {
             id: self.id.clone(),
@@ -171,10 +178,10 @@ impl Numbered for Touched {
 
     fn of_message(message: store::Touched) -> Result<Self, String> {
         let how = match store::How::try_from(message.how).unwrap_or_default() {
-            store::How::Unknown => return known(None, "a change type"),
-            store::How::Added => How::Added,
-            store::How::Changed => How::Changed,
-            store::How::Removed => How::Removed,
+            store::How::Unknown => return require_field(None, "a change type"),
+            store::How::Added => ObjectChangeKind::Added,
+            store::How::Changed => ObjectChangeKind::Changed,
+            store::How::Removed => ObjectChangeKind::Removed,
         };
         Ok(Self {
             id: message.id,
@@ -183,7 +190,7 @@ impl Numbered for Touched {
     }
 }
 
-impl Numbered for Trial {
+impl Numbered for UnconfirmedChange {
     type Message = store::Trial;
 
     fn to_message(&self) -> store::Trial {
@@ -194,8 +201,8 @@ impl Numbered for Trial {
             user: self.user.clone(),
             node: self.node.clone(),
             comment: self.comment.clone(),
-            before: text(&self.before),
-            after: text(&self.after),
+            before: encode_element(&self.before),
+            after: encode_element(&self.after),
         }
     }
 
@@ -207,8 +214,8 @@ impl Numbered for Trial {
             user: message.user,
             node: message.node,
             comment: message.comment,
-            before: element(&message.before)?,
-            after: element(&message.after)?,
+            before: decode_element(&message.before)?,
+            after: decode_element(&message.after)?,
         })
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::super::two_node::{Proof, Record};
+use super::super::two_node::{PeerDownProof, TwoNodeRecord};
 use super::super::type_config::{Entry, LogId, Vote};
 use super::super::types::{
-    Answer, AuthorityRecord, ClientWrite, ClusterChange, KeyChange, Level, Member, MemberRole,
-    Outcome, TokenRecord,
+    AuthorityRecord, ClientWrite, ClusterChange, KeyChange, Level, Member, MemberRole, Outcome,
+    TokenRecord, WriteResponse,
 };
 use super::*;
 use crate::cib::{self, Command, Op, Origin, Target, Version, Violation};
@@ -200,7 +200,7 @@ fn responses_round_trip() {
         },
     ];
     for outcome in errors.map(Outcome::Failed).into_iter().chain(others) {
-        same(&Answer { index: 5, outcome });
+        same(&WriteResponse { index: 5, outcome });
     }
 }
 
@@ -227,7 +227,7 @@ proptest! {
         same(&place);
         let leader_id = openraft::LeaderId { term, voted_for: id.map(NodeId) };
         same(&Vote { leader_id, committed: yes });
-        let proof = if yes { Proof::Device(text) } else { Proof::Human(text) };
-        same(&Record { peer: NodeId(3), proof, at_s: -1, alone: yes });
+        let proof = if yes { PeerDownProof::Device(text) } else { PeerDownProof::Human(text) };
+        same(&TwoNodeRecord { peer: NodeId(3), proof, at_s: -1, alone: yes });
     }
 }

@@ -3,10 +3,13 @@
 use std::net::SocketAddr;
 
 use super::super::types::{
-    AuthorityRecord, Body, ClientWrite, ClusterChange, KeyChange, Level, Member, MemberRole,
-    TokenRecord,
+    AuthorityRecord, ClientWrite, ClusterChange, KeyChange, Level, Member, MemberRole, TokenRecord,
+    WriteBody,
 };
-use super::{Numbered, all, each, element, known, must, perhaps, text, uuid};
+use super::{
+    Numbered, decode_all, decode_element, decode_optional, decode_required, decode_uuid,
+    encode_all, encode_element, require_field,
+};
 use crate::cib::{Command, Flags, Op, Origin, Target};
 use crate::terms::{NodeId, NodeName, Term};
 use crate::wire::store;
@@ -21,8 +24,8 @@ impl Numbered for ClientWrite {
             seq: self.seq,
             term: self.term.map(|term| term.0),
             body: Some(match &self.body {
-                Body::Cib(command) => Is::Cib(command.to_message()),
-                Body::Cluster(change) => Is::Cluster(change.to_message()),
+                WriteBody::Cib(command) => Is::Cib(command.to_message()),
+                WriteBody::Cluster(change) => Is::Cluster(change.to_message()),
             }),
         }
     }
@@ -30,12 +33,12 @@ impl Numbered for ClientWrite {
     fn of_message(message: store::Write) -> Result<Self, String> {
         use store::write::Body as Is;
         Ok(Self {
-            client: uuid(&message.client)?,
+            client: decode_uuid(&message.client)?,
             seq: message.seq,
             term: message.term.map(Term),
-            body: match known(message.body, "a write type")? {
-                Is::Cib(command) => Body::Cib(Box::new(Command::of_message(command)?)),
-                Is::Cluster(change) => Body::Cluster(ClusterChange::of_message(change)?),
+            body: match require_field(message.body, "a write type")? {
+                Is::Cib(command) => WriteBody::Cib(Box::new(Command::of_message(command)?)),
+                Is::Cluster(change) => WriteBody::Cluster(ClusterChange::of_message(change)?),
             },
         })
     }
@@ -57,7 +60,7 @@ impl Numbered for Command {
             Op::Bump => (store::Op::Bump, Vec::new()),
             Op::Patch => (store::Op::Patch, Vec::new()),
             Op::Upgrade => (store::Op::Upgrade, Vec::new()),
-            Op::CommitTransaction(commands) => (store::Op::Transaction, each(commands)),
+            Op::CommitTransaction(commands) => (store::Op::Transaction, encode_all(commands)),
         };
         store::Command {
             op: op.into(),
@@ -66,7 +69,7 @@ impl Numbered for Command {
                 Target::Section(name) => Some(At::Section(name.clone())),
                 Target::XPath(path) => Some(At::Xpath(path.clone())),
             },
-            input: self.input.as_ref().map(text),
+            input: self.input.as_ref().map(encode_element),
             flags: Some(self.flags.to_message()),
             origin: Some(self.origin.to_message()),
             time_s: self.time_s,
@@ -77,7 +80,7 @@ impl Numbered for Command {
     fn of_message(message: store::Command) -> Result<Self, String> {
         use store::command::Target as At;
         let op = match store::Op::try_from(message.op).unwrap_or_default() {
-            store::Op::Unknown => return known(None, "a CIB request"),
+            store::Op::Unknown => return require_field(None, "a CIB request"),
             store::Op::Query => Op::Query,
             store::Op::Create => Op::Create,
             store::Op::Modify => Op::Modify,
@@ -88,7 +91,7 @@ impl Numbered for Command {
             store::Op::Bump => Op::Bump,
             store::Op::Patch => Op::Patch,
             store::Op::Upgrade => Op::Upgrade,
-            store::Op::Transaction => Op::CommitTransaction(all(message.commands)?),
+            store::Op::Transaction => Op::CommitTransaction(decode_all(message.commands)?),
         };
         Ok(Self {
             op,
@@ -97,7 +100,7 @@ impl Numbered for Command {
                 Some(At::Section(name)) => Target::Section(name),
                 Some(At::Xpath(path)) => Target::XPath(path),
             },
-            input: message.input.as_deref().map(element).transpose()?,
+            input: message.input.as_deref().map(decode_element).transpose()?,
             flags: Flags::of_message(message.flags.unwrap_or_default())?,
             origin: Origin::of_message(message.origin.unwrap_or_default())?,
             time_s: message.time_s,
@@ -161,16 +164,16 @@ impl Numbered for Origin {
     }
 }
 
-fn addresses(all: &[SocketAddr]) -> Vec<String> {
+fn encode_addresses(all: &[SocketAddr]) -> Vec<String> {
     all.iter().map(ToString::to_string).collect()
 }
 
-fn parsed(addresses: &[String]) -> Result<Vec<SocketAddr>, String> {
+fn decode_addresses(addresses: &[String]) -> Result<Vec<SocketAddr>, String> {
     let parse = |text: &String| text.parse().map_err(|e| format!("`{text}`: {e}"));
     addresses.iter().map(parse).collect()
 }
 
-fn role(role: MemberRole) -> i32 {
+fn encode_role(role: MemberRole) -> i32 {
     let role = match role {
         MemberRole::Voter => store::Role::Voter,
         MemberRole::Learner => store::Role::Learner,
@@ -179,9 +182,9 @@ fn role(role: MemberRole) -> i32 {
     role.into()
 }
 
-fn known_role(role: i32) -> Result<MemberRole, String> {
+fn decode_role(role: i32) -> Result<MemberRole, String> {
     match store::Role::try_from(role).unwrap_or_default() {
-        store::Role::Unknown => known(None, "a role"),
+        store::Role::Unknown => require_field(None, "a role"),
         store::Role::Voter => Ok(MemberRole::Voter),
         store::Role::Learner => Ok(MemberRole::Learner),
         store::Role::Witness => Ok(MemberRole::Witness),
@@ -195,8 +198,8 @@ impl Numbered for Member {
         store::Member {
             id: self.id.0,
             name: self.name.to_string(),
-            addresses: addresses(&self.addresses),
-            role: role(self.role),
+            addresses: encode_addresses(&self.addresses),
+            role: encode_role(self.role),
             key: self.key.clone(),
         }
     }
@@ -205,8 +208,8 @@ impl Numbered for Member {
         Ok(Self {
             id: NodeId(message.id),
             name: NodeName::from(message.name),
-            addresses: parsed(&message.addresses)?,
-            role: known_role(message.role)?,
+            addresses: decode_addresses(&message.addresses)?,
+            role: decode_role(message.role)?,
             key: message.key,
         })
     }
@@ -223,7 +226,7 @@ impl Numbered for TokenRecord {
         store::Token {
             hash: self.hash.clone(),
             expires_s: self.expires_s,
-            role: role(self.role),
+            role: encode_role(self.role),
             used: self.used.as_ref().map(used),
             remote: self.remote.as_ref().map(ToString::to_string),
         }
@@ -233,7 +236,7 @@ impl Numbered for TokenRecord {
         Ok(Self {
             hash: message.hash,
             expires_s: message.expires_s,
-            role: known_role(message.role)?,
+            role: decode_role(message.role)?,
             used: message.used.map(|used| (used.key, NodeId(used.id))),
             remote: message.remote.map(NodeName::from),
         })
@@ -288,7 +291,7 @@ impl Numbered for ClusterChange {
                 hash: hash.clone(),
                 now_s: *now_s,
                 name: name.to_string(),
-                addresses: addresses(at),
+                addresses: encode_addresses(at),
                 key: key.clone(),
                 speaks: speaks.0,
             }),
@@ -303,14 +306,14 @@ impl Numbered for ClusterChange {
             }),
             Self::SetRole { id, role: to } => Change::SetRole(store::SetRole {
                 id: id.0,
-                role: role(*to),
+                role: encode_role(*to),
             }),
             Self::TwoNode { on } => Change::TwoNode(*on),
             Self::SetAddresses { id, addresses: at } => Change::SetAddresses(store::SetAddresses {
                 id: id.0,
-                addresses: addresses(at),
+                addresses: encode_addresses(at),
             }),
-            Self::Keys(change) => keys(change),
+            Self::Keys(change) => encode_key_change(change),
             Self::Try { command, within_s } => Change::Try(store::Try {
                 command: Some(command.to_message()),
                 within_s: *within_s,
@@ -344,11 +347,11 @@ impl Numbered for ClusterChange {
 
     fn of_message(message: store::ClusterChange) -> Result<Self, String> {
         use store::cluster_change::Change;
-        Ok(match known(message.change, "a cluster change")? {
+        Ok(match require_field(message.change, "a cluster change")? {
             Change::Found(it) => Self::Found {
                 name: it.name,
-                uuid: uuid(&it.uuid)?,
-                member: must(it.member, "a member")?,
+                uuid: decode_uuid(&it.uuid)?,
+                member: decode_required(it.member, "a member")?,
                 now_s: it.now_s,
             },
             Change::AddToken(token) => Self::AddToken(Numbered::of_message(token)?),
@@ -357,7 +360,7 @@ impl Numbered for ClusterChange {
                 hash: it.hash,
                 now_s: it.now_s,
                 name: NodeName::from(it.name),
-                addresses: parsed(&it.addresses)?,
+                addresses: decode_addresses(&it.addresses)?,
                 key: it.key,
                 speaks: Level(it.speaks),
             },
@@ -372,12 +375,12 @@ impl Numbered for ClusterChange {
             },
             Change::SetRole(it) => Self::SetRole {
                 id: NodeId(it.id),
-                role: known_role(it.role)?,
+                role: decode_role(it.role)?,
             },
             Change::TwoNode(on) => Self::TwoNode { on },
             Change::SetAddresses(it) => Self::SetAddresses {
                 id: NodeId(it.id),
-                addresses: parsed(&it.addresses)?,
+                addresses: decode_addresses(&it.addresses)?,
             },
             Change::Uses(it) => Self::Keys(KeyChange::Uses {
                 id: NodeId(it.id),
@@ -391,20 +394,20 @@ impl Numbered for ClusterChange {
                 authorities: it.authorities.into_iter().collect(),
             }),
             Change::AddAuthority(it) => Self::Keys(KeyChange::AddAuthority {
-                present: must(it.present, "a CA")?,
-                new: must(it.new, "a CA")?,
+                present: decode_required(it.present, "a CA")?,
+                new: decode_required(it.new, "a CA")?,
             }),
             Change::DropAuthority(fingerprint) => {
                 Self::Keys(KeyChange::DropAuthority { fingerprint })
             }
             Change::Try(it) => Self::Try {
-                command: Box::new(must(it.command, "a CIB request")?),
+                command: Box::new(decode_required(it.command, "a CIB request")?),
                 within_s: it.within_s,
             },
             Change::EndTrial(it) => Self::EndTrial {
                 number: it.number,
                 keep: it.keep,
-                origin: perhaps(it.origin)?.unwrap_or_default(),
+                origin: decode_optional(it.origin)?.unwrap_or_default(),
                 now_s: it.now_s,
             },
             Change::Raise(it) => Self::Raise {
@@ -419,7 +422,7 @@ impl Numbered for ClusterChange {
     }
 }
 
-fn keys(change: &KeyChange) -> store::cluster_change::Change {
+fn encode_key_change(change: &KeyChange) -> store::cluster_change::Change {
     use store::cluster_change::Change;
     match change {
         KeyChange::Uses {

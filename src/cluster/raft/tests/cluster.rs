@@ -12,8 +12,8 @@ use uuid::Uuid;
 use super::super::handle::{Config, Raft};
 use super::super::store::Store;
 use super::super::types::{
-    Answer, ClientWrite, ClusterChange, Error, Member, MemberRole, Outcome, Timing, TokenRecord,
-    Transport, TransportError,
+    ClientWrite, ClusterChange, Error, Member, MemberRole, Outcome, Timing, TokenRecord, Transport,
+    TransportError, WriteResponse,
 };
 use super::identity;
 use crate::cib::Command;
@@ -269,7 +269,7 @@ fn value(raft: &Raft, id: &str) -> Option<String> {
     pair.get("value").map(str::to_owned)
 }
 
-fn done(answer: &Answer) -> bool {
+fn done(answer: &WriteResponse) -> bool {
     matches!(answer.outcome, Outcome::Done(_))
 }
 
@@ -536,7 +536,7 @@ async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
 async fn join_tokens_are_single_use_and_members_can_be_removed() {
     let cluster = Cluster::of_three().await.join(MemberRole::Learner).await;
     let node = cluster.node(NodeId(2));
-    let refused = |answer: Answer, text: &str| {
+    let refused = |answer: WriteResponse, text: &str| {
         let message = answer.outcome.message().expect("refused");
         assert!(message.contains(text), "{message}");
     };

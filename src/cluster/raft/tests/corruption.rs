@@ -271,13 +271,13 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     filled(dir.path()).await;
     let before = contents(dir.path()).expect("sound");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
-    store.raise();
+    store.upgrade_encoding();
     store.write_wait(Write::Committed).await.expect("written");
     let crashed = copy(dir.path());
     assert_eq!(contents(crashed.path()).expect("sound"), before);
     let (_, json) = entry(40);
     let next: Entry = serde_json::from_slice(&json).expect("an entry");
-    let numbered = store.form().write(&next);
+    let numbered = store.encoding().encode_value(&next);
     assert_ne!(numbered, json);
     let append = Write::Append(vec![(40, numbered)]);
     store.write_wait(append).await.expect("written");
@@ -286,7 +286,10 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let log = store.read_log(39, 41).expect("read");
     assert_eq!(log.len(), 2);
     assert_eq!(log[1].0, next);
-    assert_eq!(store.form(), super::super::codec::Form::Numbered);
+    assert_eq!(
+        store.encoding(),
+        super::super::codec::RecordEncoding::Numbered
+    );
     store.close();
 }
 

@@ -28,15 +28,17 @@
 //! - *A sole voter continues after a restart*: its peer cannot get a majority without contacting
 //!   it.
 
-use super::types::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
+use super::types::{
+    Effect, Event, Hello, LogPosition, PeerDownProof, Phase, ReportedState, VotingStatus,
+};
 use crate::seeded::{Bug, seeded};
 
 /// The state of one of the two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Machine {
     life: u64,
-    seat: Seat,
-    place: Place,
+    seat: VotingStatus,
+    place: LogPosition,
     phase: Phase,
     /// The latest incarnation of the peer that was heard.
     peer: Option<u64>,
@@ -54,8 +56,8 @@ impl Machine {
     pub fn new(life: u64) -> Self {
         Self {
             life,
-            seat: Seat::Other,
-            place: Place::default(),
+            seat: VotingStatus::Other,
+            place: LogPosition::default(),
             phase: Phase::Off,
             peer: None,
             target: (None, 0),
@@ -70,12 +72,12 @@ impl Machine {
     /// Only for [`Event::Confirmed`]: why it was rejected, and what to do instead.
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) -> Result<(), String> {
         match event {
-            Event::Seated(seat, place) => self.seated(seat, place),
-            Event::Answered(hello) => self.heard(hello, true, effects),
-            Event::Asked(hello) => self.heard(hello, false, effects),
-            Event::Silent => self.silent(effects),
-            Event::Fenced { number, result } => self.fenced(number, result, effects),
-            Event::Confirmed(who) => self.confirmed(who, effects)?,
+            Event::Seated(seat, place) => self.on_voters_changed(seat, place),
+            Event::Answered(hello) => self.on_peer_message(hello, true, effects),
+            Event::Asked(hello) => self.on_peer_message(hello, false, effects),
+            Event::Silent => self.on_peer_unresponsive(effects),
+            Event::Fenced { number, result } => self.on_fencing_result(number, result, effects),
+            Event::Confirmed(who) => self.on_manual_confirmation(who, effects)?,
             Event::ProofWritten => {
                 if self.phase == Phase::Deciding {
                     effects.push(Effect::GoOnAlone);
@@ -97,17 +99,17 @@ impl Machine {
     }
 
     /// Returns the latest incarnation of the peer that was heard.
-    pub fn peer_life(&self) -> Option<u64> {
+    pub fn peer_incarnation(&self) -> Option<u64> {
         self.peer
     }
 
     /// Returns the number of the pending fencing request if its target answers again.
-    pub(crate) fn withdrawable(&self) -> Option<u64> {
+    pub(crate) fn withdrawable_request(&self) -> Option<u64> {
         self.returned.then_some(self.target.1)
     }
 
     /// Returns whether Raft may send messages, campaign and lead.
-    pub fn open(&self) -> bool {
+    pub fn is_raft_enabled(&self) -> bool {
         match self.phase {
             Phase::Off | Phase::Following | Phase::Together | Phase::Alone => true,
             Phase::Waiting
@@ -121,12 +123,12 @@ impl Machine {
     /// Returns the state that this node reports to its peer.
     pub fn hello(&self, term: u64) -> Hello {
         let says = match (self.phase, self.seat) {
-            (Phase::Deciding, _) if !seeded(Bug::TwoNodeSilentDecision) => Says::Deciding,
-            (Phase::Leaving, _) => Says::Leaving,
-            (_, Seat::Other) => Says::Other,
-            (_, Seat::Both) => Says::Both,
-            (_, Seat::Sole) => Says::Sole,
-            (_, Seat::Outside) => Says::Outside,
+            (Phase::Deciding, _) if !seeded(Bug::TwoNodeSilentDecision) => ReportedState::Deciding,
+            (Phase::Leaving, _) => ReportedState::Leaving,
+            (_, VotingStatus::Other) => ReportedState::Other,
+            (_, VotingStatus::Both) => ReportedState::Both,
+            (_, VotingStatus::Sole) => ReportedState::Sole,
+            (_, VotingStatus::Outside) => ReportedState::Outside,
         };
         Hello {
             life: self.life,
@@ -137,42 +139,43 @@ impl Machine {
     }
 
     /// Handles a change of the voters in the log.
-    fn seated(&mut self, seat: Seat, place: Place) {
+    fn on_voters_changed(&mut self, seat: VotingStatus, place: LogPosition) {
         let before = std::mem::replace(&mut self.seat, seat);
         self.place = place;
         if matches!(self.phase, Phase::Superseded | Phase::Leaving) {
             return;
         }
         self.phase = match (seat, self.phase) {
-            (Seat::Other, _) => Phase::Off,
-            (Seat::Sole, _) => Phase::Alone,
-            (Seat::Outside, _) => Phase::Following,
+            (VotingStatus::Other, _) => Phase::Off,
+            (VotingStatus::Sole, _) => Phase::Alone,
+            (VotingStatus::Outside, _) => Phase::Following,
             // This node re-added the peer itself, and has been part of every majority since.
-            (Seat::Both, Phase::Alone) => Phase::Together,
-            (Seat::Both, Phase::Off) if before == Seat::Other => {
+            (VotingStatus::Both, Phase::Alone) => Phase::Together,
+            (VotingStatus::Both, Phase::Off) if before == VotingStatus::Other => {
                 match seeded(Bug::TwoNodeStartsAtOnce) {
                     true => Phase::Together,
                     false => Phase::Waiting,
                 }
             }
-            (Seat::Both, phase) => phase,
+            (VotingStatus::Both, phase) => phase,
         };
     }
 
     /// Handles a message from the peer. A response shows that the peer hears this node too; a
     /// request shows only that it is alive.
-    fn heard(&mut self, hello: Hello, answer: bool, effects: &mut Vec<Effect>) {
+    fn on_peer_message(&mut self, hello: Hello, answer: bool, effects: &mut Vec<Effect>) {
         self.missed = false;
         let new_life = self.peer.replace(hello.life) != Some(hello.life);
         match self.phase {
             Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
-            Phase::Alone => return self.rival(hello, effects),
+            Phase::Alone => return self.on_split_brain(hello, effects),
             // A request may have been delayed, so its content grants no right to fence.
             Phase::Waiting | Phase::Following if !answer => return,
             Phase::Fencing if self.target.0 == Some(hello.life) => {
                 // Only a response shows that both directions work.
                 if answer {
-                    self.returned = matches!(hello.says, Says::Both | Says::Outside);
+                    self.returned =
+                        matches!(hello.says, ReportedState::Both | ReportedState::Outside);
                 }
                 return;
             }
@@ -184,15 +187,15 @@ impl Machine {
             )),
             Phase::Waiting | Phase::Following | Phase::Together => {}
         }
-        self.judge(hello, new_life, effects);
+        self.apply_peer_state(hello, new_life, effects);
     }
 
     /// Applies the peer's reported state to a node that is not alone.
-    fn judge(&mut self, hello: Hello, new_life: bool, effects: &mut Vec<Effect>) {
-        if hello.says == Says::Leaving {
+    fn apply_peer_state(&mut self, hello: Hello, new_life: bool, effects: &mut Vec<Effect>) {
+        if hello.says == ReportedState::Leaving {
             // Only a node that may fence the peer may accept its shutdown notice as proof.
             if self.phase == Phase::Together {
-                self.decide(Proof::Left, effects);
+                self.declare_peer_dead(PeerDownProof::Left, effects);
             }
             return;
         }
@@ -201,22 +204,29 @@ impl Machine {
             false => hello.place > self.place,
         };
         let next = match (self.seat, hello.says) {
-            (Seat::Outside, _) | (Seat::Both, Says::Sole | Says::Both) if newer => Phase::Following,
-            (Seat::Outside, _) => Phase::Following,
+            (VotingStatus::Outside, _)
+            | (VotingStatus::Both, ReportedState::Sole | ReportedState::Both)
+                if newer =>
+            {
+                Phase::Following
+            }
+            (VotingStatus::Outside, _) => Phase::Following,
             // The peer had started to make this node a voter again, and lost that entry in a crash.
-            (Seat::Both, Says::Sole)
+            (VotingStatus::Both, ReportedState::Sole)
                 if self.phase == Phase::Waiting && hello.place < self.place =>
             {
                 Phase::Following
             }
-            (Seat::Both, Says::Both | Says::Outside) => Phase::Together,
+            (VotingStatus::Both, ReportedState::Both | ReportedState::Outside) => Phase::Together,
             // The peer is about to continue alone: wait for the outcome, and do not fence.
-            (Seat::Both, Says::Deciding) if self.phase == Phase::Waiting => Phase::Waiting,
-            (Seat::Both, Says::Deciding) => Phase::Following,
+            (VotingStatus::Both, ReportedState::Deciding) if self.phase == Phase::Waiting => {
+                Phase::Waiting
+            }
+            (VotingStatus::Both, ReportedState::Deciding) => Phase::Following,
             // The message predates this node's return as a voter, or is from outside this mode. For
             // a new incarnation, assume the worst and follow it.
-            (Seat::Both, _) if new_life && self.phase != Phase::Waiting => Phase::Following,
-            (Seat::Both, _) if self.phase == Phase::Fencing => Phase::Following,
+            (VotingStatus::Both, _) if new_life && self.phase != Phase::Waiting => Phase::Following,
+            (VotingStatus::Both, _) if self.phase == Phase::Fencing => Phase::Following,
             _ => self.phase,
         };
         if next != self.phase {
@@ -229,8 +239,8 @@ impl Machine {
     }
 
     /// Handles a second sole voter, which means that an operator wrongly confirmed a node as off.
-    fn rival(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
-        if hello.says == Says::Sole && hello.place > self.place {
+    fn on_split_brain(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
+        if hello.says == ReportedState::Sole && hello.place > self.place {
             self.phase = Phase::Superseded;
             effects.push(Effect::Say(
                 "stopping: the peer continued alone after this node did, so this node's data is \
@@ -241,9 +251,9 @@ impl Machine {
         }
     }
 
-    fn silent(&mut self, effects: &mut Vec<Effect>) {
+    fn on_peer_unresponsive(&mut self, effects: &mut Vec<Effect>) {
         self.returned = false;
-        if self.phase != Phase::Together || self.seat != Seat::Both {
+        if self.phase != Phase::Together || self.seat != VotingStatus::Both {
             return;
         }
         let number = self.target.1 + 1;
@@ -252,14 +262,19 @@ impl Machine {
         effects.push(Effect::Fence(number));
     }
 
-    fn fenced(&mut self, number: u64, result: Result<Proof, String>, effects: &mut Vec<Effect>) {
+    fn on_fencing_result(
+        &mut self,
+        number: u64,
+        result: Result<PeerDownProof, String>,
+        effects: &mut Vec<Effect>,
+    ) {
         if self.phase != Phase::Fencing || self.target.1 != number {
             return;
         }
         match result {
-            Ok(proof) => self.decide(proof, effects),
+            Ok(proof) => self.declare_peer_dead(proof, effects),
             Err(_) if seeded(Bug::TwoNodeUnknownIsDead) => {
-                self.decide(Proof::Device("nobody".into()), effects);
+                self.declare_peer_dead(PeerDownProof::Device("nobody".into()), effects);
             }
             Err(why) => {
                 (self.phase, self.missed) = (Phase::Together, true);
@@ -270,14 +285,18 @@ impl Machine {
         }
     }
 
-    fn confirmed(&mut self, who: String, effects: &mut Vec<Effect>) -> Result<(), String> {
+    fn on_manual_confirmation(
+        &mut self,
+        who: String,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), String> {
         match (self.phase, self.seat) {
-            (Phase::Waiting | Phase::Fencing, Seat::Both) => {
-                self.decide(Proof::Human(who), effects);
+            (Phase::Waiting | Phase::Fencing, VotingStatus::Both) => {
+                self.declare_peer_dead(PeerDownProof::Human(who), effects);
                 Ok(())
             }
-            (Phase::Together, Seat::Both) if self.missed => {
-                self.decide(Proof::Human(who), effects);
+            (Phase::Together, VotingStatus::Both) if self.missed => {
+                self.declare_peer_dead(PeerDownProof::Human(who), effects);
                 Ok(())
             }
             (Phase::Deciding | Phase::Alone, _) => Ok(()),
@@ -288,7 +307,7 @@ impl Machine {
             (Phase::Together, _) => Err(
                 "the peer is responding, or did so a moment ago: no confirmation is needed".into(),
             ),
-            (Phase::Following, _) | (_, Seat::Outside) => Err(
+            (Phase::Following, _) | (_, VotingStatus::Outside) => Err(
                 "the peer continued alone and has writes that this node lacks: start the peer \
                  instead"
                     .into(),
@@ -300,14 +319,14 @@ impl Machine {
     }
 
     /// Records that the peer is dead. From now on, this node reports that in its state.
-    fn decide(&mut self, proof: Proof, effects: &mut Vec<Effect>) {
+    fn declare_peer_dead(&mut self, proof: PeerDownProof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
         effects.push(Effect::Say(format!(
             "continuing alone once the proof is on disk ({proof})"
         )));
         effects.push(Effect::WriteProof(proof));
         if seeded(Bug::TwoNodeActsBeforeDisk) {
-            (self.seat, self.phase) = (Seat::Sole, Phase::Alone);
+            (self.seat, self.phase) = (VotingStatus::Sole, Phase::Alone);
         }
     }
 }

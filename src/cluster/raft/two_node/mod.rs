@@ -15,9 +15,15 @@ mod types;
 mod model_check;
 
 pub use machine::{Machine, next_term};
-pub(crate) use preconditions::permitted;
-pub use types::{Effect, Event, Hello, Place, Proof, Record, Says, Seat};
-pub use types::{Phase, Picture};
+pub(crate) use preconditions::check_preconditions;
+pub use types::{
+    Effect, Event, Hello, LogPosition, PeerDownProof, ReportedState, TwoNodeRecord, VotingStatus,
+};
+pub use types::{Phase, TwoNodeStatus};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::TwoNodeStatus as Picture;
 
 #[cfg(test)]
 mod tests;

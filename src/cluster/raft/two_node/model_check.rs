@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use indexmap::IndexSet;
 
-use super::types::{Effect, Event, Phase, Place, Proof, Seat};
+use super::types::{Effect, Event, LogPosition, PeerDownProof, Phase, VotingStatus};
 use super::{Hello, Machine, next_term};
 
 /// Limits on the events in one run.
@@ -218,7 +218,7 @@ impl Node {
     }
 
     fn open(&self) -> bool {
-        self.machine.as_ref().is_some_and(Machine::open)
+        self.machine.as_ref().is_some_and(Machine::is_raft_enabled)
     }
 
     fn alone(&self) -> bool {
@@ -248,18 +248,22 @@ impl Node {
     fn hello(&self) -> Option<Hello> {
         let hello = self.machine.as_ref()?.hello(u64::from(self.vote));
         let written = (self.config().1.index as usize) < self.synced;
-        Some(if written { hello } else { hello.unwritten() })
+        Some(if written {
+            hello
+        } else {
+            hello.before_durable()
+        })
     }
 
     /// Returns the latest membership entry.
-    fn config(&self) -> (What, Place) {
+    fn config(&self) -> (What, LogPosition) {
         let found = self
             .log
             .iter()
             .enumerate()
             .rfind(|(_, e)| matches!(e.what, What::Both | What::Sole(_)));
         let (index, entry) = found.expect("the first entry is one");
-        let place = Place {
+        let place = LogPosition {
             term: u64::from(entry.term),
             index: index as u64,
         };
@@ -346,9 +350,9 @@ impl World {
     fn reseat(&mut self, x: usize) {
         let (what, place) = self.nodes[x].config();
         let seat = match what {
-            What::Sole(who) if who == x => Seat::Sole,
-            What::Sole(_) => Seat::Outside,
-            _ => Seat::Both,
+            What::Sole(who) if who == x => VotingStatus::Sole,
+            What::Sole(_) => VotingStatus::Outside,
+            _ => VotingStatus::Both,
         };
         self.tell(x, Event::Seated(seat, place));
     }
@@ -411,7 +415,10 @@ impl World {
                 may(shot.fired && !shot.orphan, Step::Hit(x, at));
                 may(!shot.orphan && left.lost_shots > 0, Step::Unknown(x, at));
                 may(shot.orphan, Step::Misses(x, at));
-                let obsolete = node.machine.as_ref().and_then(Machine::withdrawable);
+                let obsolete = node
+                    .machine
+                    .as_ref()
+                    .and_then(Machine::withdrawable_request);
                 let pending = !shot.fired && !shot.orphan && shot.life == node.life;
                 may(
                     pending && obsolete == Some(shot.number),
@@ -487,7 +494,7 @@ impl World {
             }
             Step::Hit(x, at) => {
                 let shot = self.shots[x].remove(at);
-                let result = Ok(Proof::Device("device".into()));
+                let result = Ok(PeerDownProof::Device("device".into()));
                 let number = shot.number;
                 self.tell(x, Event::Fenced { number, result });
             }

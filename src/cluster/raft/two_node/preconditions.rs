@@ -7,11 +7,11 @@ use crate::raft::types::Member;
 use crate::xml::Element;
 
 /// The remedy that always applies: adding a witness.
-const CURE: &str = "add a third machine that only votes (`systole token --role witness` here, then `systole join` there); \
+const ADD_WITNESS_HINT: &str = "add a third machine that only votes (`systole token --role witness` here, then `systole join` there); \
      it may be small, and one machine can be the witness of many clusters";
 
 /// Checks whether these members may use two-node mode.
-pub(crate) fn permitted<'a>(
+pub(crate) fn check_preconditions<'a>(
     cib: &Cib,
     members: impl Iterator<Item = &'a Member>,
 ) -> Result<(), String> {
@@ -29,25 +29,25 @@ pub(crate) fn permitted<'a>(
             witness.name
         ));
     }
-    let enabled = option(cib, &["fencing-enabled", "stonith-enabled"])
+    let enabled = read_cluster_option(cib, &["fencing-enabled", "stonith-enabled"])
         .is_none_or(|value| !matches!(value, "false" | "no" | "off" | "0" | "n"));
     if !enabled {
         return Err(format!(
             "fencing is off (`stonith-enabled=false`), and two nodes without a witness are safe only with it: a node \
-             that hears its peer no more can't know whether it is dead; switch it on, or {CURE}"
+             that hears its peer no more can't know whether it is dead; switch it on, or {ADD_WITNESS_HINT}"
         ));
     }
-    if !has_device(cib) {
+    if !has_fence_device(cib) {
         return Err(format!(
             "there is no fence device, and two nodes without a witness are safe only with one: a node that hears its \
              peer no more goes on after it has fenced it (a watchdog is not enough: both would reset themselves); \
-             configure one (`crm configure primitive fence-NODE stonith:AGENT ...`), or {CURE}"
+             configure one (`crm configure primitive fence-NODE stonith:AGENT ...`), or {ADD_WITNESS_HINT}"
         ));
     }
     Ok(())
 }
 
-fn has_device(cib: &Cib) -> bool {
+fn has_fence_device(cib: &Cib) -> bool {
     let resources = cib.section("resources");
     resources
         .into_iter()
@@ -55,7 +55,7 @@ fn has_device(cib: &Cib) -> bool {
         .any(|e| e.is("primitive") && e.get("class") == Some("stonith"))
 }
 
-fn option<'a>(cib: &'a Cib, names: &[&str]) -> Option<&'a str> {
+fn read_cluster_option<'a>(cib: &'a Cib, names: &[&str]) -> Option<&'a str> {
     cib.section("crm_config")?
         .children_named("cluster_property_set")
         .flat_map(|set| set.children_named("nvpair"))

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::model_check::{Bound, explore};
-use super::types::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
+use super::types::{
+    Effect, Event, Hello, LogPosition, PeerDownProof, Phase, ReportedState, VotingStatus,
+};
 use super::{Machine, next_term};
 use crate::seeded::{Bug, seed};
 
@@ -162,11 +164,11 @@ fn step(machine: &mut Machine, event: Event) -> Vec<Effect> {
     effects
 }
 
-fn place(term: u64, index: u64) -> Place {
-    Place { term, index }
+fn place(term: u64, index: u64) -> LogPosition {
+    LogPosition { term, index }
 }
 
-fn peer(says: Says, place: Place) -> Hello {
+fn peer(says: ReportedState, place: LogPosition) -> Hello {
     Hello {
         life: 7,
         says,
@@ -178,10 +180,13 @@ fn peer(says: Says, place: Place) -> Hello {
 /// Returns a node that is in contact with its peer.
 fn together() -> Machine {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(Seat::Both, place(2, 5)));
+    step(&mut machine, Event::Seated(VotingStatus::Both, place(2, 5)));
     assert_eq!(machine.phase(), Phase::Waiting);
-    assert!(!machine.open());
-    step(&mut machine, Event::Answered(peer(Says::Both, place(2, 5))));
+    assert!(!machine.is_raft_enabled());
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Both, place(2, 5))),
+    );
     assert_eq!(machine.phase(), Phase::Together);
     machine
 }
@@ -190,20 +195,26 @@ fn together() -> Machine {
 fn survivor_continues_only_after_the_proof_is_persisted() {
     let mut machine = together();
     assert_eq!(step(&mut machine, Event::Silent), [Effect::Fence(1)]);
-    assert!(!machine.open(), "nothing that the peer says counts now");
-    let device = Proof::Device("h1".into());
+    assert!(
+        !machine.is_raft_enabled(),
+        "nothing that the peer says counts now"
+    );
+    let device = PeerDownProof::Device("h1".into());
     let hit = Event::Fenced {
         number: 1,
         result: Ok(device.clone()),
     };
     assert_eq!(step(&mut machine, hit), [Effect::WriteProof(device)]);
-    assert_eq!(machine.hello(2).says, Says::Deciding);
+    assert_eq!(machine.hello(2).says, ReportedState::Deciding);
     assert_eq!(step(&mut machine, Event::ProofWritten), [Effect::GoOnAlone]);
-    assert!(!machine.open(), "not before that is on disk");
-    step(&mut machine, Event::Seated(Seat::Sole, place(3, 9)));
-    assert!(machine.open());
+    assert!(!machine.is_raft_enabled(), "not before that is on disk");
+    step(&mut machine, Event::Seated(VotingStatus::Sole, place(3, 9)));
+    assert!(machine.is_raft_enabled());
     // The peer is a voter again.
-    step(&mut machine, Event::Seated(Seat::Both, place(4, 20)));
+    step(
+        &mut machine,
+        Event::Seated(VotingStatus::Both, place(4, 20)),
+    );
     assert_eq!(machine.phase(), Phase::Together);
 }
 
@@ -225,63 +236,87 @@ fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
     assert_eq!(step(&mut machine, lost), []);
     assert_eq!(machine.phase(), Phase::Together);
     let word = step(&mut machine, Event::Confirmed("ann".into()));
-    assert_eq!(word, [Effect::WriteProof(Proof::Human("ann".into()))]);
+    assert_eq!(
+        word,
+        [Effect::WriteProof(PeerDownProof::Human("ann".into()))]
+    );
 }
 
 #[test]
 fn later_of_two_sole_voters_supersedes_the_other() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(Seat::Sole, place(3, 9)));
+    step(&mut machine, Event::Seated(VotingStatus::Sole, place(3, 9)));
     assert_eq!(
         machine.phase(),
         Phase::Alone,
         "a sole voter goes on at once"
     );
-    step(&mut machine, Event::Answered(peer(Says::Sole, place(3, 8))));
-    assert!(machine.open());
-    step(&mut machine, Event::Answered(peer(Says::Sole, place(4, 7))));
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Sole, place(3, 8))),
+    );
+    assert!(machine.is_raft_enabled());
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Sole, place(4, 7))),
+    );
     assert_eq!(machine.phase(), Phase::Superseded);
-    assert!(!machine.open());
+    assert!(!machine.is_raft_enabled());
 }
 
 #[test]
 fn peer_that_shuts_down_cleanly_is_not_fenced() {
     let mut machine = together();
-    let left = step(&mut machine, Event::Asked(peer(Says::Leaving, place(2, 5))));
-    assert_eq!(left, [Effect::WriteProof(Proof::Left)]);
+    let left = step(
+        &mut machine,
+        Event::Asked(peer(ReportedState::Leaving, place(2, 5))),
+    );
+    assert_eq!(left, [Effect::WriteProof(PeerDownProof::Left)]);
     assert_eq!(next_term(4, 9), 10);
 }
 
 #[test]
 fn delayed_request_grants_no_right_to_fence() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(Seat::Both, place(2, 5)));
-    step(&mut machine, Event::Answered(peer(Says::Sole, place(3, 9))));
+    step(&mut machine, Event::Seated(VotingStatus::Both, place(2, 5)));
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Sole, place(3, 9))),
+    );
     assert_eq!(machine.phase(), Phase::Following);
-    step(&mut machine, Event::Asked(peer(Says::Both, place(2, 5))));
+    step(
+        &mut machine,
+        Event::Asked(peer(ReportedState::Both, place(2, 5))),
+    );
     assert_eq!(machine.phase(), Phase::Following);
 }
 
 #[test]
 fn follows_a_sole_voter_that_lost_the_rejoin_entry() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(Seat::Both, place(3, 9)));
-    step(&mut machine, Event::Asked(peer(Says::Sole, place(2, 5))));
+    step(&mut machine, Event::Seated(VotingStatus::Both, place(3, 9)));
+    step(
+        &mut machine,
+        Event::Asked(peer(ReportedState::Sole, place(2, 5))),
+    );
     assert_eq!(machine.phase(), Phase::Waiting, "it may not hear this node");
-    step(&mut machine, Event::Answered(peer(Says::Sole, place(2, 5))));
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Sole, place(2, 5))),
+    );
     assert_eq!(machine.phase(), Phase::Following);
-    assert!(machine.open());
+    assert!(machine.is_raft_enabled());
     assert_eq!(step(&mut machine, Event::Silent), [], "no right to fence");
 }
 
 #[test]
 fn unpersisted_membership_is_not_reported() {
-    let both = peer(Says::Both, place(3, 9));
-    assert_eq!(both.unwritten().says, Says::Other);
+    let both = peer(ReportedState::Both, place(3, 9));
+    assert_eq!(both.before_durable().says, ReportedState::Other);
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(Seat::Both, place(3, 9)));
-    step(&mut machine, Event::Answered(both.unwritten()));
+    step(&mut machine, Event::Seated(VotingStatus::Both, place(3, 9)));
+    step(&mut machine, Event::Answered(both.before_durable()));
     assert_eq!(machine.phase(), Phase::Waiting);
-    let sole = peer(Says::Sole, place(2, 5));
-    assert_eq!(sole.unwritten(), sole);
+    let sole = peer(ReportedState::Sole, place(2, 5));
+    assert_eq!(sole.before_durable(), sole);
 }

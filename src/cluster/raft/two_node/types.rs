@@ -9,14 +9,14 @@ use crate::terms::NodeId;
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Place {
+pub struct LogPosition {
     pub term: u64,
     pub index: u64,
 }
 
 /// The voters according to the latest membership entry in this node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Seat {
+pub enum VotingStatus {
     /// Any other set of voters; plain Raft rules apply.
     Other,
     /// This node and its peer.
@@ -29,7 +29,7 @@ pub enum Seat {
 
 /// The state that a node reports to its peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Says {
+pub enum ReportedState {
     /// Nothing relevant to two-node mode.
     Other,
     /// Both nodes vote.
@@ -51,9 +51,9 @@ pub struct Hello {
     /// The sender's incarnation, chosen at random when its daemon started.
     pub life: u64,
     /// The sender's state.
-    pub(crate) says: Says,
+    pub(crate) says: ReportedState,
     /// Position of the sender's latest membership entry.
-    pub(crate) place: Place,
+    pub(crate) place: LogPosition,
     /// The highest term that the sender knows.
     pub term: u64,
 }
@@ -62,10 +62,10 @@ impl Hello {
     /// Returns the message to send while the membership entry is not yet on disk. A crash could
     /// lose the entry, and a peer that relied on it would fence a node that then restarts as the
     /// sole voter.
-    pub fn unwritten(self) -> Self {
+    pub fn before_durable(self) -> Self {
         match self.says {
-            Says::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
-                says: Says::Other,
+            ReportedState::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
+                says: ReportedState::Other,
                 ..self
             },
             _ => self,
@@ -75,7 +75,7 @@ impl Hello {
 
 /// Proof that the peer is dead or has shut down.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Proof {
+pub enum PeerDownProof {
     /// A fence device fenced it.
     Device(String),
     /// An operator confirmed it.
@@ -84,9 +84,9 @@ pub enum Proof {
     Left,
 }
 
-impl Proof {
+impl PeerDownProof {
     /// Returns who fenced the peer or confirmed that it is down.
-    pub fn by(&self) -> &str {
+    pub fn actor(&self) -> &str {
         match self {
             Self::Device(by) => by,
             Self::Human(_) => "a human",
@@ -95,7 +95,7 @@ impl Proof {
     }
 }
 
-impl std::fmt::Display for Proof {
+impl std::fmt::Display for PeerDownProof {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Device(by) => write!(f, "fenced by {by}"),
@@ -109,7 +109,7 @@ impl std::fmt::Display for Proof {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The voters according to the log; sent at startup and after each change.
-    Seated(Seat, Place),
+    Seated(VotingStatus, LogPosition),
     /// The peer responded to a request from this incarnation.
     Answered(Hello),
     /// The peer sent a request.
@@ -121,7 +121,7 @@ pub enum Event {
         /// Number of the attempt.
         number: u64,
         /// The proof, or why success is not certain.
-        result: Result<Proof, String>,
+        result: Result<PeerDownProof, String>,
     },
     /// An operator confirmed that the peer is off and did not continue alone.
     Confirmed(String),
@@ -137,7 +137,7 @@ pub enum Effect {
     /// Fence the peer; the result comes back as [`Event::Fenced`] with this number.
     Fence(u64),
     /// Write the proof to disk; [`Event::ProofWritten`] follows.
-    WriteProof(Proof),
+    WriteProof(PeerDownProof),
     /// Make this node the sole voter in a new term with one atomic disk write, then restart Raft.
     /// [`Event::Seated`] follows.
     GoOnAlone,
@@ -172,7 +172,7 @@ pub enum Phase {
 
 /// Two-node status, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Picture {
+pub struct TwoNodeStatus {
     /// This node's phase.
     pub phase: Phase,
     /// The peer's id.
@@ -185,7 +185,7 @@ pub struct Picture {
     pub proof: Option<String>,
 }
 
-impl Picture {
+impl TwoNodeStatus {
     /// Describes the status and the next step. `peer` is the peer's name.
     pub fn text(&self, peer: &str) -> String {
         let type_here = format!("`crm cluster confirm-off {peer}`");
@@ -238,9 +238,9 @@ impl Picture {
 
 /// The record that is persisted before a node continues alone, and again with the decision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Record {
+pub struct TwoNodeRecord {
     pub(crate) peer: NodeId,
-    pub(crate) proof: Proof,
+    pub(crate) proof: PeerDownProof,
     /// Unix time in seconds.
     pub(crate) at_s: i64,
     /// Whether the decision to continue alone was persisted too.

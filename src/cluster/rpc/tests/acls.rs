@@ -35,18 +35,18 @@ fn user(name: &str, groups: &[&str]) -> Caller {
 }
 
 /// Authorizes and handles a request as the admin socket does.
-async fn ask(node: &Node, caller: &Caller, request: AdminRequest) -> AdminAnswer {
+async fn ask(node: &Node, caller: &Caller, request: AdminRequest) -> AdminResponse {
     let cib = node.raft.local().cib.clone();
     match authorise(caller, "haclient", &request, &cib) {
         Ok(grant) => {
             let answer = node.common.answer(caller, grant, &request).await;
             answer.expect("common")
         }
-        Err(denied) => AdminAnswer::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string()),
+        Err(denied) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string()),
     }
 }
 
-async fn write(node: &Node, caller: &Caller, command: Command) -> AdminAnswer {
+async fn write(node: &Node, caller: &Caller, command: Command) -> AdminResponse {
     let request = AdminRequest::Write {
         client: Uuid::new_v4(),
         seq: 1,
@@ -55,10 +55,10 @@ async fn write(node: &Node, caller: &Caller, command: Command) -> AdminAnswer {
     ask(node, caller, request).await
 }
 
-fn exit(answer: &AdminAnswer) -> CrmExit {
+fn exit(answer: &AdminResponse) -> CrmExit {
     match answer {
-        AdminAnswer::Failed { exit, .. } => *exit,
-        AdminAnswer::Written(answer) => answer.outcome.exit(),
+        AdminResponse::Failed { exit, .. } => *exit,
+        AdminResponse::Written(answer) => answer.outcome.exit(),
         _ => CrmExit::OK,
     }
 }
@@ -112,7 +112,7 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
     let whole = || reads(Command::query("resources"));
     let answer = ask(&node, &bob, whole()).await;
     assert_eq!(exit(&answer), CrmExit::INSUFFICIENT_PRIV, "no role");
-    let AdminAnswer::Xml(text) = ask(&node, &eve, whole()).await else {
+    let AdminResponse::Xml(text) = ask(&node, &eve, whole()).await else {
         panic!("she may read")
     };
     assert!(!text.contains(SECRET), "{text}");
@@ -128,7 +128,7 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
         for request in history() {
             assert_eq!(exit(&ask(&node, caller, request).await), CrmExit::OK);
         }
-        let AdminAnswer::Xml(text) = ask(&node, caller, whole()).await else {
+        let AdminResponse::Xml(text) = ask(&node, caller, whole()).await else {
             panic!("all may be read")
         };
         assert!(text.contains(SECRET), "{text}");
@@ -184,14 +184,15 @@ async fn groups_come_from_peer_credentials_not_the_request() {
         command
     };
     let eve = user("eve", &[]);
-    let AdminAnswer::Xml(text) = ask(&node, &eve, reads(claims.clone())).await else {
+    let AdminResponse::Xml(text) = ask(&node, &eve, reads(claims.clone())).await else {
         panic!("she may read")
     };
     assert!(!text.contains(SECRET), "she is not in that group");
     let answer = write(&node, &eve, dry(claims)).await;
     assert!(!format!("{answer:?}").contains(SECRET), "{answer:?}");
     let carl = user("carl", &["ops"]);
-    let AdminAnswer::Xml(text) = ask(&node, &carl, reads(Command::query("resources"))).await else {
+    let AdminResponse::Xml(text) = ask(&node, &carl, reads(Command::query("resources"))).await
+    else {
         panic!("his group may read")
     };
     assert!(text.contains(SECRET), "{text}");
@@ -211,7 +212,7 @@ async fn preview_reveals_no_more_than_a_query() {
     for (command, new) in [(change, true), (nothing, false)] {
         let mut dry = command;
         dry.flags.dry_run = true;
-        let AdminAnswer::Xml(text) = write(&node, &eve, dry).await else {
+        let AdminResponse::Xml(text) = write(&node, &eve, dry).await else {
             panic!("she may change b")
         };
         assert_eq!(text.contains(r#"description="new""#), new, "{text}");
@@ -232,7 +233,7 @@ async fn preview_reveals_no_more_than_a_query() {
             let mut told = Vec::new();
             for command in [change, delete, by_path] {
                 told.push(match write(&node, &eve, command).await {
-                    AdminAnswer::Written(answer) => format!("{:?}", answer.outcome.message()),
+                    AdminResponse::Written(answer) => format!("{:?}", answer.outcome.message()),
                     other => format!("{other:?}"),
                 });
             }

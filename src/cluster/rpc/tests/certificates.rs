@@ -13,9 +13,9 @@ fn who() -> PeerRequest {
 
 /// Gives a node a new certificate, signed by a member that has the CA key.
 fn renewed(node: &Node, signer: &Node, generation: u64) {
-    let key = NewKey::create(None).expect("drawn");
-    let authority = Authority::all(&signer.paths.data).expect("readable");
-    let issue = Issue {
+    let key = KeyAndCsr::create(None).expect("drawn");
+    let authority = ClusterCa::all(&signer.paths.data).expect("readable");
+    let issue = CertificateSpec {
         cluster: node.common.config.cluster,
         node: node.common.config.node,
         generation,
@@ -101,7 +101,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
         Arc::new(Service(
             Arc::clone(&second.common),
             0.into(),
-            Book::new(&second.paths.data),
+            TokenRegistry::new(&second.paths.data),
         )),
     )
     .await
@@ -157,7 +157,7 @@ async fn crash_at_any_point_leaves_consistent_keys() {
 
     // A mismatched key and certificate are never used.
     let text = String::from_utf8(pair).expect("PEM");
-    let key_of_another = NewKey::create(None).expect("drawn").key_pem;
+    let key_of_another = KeyAndCsr::create(None).expect("drawn").key_pem;
     let certificate = &text[text.find("-----BEGIN CERT").expect("there")..];
     let mixed = key_of_another + certificate;
     std::fs::write(old.data.join("node.pem"), mixed).expect("written");
@@ -168,7 +168,7 @@ async fn crash_at_any_point_leaves_consistent_keys() {
 async fn ca_is_rotated_while_both_are_trusted() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
-    let new = Authority::create(first.common.config.cluster).expect("made");
+    let new = ClusterCa::create(first.common.config.cluster).expect("made");
     let (before, after) = (
         first
             .common
@@ -185,8 +185,8 @@ async fn ca_is_rotated_while_both_are_trusted() {
     }
     // One node has a certificate from the new CA, the other not yet.
     new.keep_as_next(&second.paths.data).expect("written");
-    let key = NewKey::create(None).expect("drawn");
-    let issue = Issue {
+    let key = KeyAndCsr::create(None).expect("drawn");
+    let issue = CertificateSpec {
         cluster: second.common.config.cluster,
         node: NodeId(2),
         generation: 2,
@@ -211,8 +211,8 @@ async fn ca_is_rotated_while_both_are_trusted() {
 
     // Once the old CA is dropped, its certificates are rejected.
     second.common.keys.trust(&[after]).expect("written");
-    Authority::forget_former(&second.paths.data, &new.fingerprint()).expect("written");
-    let held = Authority::all(&second.paths.data).expect("readable");
+    ClusterCa::forget_former(&second.paths.data, &new.fingerprint()).expect("written");
+    let held = ClusterCa::all(&second.paths.data).expect("readable");
     assert_eq!(held.len(), 1);
     assert_eq!(held[0].fingerprint(), new.fingerprint());
     let late = Peers::new(second.common.keys.clone());
@@ -261,7 +261,7 @@ fn certificate_validity_errors_include_the_local_time() {
         Wrong::InvalidCertificate(CertificateError::NotValidYet),
         Wrong::AlertReceived(AlertDescription::CertificateExpired),
     ] {
-        let said = tls::explain(&std::io::Error::other(wrong));
+        let said = tls::explain_handshake_error(&std::io::Error::other(wrong));
         assert!(said.contains("clock") && said.contains(today), "{said}");
     }
 }

@@ -7,18 +7,20 @@ async fn impersonated_user_has_their_own_permissions() {
     let node = founded().await;
     let mut page = Client::connect(&node.paths.socket).await.expect("listens");
     let mut ask = async |uid, request| {
-        let pass = Pass::User(uid);
-        let answer = page.call(&Behalf { pass, request }.into()).await;
+        let pass = UserCredential::User(uid);
+        let answer = page
+            .call(&ImpersonatedRequest { pass, request }.into())
+            .await;
         answer.expect("an answer")
     };
     // The user who runs the tests is root or the daemon's own user.
     let own = rustix::process::getuid().as_raw();
     assert!(matches!(
         ask(own, AdminRequest::Status).await,
-        AdminAnswer::Status(_)
+        AdminResponse::Status(_)
     ));
     let nobody = u32::MAX - 7;
-    let AdminAnswer::Failed { exit, message } = ask(nobody, AdminRequest::Status).await else {
+    let AdminResponse::Failed { exit, message } = ask(nobody, AdminRequest::Status).await else {
         panic!("a stranger sees nothing");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV);
@@ -34,7 +36,8 @@ fn only_trusted_admins_may_impersonate() {
         admin,
         own: false,
     };
-    let holder = |caller: Caller| crate::rpc::impersonation::vouched(4711, &caller, "haclient");
+    let holder =
+        |caller: Caller| crate::rpc::impersonation::asserted_local_user(4711, &caller, "haclient");
     assert_eq!(holder(says(0, "root", true)).expect("root may").uid, 4711);
     assert!(holder(says(90, "hacluster", true)).is_ok());
     for (user, admin) in [("hacluster", false), ("alice", true), ("bob", false)] {

@@ -70,7 +70,7 @@ async fn pass(
 async fn counted(from: &Node) -> u64 {
     let call = PeerRequest::Call("count".into(), serde_json::Value::Null);
     let answer = from.peers.call(NodeId(2), &call).await.expect("answered");
-    let PeerAnswer::Json(value) = answer else {
+    let PeerResponse::Json(value) = answer else {
         panic!("{answer:?}");
     };
     value.as_u64().expect("a number")
@@ -162,7 +162,7 @@ async fn large_message_arrives_over_a_slow_link() {
     let began = Instant::now();
     let call = PeerRequest::Call("count".into(), long);
     let answer = first.peers.call(NodeId(2), &call).await;
-    assert_eq!(answer.expect("it arrives"), PeerAnswer::Json(1.into()));
+    assert_eq!(answer.expect("it arrives"), PeerResponse::Json(1.into()));
     println!("2 MiB took {:?}", began.elapsed());
     let path = first.peers.every_path();
     assert!(

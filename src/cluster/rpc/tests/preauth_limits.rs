@@ -13,10 +13,10 @@ use crate::raft::Outcome;
 type Client = PeerClient<tonic::transport::Channel>;
 
 /// Creates a client that has a token but no certificate.
-fn stranger(token: &Token) -> Client {
-    let config = tls::pinned(token.ca_fingerprint.clone()).expect("TLS works");
+fn stranger(token: &JoinToken) -> Client {
+    let config = tls::pinned_client_config(token.ca_fingerprint.clone()).expect("TLS works");
     let name = any_node(token.cluster);
-    PeerClient::new(path::stranger(token.addresses[0], name, config))
+    PeerClient::new(path::one_shot_channel(token.addresses[0], name, config))
 }
 
 fn frame(bytes: usize) -> Frame {
@@ -44,7 +44,7 @@ async fn rejected_join_is_not_written_to_the_log() {
         before = first.raft.local().index;
         sleep(Duration::from_millis(500)).await;
     }
-    let guess = Token {
+    let guess = JoinToken {
         secret: "guess".into(),
         ..good.clone()
     };
@@ -127,7 +127,7 @@ async fn idle_connections_do_not_block_members() {
 async fn idle_unauthenticated_peer_is_disconnected() {
     let first = founded().await;
     let token = token(&first, MemberRole::Voter).await;
-    let config = tls::pinned(token.ca_fingerprint.clone()).expect("TLS works");
+    let config = tls::pinned_client_config(token.ca_fingerprint.clone()).expect("TLS works");
     let stream = TcpStream::connect(token.addresses[0]).await;
     let connector = tokio_rustls::TlsConnector::from(config);
     let stream = connector.connect(any_node(token.cluster), stream.expect("listens"));

@@ -8,16 +8,16 @@ mod round_trip;
 
 use round_trip::{assert_preserved, round_trip};
 
-use crate::rpc::Token;
-use crate::rpc::join::{JoinAnswer, Wish};
+use crate::rpc::JoinToken;
+use crate::rpc::join::{JoinResponse, UnauthenticatedRequest};
 
 #[test]
 fn released_join_messages_survive_a_round_trip() {
     let fixture = include_str!("released_join_messages.txt");
     assert_preserved(fixture, |kind, json| match kind {
-        "JoinRequest" => round_trip::<Wish>(json),
-        "JoinResponse" => round_trip::<JoinAnswer>(json),
-        "Token" => round_trip::<Token>(json),
+        "JoinRequest" => round_trip::<UnauthenticatedRequest>(json),
+        "JoinResponse" => round_trip::<JoinResponse>(json),
+        "Token" => round_trip::<JoinToken>(json),
         _ => panic!("unknown kind {kind}"),
     });
 }

@@ -3,11 +3,11 @@
 use super::*;
 use crate::executor::Report;
 use crate::rpc::{
-    Authority, FromRemote, Introduction, RemoteKeys, Secret, Stamp, ToRemote, authkey, await_name,
-    call_remote, enrol, introduce, serve_remote, to_pem,
+    ClusterCa, CommandStamp, EnrollmentParams, FromRemote, RemoteKeys, Secret, ToRemote, authkey,
+    await_name, call_remote, enrol, introduce, serve_remote, to_pem,
 };
 
-async fn token_for(node: &Node, remote: &str) -> Token {
+async fn token_for(node: &Node, remote: &str) -> JoinToken {
     let for_it = (MemberRole::Voter, Some(remote.into()));
     make_token(&node.raft, &node.common.ca_fingerprint(), for_it, 60)
         .await
@@ -73,7 +73,7 @@ async fn member_connects_only_to_the_intended_remote_node() {
     there.out.send(told.clone()).await.expect("open");
     assert_eq!(here.words.recv().await, Some(Ok(told)));
     // The last message is delivered even though the connection closes after it.
-    let by = Stamp::default();
+    let by = CommandStamp::default();
     there
         .out
         .send(FromRemote::Replaced { by })
@@ -104,7 +104,7 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
     let before = keys.shows().expect("readable");
     assert!(before.issuer.is_some());
     let (cluster, _) = first.common.keys.identity();
-    let next = Authority::create(cluster).expect("drawn");
+    let next = ClusterCa::create(cluster).expect("drawn");
     let sign = |request: &[u8], name: &str| {
         let signed = next.sign_remote(request, cluster, &name.into(), Some(4_000_000_000));
         to_pem(&signed.expect("signed"))
@@ -156,8 +156,8 @@ async fn newcomer(
 }
 
 async fn introduced(member: &Node, name: &str, port: u16) -> Result<bool, Error> {
-    let authority = Authority::all(&member.paths.data).expect("readable");
-    let introduction = Introduction {
+    let authority = ClusterCa::all(&member.paths.data).expect("readable");
+    let introduction = EnrollmentParams {
         name: name.into(),
         cluster_name: "c".into(),
         secrets: authority.iter().map(Secret::of_authority).collect(),
@@ -175,7 +175,7 @@ async fn introduced(member: &Node, name: &str, port: u16) -> Result<bool, Error>
 async fn container_is_enrolled_only_by_a_member() {
     let (member, foreign) = (founded().await, founded().await);
     let file = |node: &Node| {
-        let authority = Authority::all(&node.paths.data).expect("readable");
+        let authority = ClusterCa::all(&node.paths.data).expect("readable");
         let trusted: Vec<String> = node.common.keys.trusted().into_values().collect();
         authkey(&authority[0], &trusted)
     };

@@ -16,10 +16,12 @@ fn eve() -> Caller {
     }
 }
 
-async fn ask(node: &Node, shown: &Hidden, request: AdminRequest) -> AdminAnswer {
-    let pass = Pass::Token(shown.clone());
+async fn ask(node: &Node, shown: &BearerSecret, request: AdminRequest) -> AdminResponse {
+    let pass = UserCredential::Token(shown.clone());
     let mut page = Client::connect(&node.paths.socket).await.expect("listens");
-    let answer = page.call(&Behalf { pass, request }.into()).await;
+    let answer = page
+        .call(&ImpersonatedRequest { pass, request }.into())
+        .await;
     answer.expect("an answer")
 }
 
@@ -40,8 +42,8 @@ fn write() -> AdminRequest {
     }
 }
 
-fn refusal(answer: AdminAnswer) -> String {
-    let AdminAnswer::Failed { exit, message } = answer else {
+fn refusal(answer: AdminResponse) -> String {
+    let AdminResponse::Failed { exit, message } = answer else {
         panic!("this is refused, and not answered by {answer:?}");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV, "{message}");
@@ -57,16 +59,16 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     let secrets = node.paths.data.join("secrets");
     let now_ms = clock::wall_ms();
     let sealed = |scope| {
-        let ticket = Ticket::program(&eve(), "grafana", scope, now_ms, 60);
-        Sealer::new(KEPT).seal(&ticket).expect("short")
+        let ticket = AccessTokenClaims::program(&eve(), "grafana", scope, now_ms, 60);
+        TokenSigner::new(KEPT).seal(&ticket).expect("short")
     };
     let why = refusal(ask(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("no key for access tokens yet"), "{why}");
-    let kept = Book::new_authority(KEPT.into(), now_ms);
+    let kept = TokenRegistry::new_authority(KEPT.into(), now_ms);
     kept.write(&secrets).expect("writable");
 
     // She may read everything but passwords, and write one resource.
-    let AdminAnswer::Xml(text) = ask(&node, &sealed(Scope::Read), query()).await else {
+    let AdminResponse::Xml(text) = ask(&node, &sealed(Scope::Read), query()).await else {
         panic!("she may read");
     };
     assert!(
@@ -76,7 +78,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     assert!(!text.contains("opensesame"), "{text}");
     let why = refusal(ask(&node, &sealed(Scope::Read), write()).await);
     assert!(why.contains("--scope write"), "{why}");
-    let AdminAnswer::Written(answer) = ask(&node, &sealed(Scope::Write), write()).await else {
+    let AdminResponse::Written(answer) = ask(&node, &sealed(Scope::Write), write()).await else {
         panic!("she may change b");
     };
     assert_eq!(answer.outcome.exit(), CrmExit::OK, "{answer:?}");
@@ -92,9 +94,9 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     assert!(why.contains("systole token --web"), "{why}");
 
     // Another member revoked it.
-    let mut register = Register::default();
+    let mut register = TokenLedger::default();
     register.end("grafana".into(), now_ms, now_ms / 1000 + 60);
-    let register = Book::new_register(2, &register);
+    let register = TokenRegistry::new_register(2, &register);
     register.write(&secrets).expect("writable");
     let why = refusal(ask(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("`grafana` was revoked"), "{why}");

@@ -7,24 +7,24 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Hidden, Scope};
+use super::{BearerSecret, Scope};
 use crate::rpc::Caller;
 
 /// The prefix of every token.
-const PREFIX: &str = "systole-web1.";
+const TOKEN_PREFIX: &str = "systole-web1.";
 /// Maximum token length that browsers store.
-const LONGEST: usize = 3800;
+const MAX_TOKEN_LENGTH: usize = 3800;
 
 /// Idle timeout of a session.
-const IDLE_S: i64 = 3600;
+const SESSION_IDLE_TIMEOUT_S: i64 = 3600;
 /// Maximum lifetime of a session, regardless of activity.
-const SESSION_S: i64 = 12 * 3600;
+const MAX_SESSION_LIFETIME_S: i64 = 12 * 3600;
 /// Minimum age of a session token before it is renewed.
-const FRESH_S: i64 = 300;
+const MIN_RENEWAL_AGE_S: i64 = 300;
 
 /// The claims of an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ticket {
+pub struct AccessTokenClaims {
     /// The session id, which is kept across renewals.
     pub number: Uuid,
     /// The API token's name; `None` for a session.
@@ -45,13 +45,13 @@ pub struct Ticket {
     last_s: i64,
 }
 
-impl Ticket {
+impl AccessTokenClaims {
     /// Creates a session token for a user who has just logged in.
     pub fn session(caller: &Caller, now_ms: i64) -> Self {
         let now_s = now_ms / 1000;
         Self {
-            until_s: now_s + IDLE_S,
-            last_s: now_s + SESSION_S,
+            until_s: now_s + SESSION_IDLE_TIMEOUT_S,
+            last_s: now_s + MAX_SESSION_LIFETIME_S,
             ..Self::new(caller, None, Scope::Admin, now_ms)
         }
     }
@@ -108,8 +108,8 @@ impl Ticket {
 
     /// Returns a renewed token, or `None` if this one is recent or cannot be extended.
     pub fn renewed(&self, now_s: i64) -> Option<Self> {
-        let until_s = (now_s + IDLE_S).min(self.last_s);
-        let worth_it = self.name.is_none() && until_s - self.until_s >= FRESH_S;
+        let until_s = (now_s + SESSION_IDLE_TIMEOUT_S).min(self.last_s);
+        let worth_it = self.name.is_none() && until_s - self.until_s >= MIN_RENEWAL_AGE_S;
         worth_it.then(|| Self {
             until_s,
             ..self.clone()
@@ -118,9 +118,9 @@ impl Ticket {
 }
 
 /// Signs and verifies access tokens.
-pub struct Sealer(hmac::Key);
+pub struct TokenSigner(hmac::Key);
 
-impl Sealer {
+impl TokenSigner {
     /// Derives the signing key from the secret shared by all members. Signatures do not reveal the
     /// secret.
     pub fn new(kept: &str) -> Self {
@@ -133,13 +133,13 @@ impl Sealer {
     ///
     /// # Errors
     /// Fails if the result is too long for a browser.
-    pub fn seal(&self, ticket: &Ticket) -> Result<Hidden, String> {
+    pub fn seal(&self, ticket: &AccessTokenClaims) -> Result<BearerSecret, String> {
         let json = serde_json::to_vec(ticket).map_err(|e| e.to_string())?;
-        let said = format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
+        let said = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
         let seal = hmac::sign(&self.0, said.as_bytes());
         let text = format!("{said}.{}", URL_SAFE_NO_PAD.encode(seal));
-        match text.len() <= LONGEST {
-            true => Ok(Hidden(text)),
+        match text.len() <= MAX_TOKEN_LENGTH {
+            true => Ok(BearerSecret(text)),
             false => Err(format!(
                 "user `{}` is in too many groups that ACLs name: the group names do not fit into \
                  an access token",
@@ -149,12 +149,12 @@ impl Sealer {
     }
 
     /// Decodes a token if its signature is valid. Does not check expiry or revocation.
-    pub fn open(&self, text: &str) -> Option<Ticket> {
-        if text.len() > LONGEST {
+    pub fn open(&self, text: &str) -> Option<AccessTokenClaims> {
+        if text.len() > MAX_TOKEN_LENGTH {
             return None;
         }
         let (said, seal) = text.rsplit_once('.')?;
-        let coded = said.strip_prefix(PREFIX)?;
+        let coded = said.strip_prefix(TOKEN_PREFIX)?;
         let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
         hmac::verify(&self.0, said.as_bytes(), &seal).ok()?;
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(coded).ok()?).ok()
@@ -178,40 +178,40 @@ mod tests {
 
     #[test]
     fn token_verifies_only_with_the_key_and_unmodified() {
-        let sealer = Sealer::new("kept");
-        let ticket = Ticket::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let sealer = TokenSigner::new("kept");
+        let ticket = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
         let text = sealer.seal(&ticket).expect("short").0;
         assert_eq!(sealer.open(&text), Some(ticket.clone()));
-        assert_eq!(Sealer::new("kept").open(&text), Some(ticket));
-        assert_eq!(Sealer::new("other").open(&text), None);
+        assert_eq!(TokenSigner::new("kept").open(&text), Some(ticket));
+        assert_eq!(TokenSigner::new("other").open(&text), None);
         for at in 0..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
             let other = String::from_utf8(other).expect("letters");
             assert_eq!(sealer.open(&other), None, "letter {at}");
         }
-        assert!(sealer.open("").is_none() && sealer.open(PREFIX).is_none());
+        assert!(sealer.open("").is_none() && sealer.open(TOKEN_PREFIX).is_none());
     }
 
     #[test]
     fn session_renews_while_active_for_up_to_twelve_hours() {
-        let mut ticket = Ticket::session(&anna(), 0);
-        assert_eq!(ticket.until_s, IDLE_S);
-        assert_eq!(ticket.renewed(FRESH_S - 1), None);
+        let mut ticket = AccessTokenClaims::session(&anna(), 0);
+        assert_eq!(ticket.until_s, SESSION_IDLE_TIMEOUT_S);
+        assert_eq!(ticket.renewed(MIN_RENEWAL_AGE_S - 1), None);
         let mut now_s = 0;
-        while let Some(next) = ticket.renewed(now_s + IDLE_S / 2) {
-            now_s += IDLE_S / 2;
+        while let Some(next) = ticket.renewed(now_s + SESSION_IDLE_TIMEOUT_S / 2) {
+            now_s += SESSION_IDLE_TIMEOUT_S / 2;
             assert_eq!(next.number, ticket.number);
             ticket = next;
         }
-        assert_eq!(ticket.until_s, SESSION_S);
-        let program = Ticket::program(&anna(), "p", Scope::Read, 0, 60);
+        assert_eq!(ticket.until_s, MAX_SESSION_LIFETIME_S);
+        let program = AccessTokenClaims::program(&anna(), "p", Scope::Read, 0, 60);
         assert_eq!(program.renewed(59), None);
     }
 
     #[test]
     fn admin_status_follows_the_current_admin_group() {
-        let ticket = Ticket::session(&anna(), 0);
+        let ticket = AccessTokenClaims::session(&anna(), 0);
         assert!(ticket.caller("haclient").admin);
         assert!(!ticket.caller("wheel").admin);
     }

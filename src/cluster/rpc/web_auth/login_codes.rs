@@ -3,17 +3,17 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use super::Taken;
+use super::RedeemResult;
 use crate::clock::Mono;
-use crate::rpc::short_token::Code;
+use crate::rpc::short_token::ShortCode;
 use crate::rpc::{Caller, tls};
 
 /// Lifetime of a login code.
-const GOOD_MS: u64 = 300_000;
+const CODE_LIFETIME_MS: u64 = 300_000;
 /// Maximum number of stored codes. The oldest is evicted first.
-const MOST: usize = 256;
+const MAX_LOGIN_CODES: usize = 256;
 
-struct Note {
+struct LoginCodeEntry {
     digest: String,
     made: Mono,
     /// The user; `None` once the code is used.
@@ -22,18 +22,18 @@ struct Note {
 
 /// This node's login codes.
 #[derive(Default)]
-pub struct Notes(Mutex<Vec<Note>>);
+pub struct LoginCodeStore(Mutex<Vec<LoginCodeEntry>>);
 
-impl Notes {
+impl LoginCodeStore {
     /// Issues a one-time login code for this user.
     pub fn make(&self, whose: &Caller, now: Mono) -> String {
-        let code = Code::draw();
+        let code = ShortCode::generate();
         let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notes.retain(|it| now.since(it.made) < GOOD_MS);
-        if notes.len() >= MOST {
+        notes.retain(|it| now.since(it.made) < CODE_LIFETIME_MS);
+        if notes.len() >= MAX_LOGIN_CODES {
             notes.remove(0);
         }
-        notes.push(Note {
+        notes.push(LoginCodeEntry {
             digest: digest(&code),
             made: now,
             whose: Some(whose.clone()),
@@ -48,17 +48,20 @@ impl Notes {
     }
 
     /// Redeems a code.
-    pub fn take(&self, digest: &str, now: Mono) -> Taken {
+    pub fn take(&self, digest: &str, now: Mono) -> RedeemResult {
         let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notes.retain(|it| now.since(it.made) < GOOD_MS);
+        notes.retain(|it| now.since(it.made) < CODE_LIFETIME_MS);
         match notes.iter_mut().find(|it| it.digest == digest) {
-            Some(note) => note.whose.take().map_or(Taken::Used, Taken::By),
-            None => Taken::Unknown,
+            Some(note) => note
+                .whose
+                .take()
+                .map_or(RedeemResult::Used, RedeemResult::By),
+            None => RedeemResult::Unknown,
         }
     }
 }
 
-fn digest(code: &Code) -> String {
+fn digest(code: &ShortCode) -> String {
     tls::fingerprint(format!("systole: a guest's code {code}").as_bytes())
 }
 
@@ -69,23 +72,31 @@ mod tests {
 
     #[test]
     fn login_code_is_single_use_and_expires_after_five_minutes() {
-        let (notes, now) = (Notes::default(), Mono::now());
+        let (notes, now) = (LoginCodeStore::default(), Mono::now());
         let code = notes.make(&anna(), now);
-        let typed = Notes::digest(&code.to_lowercase().replace('-', " ")).expect("a code");
-        assert_eq!(notes.take(&typed, now.plus(1)), Taken::By(anna()));
-        assert_eq!(notes.take(&typed, now.plus(2)), Taken::Used);
-        assert_eq!(notes.take(&typed, now.plus(GOOD_MS)), Taken::Unknown);
-        let late = Notes::digest(&notes.make(&anna(), now)).expect("a code");
-        assert_eq!(notes.take(&late, now.plus(GOOD_MS)), Taken::Unknown);
-        assert_eq!(Notes::digest("K7QP"), None);
+        let typed = LoginCodeStore::digest(&code.to_lowercase().replace('-', " ")).expect("a code");
+        assert_eq!(notes.take(&typed, now.plus(1)), RedeemResult::By(anna()));
+        assert_eq!(notes.take(&typed, now.plus(2)), RedeemResult::Used);
+        assert_eq!(
+            notes.take(&typed, now.plus(CODE_LIFETIME_MS)),
+            RedeemResult::Unknown
+        );
+        let late = LoginCodeStore::digest(&notes.make(&anna(), now)).expect("a code");
+        assert_eq!(
+            notes.take(&late, now.plus(CODE_LIFETIME_MS)),
+            RedeemResult::Unknown
+        );
+        assert_eq!(LoginCodeStore::digest("K7QP"), None);
     }
 
     #[test]
     fn oldest_code_is_evicted_at_the_limit() {
-        let (notes, now) = (Notes::default(), Mono::now());
-        let codes: Vec<String> = (0..=MOST).map(|_| notes.make(&anna(), now)).collect();
-        let take = |code: &String| notes.take(&Notes::digest(code).expect("a code"), now);
-        assert_eq!(take(&codes[0]), Taken::Unknown);
-        assert_eq!(take(&codes[1]), Taken::By(anna()));
+        let (notes, now) = (LoginCodeStore::default(), Mono::now());
+        let codes: Vec<String> = (0..=MAX_LOGIN_CODES)
+            .map(|_| notes.make(&anna(), now))
+            .collect();
+        let take = |code: &String| notes.take(&LoginCodeStore::digest(code).expect("a code"), now);
+        assert_eq!(take(&codes[0]), RedeemResult::Unknown);
+        assert_eq!(take(&codes[1]), RedeemResult::By(anna()));
     }
 }

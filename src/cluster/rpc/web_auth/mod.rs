@@ -17,11 +17,11 @@ mod web_tls;
 
 use serde::{Deserialize, Serialize};
 
-pub use access_token::{Sealer, Ticket};
-pub use login_codes::Notes;
-pub use token_registry::{Book, Entry, OWNER, Register};
+pub use access_token::{AccessTokenClaims, TokenSigner};
+pub use login_codes::LoginCodeStore;
+pub use token_registry::{ApiTokenInfo, OWNER, TokenLedger, TokenRegistry};
 pub use web_tls::{
-    ClusterAt, Site, SiteAuthority, WEB_PORT, WebSettings, is_named, names_in, own_site,
+    LinkedCluster, WEB_PORT, WebCa, WebCertificate, WebSettings, is_named, names_in, own_site,
 };
 
 use super::Caller;
@@ -31,7 +31,7 @@ pub const GUESTS: &str = "guests";
 
 /// A web authentication request from a tool or the web server process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum GuestAsk {
+pub enum WebAuthRequest {
     /// Creates a one-time login code for the caller's browser.
     Note,
     /// Creates an API token with the caller's permissions.
@@ -50,23 +50,23 @@ pub enum GuestAsk {
     /// Returns the web CA certificate.
     Authority,
     /// Redeems a login code.
-    Enter(Hidden),
+    Enter(BearerSecret),
     /// Authenticates an access token.
     Whose {
         /// The presented token.
-        ticket: Hidden,
+        ticket: BearerSecret,
         /// Whether the user is active, which extends a session.
         active: bool,
     },
     /// Ends a session.
-    Leave(Hidden),
+    Leave(BearerSecret),
     /// Returns the web UI's certificate and key.
     Site,
 }
 
 /// The response to a web authentication request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum GuestTold {
+pub enum WebAuthResponse {
     /// A one-time login code.
     Note {
         /// The login link to open in a browser.
@@ -79,11 +79,11 @@ pub enum GuestTold {
     /// Human-readable text.
     Text(String),
     /// The API tokens.
-    Tokens(Vec<Entry>),
+    Tokens(Vec<ApiTokenInfo>),
     /// An authenticated client.
-    Guest(Guest),
+    Guest(AuthenticatedClient),
     /// The web UI's certificate and key.
-    Site(Site),
+    Site(WebCertificate),
 }
 
 /// The scope of an access token. Each scope includes the preceding ones.
@@ -115,7 +115,7 @@ impl std::fmt::Display for Scope {
 
 /// The result of redeeming a login code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Taken {
+pub enum RedeemResult {
     /// The code was valid for this user and is now consumed.
     By(Caller),
     /// The code was already used.
@@ -126,21 +126,21 @@ pub enum Taken {
 
 /// An authenticated web client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guest {
+pub struct AuthenticatedClient {
     /// The user.
     pub caller: Caller,
     /// The scope that limits the user's permissions.
     pub scope: Scope,
     /// A replacement token; `None` if the presented one is to be kept.
-    pub ticket: Option<Hidden>,
+    pub ticket: Option<BearerSecret>,
 }
 
 /// A bearer credential. Its `Debug` output is masked to keep it out of logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Hidden(pub String);
+pub struct BearerSecret(pub String);
 
-impl std::fmt::Debug for Hidden {
+impl std::fmt::Debug for BearerSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("******")
     }

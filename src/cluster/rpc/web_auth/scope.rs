@@ -11,7 +11,7 @@ impl Scope {
     /// # Errors
     /// Names the required scope.
     pub fn allow(self, request: &AdminRequest) -> Result<(), String> {
-        match Self::needed(request) {
+        match Self::required_for_request(request) {
             Some(needed) if needed <= self => Ok(()),
             Some(needed) => Err(format!(
                 "permission denied: this token has the scope `{self}`, but the request requires \
@@ -27,7 +27,7 @@ impl Scope {
 
     /// Returns the minimum scope for a request, or `None` for requests that manage members, keys or
     /// web credentials.
-    fn needed(request: &AdminRequest) -> Option<Self> {
+    fn required_for_request(request: &AdminRequest) -> Option<Self> {
         match request {
             AdminRequest::Status => Some(Self::Metrics),
             AdminRequest::Query { command, .. } | AdminRequest::Write { command, .. } => {
@@ -53,22 +53,22 @@ impl Scope {
             | AdminRequest::TwoNode { .. }
             | AdminRequest::Shutdown => None,
             AdminRequest::Call(name, body) => {
-                Self::called(&AdminCall::read(name, body.clone()).ok()?)
+                Self::required_for_call(&AdminCall::read(name, body.clone()).ok()?)
             }
         }
     }
 
-    fn called(call: &AdminCall) -> Option<Self> {
+    fn required_for_call(call: &AdminCall) -> Option<Self> {
         match call {
             AdminCall::Metrics(()) => Some(Self::Metrics),
             AdminCall::Checkup(_) | AdminCall::Said(_) | AdminCall::Inputs(_) => Some(Self::Read),
             AdminCall::Attributes(attributes::Request::Query { .. }) => Some(Self::Read),
             AdminCall::Attributes(_) => Some(Self::Write),
             AdminCall::Fencer(question) => Some(match question {
-                fencer::Question::Registered
-                | fencer::Question::Able(..)
-                | fencer::Question::Targets(..)
-                | fencer::Question::History { .. } => Self::Read,
+                fencer::FencerToolRequest::Registered
+                | fencer::FencerToolRequest::Able(..)
+                | fencer::FencerToolRequest::Targets(..)
+                | fencer::FencerToolRequest::History { .. } => Self::Read,
                 _ => Self::Admin,
             }),
             AdminCall::Part(_) => Some(Self::Admin),
@@ -81,7 +81,7 @@ impl Scope {
 mod tests {
     use super::*;
     use crate::cib::{Command, Op, Target};
-    use crate::rpc::GuestAsk;
+    use crate::rpc::WebAuthRequest;
 
     #[test]
     fn scope_denies_requests_above_it() {
@@ -101,7 +101,7 @@ mod tests {
             write(false),
             fence,
             AdminRequest::Shutdown,
-            AdminCall::Guests(GuestAsk::Note).into(),
+            AdminCall::Guests(WebAuthRequest::Note).into(),
             AdminRequest::Call("weather".into(), serde_json::Value::Null),
         ];
         for (scope, may) in [

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Scope, Sealer, Ticket};
+use super::{AccessTokenClaims, Scope, TokenSigner};
 use crate::clock;
 use crate::process::secrets::Secret;
 use crate::rpc::{AdminRequest, Caller};
@@ -13,20 +13,20 @@ use crate::rpc::{AdminRequest, Caller};
 /// The owner name of these secrets. It is not a valid XML id, so no resource can have it.
 pub const OWNER: &str = "@web";
 /// Secret name for the web CA's key and certificate. The token signing key is derived from it.
-const AUTHORITY: &str = "authority";
+const WEB_CA_SECRET: &str = "authority";
 /// Secret name prefix of a register, followed by the member id.
-const REGISTER: &str = "register.";
+const TOKEN_LEDGER_PREFIX: &str = "register.";
 
 /// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
 /// have created a newer one that no client trusts yet. The secret with the greater version wins, so
 /// the version decreases with time.
-const NEVER: i64 = 1 << 62;
+const CA_VERSION_BASE: i64 = 1 << 62;
 /// Range of the tiebreaker, derived from the key, for CAs created in the same millisecond.
-const DRAWS: i64 = 1_000_000;
+const TIEBREAKER_RANGE: i64 = 1_000_000;
 
 /// An API token's metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct ApiTokenInfo {
     /// The token name.
     pub name: String,
     /// The scope that limits the creator's permissions.
@@ -41,7 +41,7 @@ pub struct Entry {
 
 /// A revocation of an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Ended {
+struct TokenRevocation {
     /// The API token name or session id.
     label: String,
     /// Revokes tokens created up to this time, in Unix milliseconds. Later ones may reuse the name.
@@ -53,20 +53,20 @@ struct Ended {
 /// The tokens and revocations recorded by one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Register {
-    tokens: Vec<Entry>,
-    ended: Vec<Ended>,
+pub struct TokenLedger {
+    tokens: Vec<ApiTokenInfo>,
+    ended: Vec<TokenRevocation>,
 }
 
-impl Register {
+impl TokenLedger {
     /// Records a new token.
-    pub fn add(&mut self, entry: Entry) {
+    pub fn add(&mut self, entry: ApiTokenInfo) {
         self.tokens.push(entry);
     }
 
     /// Revokes tokens with this label that were created up to `made_ms`.
     pub fn end(&mut self, label: String, made_ms: i64, until_s: i64) {
-        self.ended.push(Ended {
+        self.ended.push(TokenRevocation {
             label,
             made_ms,
             until_s,
@@ -82,11 +82,11 @@ impl Register {
 
 /// This member's view of the web authentication state.
 #[derive(Debug, Clone)]
-pub struct Book {
+pub struct TokenRegistry {
     secrets: PathBuf,
 }
 
-impl Book {
+impl TokenRegistry {
     /// Opens the state in this member's secrets directory.
     pub fn new(secrets: &Path) -> Self {
         Self {
@@ -99,78 +99,78 @@ impl Book {
     pub fn names(next_id: u32) -> Vec<(String, String)> {
         // A removed member may have revoked a token. Entries of much older members have expired.
         let ids = next_id.saturating_sub(256).max(1)..next_id;
-        let registers = ids.map(|id| format!("{REGISTER}{id}"));
-        let all = std::iter::once(AUTHORITY.to_owned()).chain(registers);
+        let registers = ids.map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
+        let all = std::iter::once(WEB_CA_SECRET.to_owned()).chain(registers);
         all.map(|param| (OWNER.to_owned(), param)).collect()
     }
 
     /// Returns the web CA's key and certificate as PEM, or `None` if this member does not have
     /// them.
     pub fn authority(&self) -> Option<String> {
-        Secret::read(&self.secrets, OWNER, AUTHORITY).map(|it| it.value)
+        Secret::read(&self.secrets, OWNER, WEB_CA_SECRET).map(|it| it.value)
     }
 
     /// Wraps a web CA as a secret to replicate to all members.
     pub fn new_authority(pem: String, now_ms: i64) -> Secret {
-        let draw = pem
-            .bytes()
-            .fold(0, |drawn, byte| (drawn * 31 + i64::from(byte)) % DRAWS);
+        let draw = pem.bytes().fold(0, |drawn, byte| {
+            (drawn * 31 + i64::from(byte)) % TIEBREAKER_RANGE
+        });
         Secret {
             rsc: OWNER.to_owned(),
-            param: AUTHORITY.to_owned(),
-            since_ms: Some(NEVER - now_ms * DRAWS - draw),
+            param: WEB_CA_SECRET.to_owned(),
+            since_ms: Some(CA_VERSION_BASE - now_ms * TIEBREAKER_RANGE - draw),
             value: pem,
         }
     }
 
     /// Returns the register written by this member.
-    pub fn register(&self, member: u32) -> Register {
-        self.read(&format!("{REGISTER}{member}"))
+    pub fn register(&self, member: u32) -> TokenLedger {
+        self.read_ledger(&format!("{TOKEN_LEDGER_PREFIX}{member}"))
     }
 
     /// Wraps an updated register as a secret to replicate to all members.
-    pub fn new_register(member: u32, register: &Register) -> Secret {
+    pub fn new_register(member: u32, register: &TokenLedger) -> Secret {
         Secret {
             rsc: OWNER.to_owned(),
-            param: format!("{REGISTER}{member}"),
+            param: format!("{TOKEN_LEDGER_PREFIX}{member}"),
             value: serde_json::to_string(register).expect("our types have only string map keys"),
             since_ms: None,
         }
     }
 
-    fn read(&self, param: &str) -> Register {
+    fn read_ledger(&self, param: &str) -> TokenLedger {
         let secret = Secret::read(&self.secrets, OWNER, param);
         let register = secret.map(|it| serde_json::from_str(&it.value));
         match register {
             Some(Ok(register)) => register,
-            None => Register::default(),
+            None => TokenLedger::default(),
             Some(Err(e)) => {
                 tracing::error!("failed to parse the local secret {OWNER}/{param}: {e}");
-                Register::default()
+                TokenLedger::default()
             }
         }
     }
 
-    fn registers(&self) -> Vec<Register> {
+    fn ledgers(&self) -> Vec<TokenLedger> {
         let files = std::fs::read_dir(self.secrets.join(OWNER)).into_iter();
         let names = files
             .flatten()
             .flatten()
             .filter_map(|file| file.file_name().into_string().ok());
         let registers = names.filter(|name| {
-            let member = name.strip_prefix(REGISTER);
+            let member = name.strip_prefix(TOKEN_LEDGER_PREFIX);
             member.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit()))
         });
-        registers.map(|name| self.read(&name)).collect()
+        registers.map(|name| self.read_ledger(&name)).collect()
     }
 
     /// Returns the valid API tokens, sorted by name.
-    pub fn tokens(&self, now_s: i64) -> Vec<Entry> {
-        let registers = self.registers();
+    pub fn tokens(&self, now_s: i64) -> Vec<ApiTokenInfo> {
+        let registers = self.ledgers();
         let is_good =
-            |it: &Entry| it.until_s > now_s && !has_ended(&registers, &it.name, it.made_ms);
+            |it: &ApiTokenInfo| it.until_s > now_s && !is_revoked(&registers, &it.name, it.made_ms);
         let tokens = registers.iter().flat_map(|it| it.tokens.iter());
-        let mut tokens: Vec<Entry> = tokens.filter(|it| is_good(it)).cloned().collect();
+        let mut tokens: Vec<ApiTokenInfo> = tokens.filter(|it| is_good(it)).cloned().collect();
         tokens.sort_by(|a, b| (&a.name, a.made_ms).cmp(&(&b.name, b.made_ms)));
         tokens
     }
@@ -194,9 +194,9 @@ impl Book {
     ///
     /// # Errors
     /// Returns the reason and a remedy.
-    pub fn check(&self, shown: &str, now_s: i64) -> Result<Ticket, String> {
-        let kept = self.authority().ok_or(NO_KEY)?;
-        let ticket = Sealer::new(&kept).open(shown).ok_or(
+    pub fn check(&self, shown: &str, now_s: i64) -> Result<AccessTokenClaims, String> {
+        let kept = self.authority().ok_or(NO_SIGNING_KEY_ERROR)?;
+        let ticket = TokenSigner::new(&kept).open(shown).ok_or(
             "this access token was not issued by this cluster: create one with `systole token \
              --web` on a cluster node",
         )?;
@@ -208,7 +208,7 @@ impl Book {
         if ticket.until_s <= now_s {
             return Err(format!("{what} {ended}"));
         }
-        if has_ended(&self.registers(), &ticket.label(), ticket.made_ms) {
+        if is_revoked(&self.ledgers(), &ticket.label(), ticket.made_ms) {
             return Err(match ticket.name {
                 Some(_) => {
                     format!("{what} was revoked: create a new one with `systole token --web`")
@@ -221,10 +221,10 @@ impl Book {
 }
 
 /// A member that was offline when the key was created receives it within seconds.
-const NO_KEY: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
+const NO_SIGNING_KEY_ERROR: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
      fetch it from the other nodes";
 
-fn has_ended(registers: &[Register], label: &str, made_ms: i64) -> bool {
+fn is_revoked(registers: &[TokenLedger], label: &str, made_ms: i64) -> bool {
     let ended = registers.iter().flat_map(|it| &it.ended);
     ended
         .into_iter()
@@ -236,8 +236,8 @@ mod tests {
     use super::super::access_token::anna;
     use super::*;
 
-    fn entry(name: &str, made_ms: i64) -> Entry {
-        Entry {
+    fn entry(name: &str, made_ms: i64) -> ApiTokenInfo {
+        ApiTokenInfo {
             name: name.into(),
             scope: Scope::Read,
             user: "anna".into(),
@@ -249,32 +249,33 @@ mod tests {
     #[test]
     fn revocation_applies_on_members_that_have_the_register() {
         let folder = tempfile::tempdir().expect("a folder");
-        let book = Book::new(folder.path());
+        let book = TokenRegistry::new(folder.path());
         let keep = |secret: Secret| secret.write(folder.path()).expect("writable");
         let why = book.check("x", 0).expect_err("nothing is here");
         assert!(why.contains("no key"), "{why}");
-        keep(Book::new_authority("kept".into(), 7));
-        let sealed = |ticket: &Ticket| Sealer::new("kept").seal(ticket).expect("short").0;
-        let ticket = Ticket::program(&anna(), "grafana", Scope::Read, 5_000, 60);
-        let session = Ticket::session(&anna(), 5_000);
-        let mut first = Register::default();
+        keep(TokenRegistry::new_authority("kept".into(), 7));
+        let sealed =
+            |ticket: &AccessTokenClaims| TokenSigner::new("kept").seal(ticket).expect("short").0;
+        let ticket = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let session = AccessTokenClaims::session(&anna(), 5_000);
+        let mut first = TokenLedger::default();
         first.add(entry("grafana", 5_000));
-        keep(Book::new_register(1, &first));
+        keep(TokenRegistry::new_register(1, &first));
         assert_eq!(book.check(&sealed(&ticket), 6), Ok(ticket.clone()));
         assert_eq!(book.tokens(6).len(), 1);
         let why = book.check(&sealed(&ticket), 65).expect_err("too late");
         assert!(why.contains("`grafana` has expired"), "{why}");
 
-        let mut second = Register::default();
+        let mut second = TokenLedger::default();
         second.end("grafana".into(), 6_000, 65);
         second.end(session.label(), 5_000, session.latest_s());
-        keep(Book::new_register(2, &second));
+        keep(TokenRegistry::new_register(2, &second));
         let why = book.check(&sealed(&ticket), 6).expect_err("revoked");
         assert!(why.contains("was revoked"), "{why}");
         assert!(book.check(&sealed(&session), 6).is_err());
         assert_eq!(book.tokens(6), []);
         // A newer token with the same name is valid.
-        let later = Ticket::program(&anna(), "grafana", Scope::Read, 7_000, 60);
+        let later = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 7_000, 60);
         assert_eq!(book.check(&sealed(&later), 8), Ok(later));
         second.forget(65);
         assert_eq!(second.ended.len(), 1, "the session could still go on");
@@ -282,15 +283,15 @@ mod tests {
 
     #[test]
     fn older_ca_takes_precedence() {
-        let since = |now_ms| Book::new_authority(String::new(), now_ms).since_ms;
+        let since = |now_ms| TokenRegistry::new_authority(String::new(), now_ms).since_ms;
         assert!(since(1_700_000_000_000) > since(1_700_000_000_001));
     }
 
     #[test]
     fn registers_of_removed_members_are_included() {
-        let names = Book::names(3);
+        let names = TokenRegistry::names(3);
         let params: Vec<&str> = names.iter().map(|it| it.1.as_str()).collect();
         assert_eq!(params, ["authority", "register.1", "register.2"]);
-        assert_eq!(Book::names(1_000).len(), 257);
+        assert_eq!(TokenRegistry::names(1_000).len(), 257);
     }
 }

@@ -14,16 +14,16 @@ use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Hidden;
+use super::BearerSecret;
 use crate::rpc::node::{self, Settings};
-use crate::rpc::tls::{self, crypto};
+use crate::rpc::tls::{self, crypto_error};
 use crate::rpc::{Error, NodeConfig, Paths, parse_address};
 
 /// The default port of the web UI.
 pub const WEB_PORT: u16 = 7630;
 /// Validity of a new certificate in days. Browsers reject more than 825 days.
-const GOOD_DAYS: i64 = 365;
-const DAY_S: i64 = 86_400;
+const VALIDITY_DAYS: i64 = 365;
+const SECONDS_PER_DAY: i64 = 86_400;
 
 /// Settings for remote access to the web UI. Remote access is disabled unless `from` or `listen` is
 /// set.
@@ -47,13 +47,13 @@ pub struct WebSettings {
     pub key: Option<PathBuf>,
     /// Other clusters to show in this node's web UI.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub clusters: Vec<ClusterAt>,
+    pub clusters: Vec<LinkedCluster>,
 }
 
 /// Another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct ClusterAt {
+pub struct LinkedCluster {
     /// The display name.
     pub name: String,
     /// `HOST[:PORT]` of the web UI on some of its nodes.
@@ -71,7 +71,7 @@ impl WebSettings {
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let found = match paths.settings() {
             Some(_) => Settings::load(paths)?.web,
-            None => NodeConfig::stored(paths)?.web,
+            None => NodeConfig::load_stored(paths)?.web,
         };
         Ok(found.unwrap_or_default())
     }
@@ -85,7 +85,7 @@ impl WebSettings {
         let file = paths.settings();
         let file = file.unwrap_or_else(|| paths.data.join("systole.toml"));
         let found: Settings = match file.exists() {
-            true => node::load(&file)?,
+            true => node::load_toml(&file)?,
             false => Settings::default(),
         };
         Ok(found.web.unwrap_or_default())
@@ -114,16 +114,16 @@ impl WebSettings {
         let port = listen.map_or(WEB_PORT, |it| it.port());
         let listens = listen.map(|it| it.ip()).filter(|ip| !ip.is_unspecified());
         let host = match self.names.iter().find(|name| !name.starts_with('*')) {
-            Some(name) => name.parse().map_or_else(|_| name.clone(), in_url),
+            Some(name) => name.parse().map_or_else(|_| name.clone(), format_url_host),
             None => listens
                 .or(own)
-                .map_or_else(|| "localhost".to_owned(), in_url),
+                .map_or_else(|| "localhost".to_owned(), format_url_host),
         };
         Ok(format!("https://{host}:{port}"))
     }
 }
 
-fn in_url(ip: IpAddr) -> String {
+fn format_url_host(ip: IpAddr) -> String {
     match ip {
         IpAddr::V4(ip) => ip.to_string(),
         IpAddr::V6(ip) => format!("[{ip}]"),
@@ -132,14 +132,14 @@ fn in_url(ip: IpAddr) -> String {
 
 /// The web UI's certificate chain and key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Site {
+pub struct WebCertificate {
     /// The certificate chain, as PEM.
     pub chain: String,
     /// The key, as PEM.
-    pub key: Hidden,
+    pub key: BearerSecret,
 }
 
-impl Site {
+impl WebCertificate {
     /// Returns the SHA-256 of the certificate, as browsers show it.
     ///
     /// # Errors
@@ -158,36 +158,36 @@ impl Site {
     /// # Errors
     /// Fails if the chain has no certificate.
     pub fn certificate(&self) -> Result<CertificateDer<'static>, Error> {
-        tls::certificate(self.chain.as_bytes(), "the web UI certificate")
+        tls::parse_pem_certificate(self.chain.as_bytes(), "the web UI certificate")
     }
 
     /// Whether the certificate needs no renewal: it is signed by this CA, has exactly these names,
     /// and more than a third of its validity remains.
-    pub fn is_good(&self, authority: &SiteAuthority, names: &BTreeSet<String>, now_s: i64) -> bool {
+    pub fn is_good(&self, authority: &WebCa, names: &BTreeSet<String>, now_s: i64) -> bool {
         let Ok(certificate) = self.certificate() else {
             return false;
         };
-        let until_s = tls::facts(&certificate).map_or(0, |facts| facts.until_s);
+        let until_s = tls::parse_certificate_fields(&certificate).map_or(0, |facts| facts.until_s);
         let has = names_in(&certificate).into_iter().collect::<BTreeSet<_>>();
         has == *names
             && self.chain.ends_with(&authority.certificate_pem())
-            && until_s - now_s > GOOD_DAYS * DAY_S / 3
+            && until_s - now_s > VALIDITY_DAYS * SECONDS_PER_DAY / 3
     }
 }
 
 /// The web CA, which signs web UI certificates on any member.
-pub struct SiteAuthority {
+pub struct WebCa {
     ca: CertificateDer<'static>,
     key: KeyPair,
 }
 
-impl SiteAuthority {
+impl WebCa {
     /// Creates a new web CA.
     ///
     /// # Errors
     /// Fails if the system random number generator is unavailable.
     pub fn create(cluster: &str) -> Result<Self, Error> {
-        let key = KeyPair::generate().map_err(crypto)?;
+        let key = KeyPair::generate().map_err(crypto_error)?;
         let mut params = CertificateParams::default();
         let number = Uuid::new_v4().simple().to_string();
         let cluster: String = cluster
@@ -201,7 +201,7 @@ impl SiteAuthority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.not_after = rcgen::date_time_ymd(2120, 1, 1);
-        let certificate = params.self_signed(&key).map_err(crypto)?;
+        let certificate = params.self_signed(&key).map_err(crypto_error)?;
         let ca = certificate.der().clone();
         Ok(Self { ca, key })
     }
@@ -222,8 +222,8 @@ impl SiteAuthority {
     /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
         Ok(Self {
-            ca: tls::certificate(pem.as_bytes(), "the web CA")?,
-            key: KeyPair::from_pem(pem).map_err(crypto)?,
+            ca: tls::parse_pem_certificate(pem.as_bytes(), "the web CA")?,
+            key: KeyPair::from_pem(pem).map_err(crypto_error)?,
         })
     }
 
@@ -231,8 +231,8 @@ impl SiteAuthority {
     ///
     /// # Errors
     /// Fails if a name is not valid in a certificate.
-    pub fn issue(&self, names: &BTreeSet<String>, now_s: i64) -> Result<Site, Error> {
-        let key = KeyPair::generate().map_err(crypto)?;
+    pub fn issue(&self, names: &BTreeSet<String>, now_s: i64) -> Result<WebCertificate, Error> {
+        let key = KeyPair::generate().map_err(crypto_error)?;
         let mut params = CertificateParams::default();
         let first = names.first().map_or("systole", String::as_str);
         let common: String = first.chars().take(64).collect();
@@ -251,15 +251,15 @@ impl SiteAuthority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
         // Tolerate clocks that are up to a day behind.
-        let (year, month, day) = date(now_s - DAY_S);
+        let (year, month, day) = date(now_s - SECONDS_PER_DAY);
         params.not_before = rcgen::date_time_ymd(year, month, day);
-        let (year, month, day) = date(now_s + GOOD_DAYS * DAY_S);
+        let (year, month, day) = date(now_s + VALIDITY_DAYS * SECONDS_PER_DAY);
         params.not_after = rcgen::date_time_ymd(year, month, day);
-        let issuer = Issuer::from_ca_cert_der(&self.ca, &self.key).map_err(crypto)?;
-        let certificate = params.signed_by(&key, &issuer).map_err(crypto)?;
-        Ok(Site {
+        let issuer = Issuer::from_ca_cert_der(&self.ca, &self.key).map_err(crypto_error)?;
+        let certificate = params.signed_by(&key, &issuer).map_err(crypto_error)?;
+        Ok(WebCertificate {
             chain: tls::to_pem(certificate.der()) + &self.certificate_pem(),
-            key: Hidden(key.serialize_pem()),
+            key: BearerSecret(key.serialize_pem()),
         })
     }
 }
@@ -316,7 +316,7 @@ pub fn is_named(names: &[String], host: &str) -> bool {
 ///
 /// # Errors
 /// Fails if a setting or file is missing.
-pub fn own_site(settings: &WebSettings) -> Result<Option<Site>, Error> {
+pub fn own_site(settings: &WebSettings) -> Result<Option<WebCertificate>, Error> {
     let (certificate, key) = match (&settings.certificate, &settings.key) {
         (None, None) => return Ok(None),
         (Some(certificate), Some(key)) => (certificate, key),
@@ -331,9 +331,9 @@ pub fn own_site(settings: &WebSettings) -> Result<Option<Site>, Error> {
             )));
         }
     };
-    Ok(Some(Site {
-        chain: node::read(certificate)?,
-        key: Hidden(node::read(key)?),
+    Ok(Some(WebCertificate {
+        chain: node::read_text_file(certificate)?,
+        key: BearerSecret(node::read_text_file(key)?),
     }))
 }
 
@@ -347,15 +347,15 @@ mod tests {
 
     #[test]
     fn certificate_is_renewed_when_old_or_names_change() {
-        let authority = SiteAuthority::create("shop").expect("made");
+        let authority = WebCa::create("shop").expect("made");
         let (own, now_s) = (names(&["host1", "192.0.2.11", "fd00::1"]), 1_800_000_000);
         let site = authority.issue(&own, now_s).expect("signed");
         assert!(site.is_good(&authority, &own, now_s));
-        assert!(!site.is_good(&authority, &own, now_s + 300 * DAY_S));
+        assert!(!site.is_good(&authority, &own, now_s + 300 * SECONDS_PER_DAY));
         assert!(!site.is_good(&authority, &names(&["host1"]), now_s));
-        let read = SiteAuthority::from_pem(&authority.to_pem()).expect("readable");
+        let read = WebCa::from_pem(&authority.to_pem()).expect("readable");
         assert!(site.is_good(&read, &own, now_s));
-        let other = SiteAuthority::create("shop").expect("made");
+        let other = WebCa::create("shop").expect("made");
         assert!(!site.is_good(&other, &own, now_s));
         assert_eq!(site.fingerprint().expect("there is one").len(), 95);
         assert!(!format!("{site:?}").contains("PRIVATE"));
@@ -363,9 +363,9 @@ mod tests {
 
     #[test]
     fn web_certificate_is_not_a_node_certificate() {
-        let authority = SiteAuthority::create("shop").expect("made");
+        let authority = WebCa::create("shop").expect("made");
         let site = authority.issue(&names(&["host1"]), 0).expect("signed");
-        let facts = tls::facts(&site.certificate().expect("there is one"));
+        let facts = tls::parse_certificate_fields(&site.certificate().expect("there is one"));
         assert_eq!(facts.and_then(|it| it.node), None);
     }
 

@@ -14,7 +14,7 @@ pub const LIMIT: usize = 2000;
     "the {kind} chain that starts at `{start}` has {length} resources, and at most {LIMIT} are \
      supported: split the chain, or make the resources depend on a common one"
 )]
-pub struct TooLong {
+pub struct OverlongChain {
     /// `colocation` or `ordering`.
     pub kind: &'static str,
     /// A resource at one end of the chain.
@@ -33,7 +33,7 @@ pub fn count_resources(element: &Element) -> usize {
 ///
 /// # Errors
 /// Names the longest chain, if it exceeds the limit.
-pub fn check(cib: &Element) -> Result<(), TooLong> {
+pub fn check(cib: &Element) -> Result<(), OverlongChain> {
     let Some(configuration) = cib.child("configuration") else {
         return Ok(());
     };
@@ -41,9 +41,10 @@ pub fn check(cib: &Element) -> Result<(), TooLong> {
         return Ok(());
     }
     let chains = ["ordering", "colocation"].map(|kind| {
-        let (length, start) = Graph::read(configuration, kind == "ordering").longest_path();
+        let (length, start) =
+            DependencyGraph::from_configuration(configuration, kind == "ordering").longest_path();
         let start = start.to_owned();
-        TooLong {
+        OverlongChain {
             kind,
             start,
             length,
@@ -57,7 +58,7 @@ pub fn check(cib: &Element) -> Result<(), TooLong> {
 
 /// Top-level resources and their dependencies. Vertices of weight 0 connect sets to each other.
 #[derive(Default)]
-struct Graph<'a> {
+struct DependencyGraph<'a> {
     vertices: Vec<Vertex<'a>>,
     /// The vertices that the id of a resource, template or tag stands for.
     ids: BTreeMap<&'a str, Vec<usize>>,
@@ -71,9 +72,9 @@ struct Vertex<'a> {
     predecessors: Vec<usize>,
 }
 
-impl<'a> Graph<'a> {
+impl<'a> DependencyGraph<'a> {
     /// Edges lead from `first` to `then` for orderings, and from dependent to primary otherwise.
-    fn read(configuration: &'a Element, ordering: bool) -> Self {
+    fn from_configuration(configuration: &'a Element, ordering: bool) -> Self {
         let section = |tag| {
             configuration
                 .child(tag)
@@ -82,8 +83,8 @@ impl<'a> Graph<'a> {
         };
         let mut graph = Self::default();
         for top in section("resources").filter(|top| !top.is("template")) {
-            let vertex = graph.add(top.id().unwrap_or_default(), count_resources(top));
-            graph.index(top, vertex);
+            let vertex = graph.add_vertex(top.id().unwrap_or_default(), count_resources(top));
+            graph.index_resource(top, vertex);
         }
         for tag in section("tags") {
             let members = tag
@@ -118,7 +119,7 @@ impl<'a> Graph<'a> {
         graph
     }
 
-    fn add(&mut self, id: &'a str, weight: usize) -> usize {
+    fn add_vertex(&mut self, id: &'a str, weight: usize) -> usize {
         self.vertices.push(Vertex {
             id,
             weight,
@@ -127,7 +128,7 @@ impl<'a> Graph<'a> {
         self.vertices.len() - 1
     }
 
-    fn index(&mut self, resource: &'a Element, vertex: usize) {
+    fn index_resource(&mut self, resource: &'a Element, vertex: usize) {
         for id in resource.id().into_iter().chain(resource.get("template")) {
             self.ids.entry(id).or_default().push(vertex);
         }
@@ -135,7 +136,7 @@ impl<'a> Graph<'a> {
             .children()
             .filter(|it| it.is("primitive") || it.is("group"))
         {
-            self.index(child, vertex);
+            self.index_resource(child, vertex);
         }
     }
 
@@ -152,7 +153,7 @@ impl<'a> Graph<'a> {
 
     /// Connects each of `from` to each of `to`, with a linear number of edges.
     fn connect(&mut self, from: &[usize], to: &[usize]) {
-        let hub = self.add("", 0);
+        let hub = self.add_vertex("", 0);
         for vertex in from {
             self.add_edge(*vertex, hub);
         }
@@ -208,6 +209,10 @@ impl<'a> Graph<'a> {
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::OverlongChain as TooLong;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -228,7 +233,7 @@ mod tests {
             .with("with-rsc", format!("r{primary}"))
     }
 
-    fn checked(resources: Element, constraints: Vec<Element>) -> Result<(), TooLong> {
+    fn checked(resources: Element, constraints: Vec<Element>) -> Result<(), OverlongChain> {
         let configuration = Element::new("configuration")
             .with_child(resources)
             .with_child(Element::new("constraints").with_children(constraints));

@@ -14,8 +14,8 @@ pub enum Daemon {
     Schedulerd,
 }
 
-/// Controller options. Options that are not listed here or in `BASED` belong to the scheduler.
-const CONTROLD: &[&str] = &[
+/// Controller options. Options that are not listed here or in `BASED_OPTIONS` belong to the scheduler.
+const CONTROLD_OPTIONS: &[&str] = &[
     "dc-version",
     "cluster-infrastructure",
     "cluster-name",
@@ -32,14 +32,14 @@ const CONTROLD: &[&str] = &[
     "load-threshold",
     "node-action-limit",
 ];
-const BASED: &[&str] = &["enable-acl", "cluster-ipc-limit"];
+const BASED_OPTIONS: &[&str] = &["enable-acl", "cluster-ipc-limit"];
 
 impl ClusterOption {
     /// Returns the daemon that reads this option.
     pub fn daemon(&self) -> Daemon {
-        if CONTROLD.contains(&self.name) {
+        if CONTROLD_OPTIONS.contains(&self.name) {
             Daemon::Controld
-        } else if BASED.contains(&self.name) {
+        } else if BASED_OPTIONS.contains(&self.name) {
             Daemon::Based
         } else {
             Daemon::Schedulerd
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn every_named_option_is_in_the_table() {
-        for name in CONTROLD.iter().chain(BASED) {
+        for name in CONTROLD_OPTIONS.iter().chain(BASED_OPTIONS) {
             assert!(find(name).is_some_and(|o| o.name == *name), "{name}");
         }
     }

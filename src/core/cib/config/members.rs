@@ -10,7 +10,7 @@ use crate::xml::Element;
 
 /// The reason why a member would be excluded from scheduling.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LeftOut {
+pub enum ExclusionReason {
     /// No `<node>` has the member's id.
     Missing,
     /// The `<node>` with the member's id has this other name.
@@ -23,7 +23,7 @@ pub enum LeftOut {
     Twice(String),
 }
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for ExclusionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Missing => f.write_str("there would be no <node> with its id"),
@@ -43,38 +43,41 @@ impl fmt::Display for LeftOut {
 }
 
 /// Returns the reason, if any, why these `<nodes>` exclude the given member from scheduling.
-pub fn left_out(nodes: Option<&Element>, id: &str, name: &str) -> Option<LeftOut> {
+pub fn left_out(nodes: Option<&Element>, id: &str, name: &str) -> Option<ExclusionReason> {
     let mut own = None;
     let mut twice = None;
     let mut stop = None;
     for node in nodes.into_iter().flat_map(|it| it.children_named("node")) {
         let Some(its_id) = node.id() else { continue };
         let its_name = node.get("uname").unwrap_or(its_id);
-        let unknown = node.get("type").filter(|kind| !is_known(kind));
+        let unknown = node.get("type").filter(|kind| !is_known_node_type(kind));
         if its_id == id {
             own = Some(match (&stop, unknown) {
-                (Some((first, kind)), _) => {
-                    Err(LeftOut::Behind(String::clone(first), String::clone(kind)))
+                (Some((first, kind)), _) => Err(ExclusionReason::Behind(
+                    String::clone(first),
+                    String::clone(kind),
+                )),
+                (None, Some(kind)) => Err(ExclusionReason::Type(kind.to_owned())),
+                (None, None) if its_name != name => {
+                    Err(ExclusionReason::Renamed(its_name.to_owned()))
                 }
-                (None, Some(kind)) => Err(LeftOut::Type(kind.to_owned())),
-                (None, None) if its_name != name => Err(LeftOut::Renamed(its_name.to_owned())),
                 (None, None) => Ok(()),
             });
         } else if stop.is_none() && unknown.is_none() && its_name.eq_ignore_ascii_case(name) {
-            twice.get_or_insert_with(|| LeftOut::Twice(its_id.to_owned()));
+            twice.get_or_insert_with(|| ExclusionReason::Twice(its_id.to_owned()));
         }
         if let Some(kind) = unknown {
             stop.get_or_insert_with(|| (its_id.to_owned(), kind.to_owned()));
         }
     }
     match own {
-        None => Some(LeftOut::Missing),
+        None => Some(ExclusionReason::Missing),
         Some(Err(why)) => Some(why),
         Some(Ok(())) => twice,
     }
 }
 
-fn is_known(kind: &str) -> bool {
+fn is_known_node_type(kind: &str) -> bool {
     ["member", "remote"]
         .iter()
         .any(|known| kind.eq_ignore_ascii_case(known))
@@ -109,6 +112,10 @@ pub fn kept(now: &Element, new: Option<&Element>) -> Element {
     nodes
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::ExclusionReason as LeftOut;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,26 +135,26 @@ mod tests {
             why(&format!(r#"<node id="r" uname="r" type="remote"/>{own}"#)),
             None
         );
-        assert_eq!(left_out(None, "2", "b"), Some(LeftOut::Missing));
+        assert_eq!(left_out(None, "2", "b"), Some(ExclusionReason::Missing));
         assert_eq!(
             why(r#"<node id="1084" uname="b"/>"#),
-            Some(LeftOut::Missing)
+            Some(ExclusionReason::Missing)
         );
         assert_eq!(
             why(r#"<node id="2" uname="a"/>"#),
-            Some(LeftOut::Renamed("a".into()))
+            Some(ExclusionReason::Renamed("a".into()))
         );
         assert_eq!(
             why(r#"<node id="2" uname="b" type="normal"/>"#),
-            Some(LeftOut::Type("normal".into()))
+            Some(ExclusionReason::Type("normal".into()))
         );
         assert_eq!(
             why(&format!(r#"<node id="1" uname="a" type="normal"/>{own}"#)),
-            Some(LeftOut::Behind("1".into(), "normal".into()))
+            Some(ExclusionReason::Behind("1".into(), "normal".into()))
         );
         assert_eq!(
             why(&format!(r#"<node id="1084" uname="B"/>{own}"#)),
-            Some(LeftOut::Twice("1084".into()))
+            Some(ExclusionReason::Twice("1084".into()))
         );
         // Nodes after one with an unknown type are ignored.
         let behind =

@@ -41,7 +41,7 @@ impl Move {
             .get("node")
             .or_else(|| named.and_then(|expression| expression.get("value")));
         let role = constraint.get("role").filter(|role| *role != "Started");
-        let until = end_of(constraint);
+        let until = expiry_date(constraint);
         let now = DateTime::from_epoch(now_s);
         let until_s = until.and_then(|text| DateTime::parse(text, now).ok());
         Some(Move {
@@ -70,7 +70,7 @@ impl Move {
 }
 
 /// Returns the end date, if it is the only time condition in the constraint's only rule.
-fn end_of(constraint: &Element) -> Option<&str> {
+fn expiry_date(constraint: &Element) -> Option<&str> {
     let mut rules = constraint.children_named("rule");
     let rule = rules.next()?;
     let only = rules.next().is_none() && rule.get("boolean-op").is_none_or(|op| op == "and");

@@ -50,13 +50,13 @@ pub struct ClusterOption {
 }
 
 /// Help text prefix of options that are accepted but have no effect in Systole.
-const NO_EFFECT: &str = "No effect here: ";
+const NO_EFFECT_PREFIX: &str = "No effect here: ";
 
 impl ClusterOption {
     /// Returns the explanation of what replaces an option that has no effect; `None` for other
     /// options.
     pub fn instead(&self) -> Option<&'static str> {
-        self.help.strip_prefix(NO_EFFECT)
+        self.help.strip_prefix(NO_EFFECT_PREFIX)
     }
 }
 
@@ -95,14 +95,14 @@ const fn option(
     }
 }
 
-const fn renamed(old_name: &'static str, option: ClusterOption) -> ClusterOption {
+const fn with_old_name(old_name: &'static str, option: ClusterOption) -> ClusterOption {
     ClusterOption {
         old_name: Some(old_name),
         ..option
     }
 }
 
-const fn unset(option: ClusterOption) -> ClusterOption {
+const fn without_default(option: ClusterOption) -> ClusterOption {
     ClusterOption {
         default: None,
         ..option
@@ -111,21 +111,21 @@ const fn unset(option: ClusterOption) -> ClusterOption {
 
 /// All options, in the order in which tools list them.
 pub const OPTIONS: &[ClusterOption] = &[
-    unset(option(
+    without_default(option(
         "dc-version",
         Version,
         "",
         Cluster,
         "Software version on the DC",
     )),
-    unset(option(
+    without_default(option(
         "cluster-infrastructure",
         Text,
         "",
         Cluster,
         "Messaging and membership layer in use",
     )),
-    unset(option(
+    without_default(option(
         "cluster-name",
         Text,
         "",
@@ -248,7 +248,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         Advanced,
         "Fence remote nodes even without quorum",
     ),
-    renamed(
+    with_old_name(
         "stonith-enabled",
         option(
             "fencing-enabled",
@@ -259,7 +259,7 @@ pub const OPTIONS: &[ClusterOption] = &[
              waits for its run lease to expire",
         ),
     ),
-    renamed(
+    with_old_name(
         "stonith-action",
         option(
             "fencing-action",
@@ -269,7 +269,7 @@ pub const OPTIONS: &[ClusterOption] = &[
             "Action used to fence a node",
         ),
     ),
-    renamed(
+    with_old_name(
         "fence-reaction",
         option(
             "fencing-reaction",
@@ -280,7 +280,7 @@ pub const OPTIONS: &[ClusterOption] = &[
              not it is notified of being fenced",
         ),
     ),
-    renamed(
+    with_old_name(
         "stonith-timeout",
         option(
             "fencing-timeout",
@@ -297,7 +297,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         Cluster,
         "Whether nodes have a watchdog for self-fencing",
     ),
-    renamed(
+    with_old_name(
         "stonith-watchdog-timeout",
         option(
             "fencing-watchdog-timeout",
@@ -308,7 +308,7 @@ pub const OPTIONS: &[ClusterOption] = &[
              means twice the watchdog timeout",
         ),
     ),
-    renamed(
+    with_old_name(
         "stonith-max-attempts",
         option(
             "fencing-max-attempts",
@@ -392,7 +392,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         Everyone,
         "Maximum number of concurrent live migrations per node; -1 means unlimited",
     ),
-    unset(option(
+    without_default(option(
         "cluster-ipc-limit",
         Count,
         "",
@@ -406,7 +406,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         Everyone,
         "Stop all resources",
     ),
-    renamed(
+    with_old_name(
         "stop-orphan-resources",
         option(
             "stop-removed-resources",
@@ -416,7 +416,7 @@ pub const OPTIONS: &[ClusterOption] = &[
             "Stop running resources that were removed from the configuration",
         ),
     ),
-    renamed(
+    with_old_name(
         "stop-orphan-actions",
         option(
             "cancel-removed-actions",
@@ -511,7 +511,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         "Default lifetime of constraints created by `crm resource move` and `ban`; 0 means until \
          cleared",
     ),
-    unset(option(
+    without_default(option(
         "node-loss-timeout",
         Kind::DurationBetween(200, 9_000),
         "",
@@ -519,7 +519,7 @@ pub const OPTIONS: &[ClusterOption] = &[
         "How long a node may be unresponsive before it is fenced or stops its resources; 5s if \
          unset, 200ms with the fast timing profile",
     )),
-    unset(option(
+    without_default(option(
         "level-limit",
         Kind::Count,
         "",

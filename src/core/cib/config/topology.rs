@@ -35,11 +35,11 @@ pub fn levels(cib: &Cib) -> Vec<Level> {
         .flat_map(Element::children);
     topology
         .filter(|level| level.is("fencing-level"))
-        .filter_map(read)
+        .filter_map(parse_level)
         .collect()
 }
 
-fn read(element: &Element) -> Option<Level> {
+fn parse_level(element: &Element) -> Option<Level> {
     let owned = |name| element.get(name).map(str::to_string);
     let target = match (
         owned("target"),

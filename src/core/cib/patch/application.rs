@@ -43,15 +43,17 @@ impl Patch {
             match change {
                 Change::Delete { path, position } => delete(&mut root, path, *position)?,
                 Change::Modify { path, result, .. } => {
-                    let place = locate(&root, path)?.ok_or_else(|| missing(path))?;
-                    let element = root.at_mut(&place).ok_or_else(|| missing(path))?;
+                    let place = locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
+                    let element = root
+                        .at_mut(&place)
+                        .ok_or_else(|| missing_element_error(path))?;
                     element.take_attrs(result);
                 }
                 Change::Create { .. } => queue.push(change),
                 Change::Move { path, .. } => {
                     // Park the node after its siblings so that it does not shift positions until it
                     // is placed.
-                    let place = locate(&root, path)?.ok_or_else(|| missing(path))?;
+                    let place = locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
                     let (parent, index) = parent_of(&mut root, &place, path)?;
                     let node = parent.nodes_mut().remove(index);
                     parent.nodes_mut().push(node);
@@ -113,14 +115,16 @@ fn place_node(root: &mut Element, change: &Change) -> Result<(), Error> {
             position,
             node,
         } => {
-            let place = locate(root, path)?.ok_or_else(|| missing(path))?;
-            let parent = root.at_mut(&place).ok_or_else(|| missing(path))?;
+            let place = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
+            let parent = root
+                .at_mut(&place)
+                .ok_or_else(|| missing_element_error(path))?;
             let end = parent.nodes().len();
             let index = position.unwrap_or(end).min(end);
             parent.nodes_mut().insert(index, node.clone());
         }
         Change::Move { path, position } => {
-            let place = locate(root, path)?.ok_or_else(|| missing(path))?;
+            let place = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
             let (parent, index) = parent_of(root, &place, path)?;
             if *position >= parent.nodes().len() {
                 return Err(Error::DiffFailed(format!(
@@ -143,19 +147,21 @@ fn parent_of<'a>(
     let (index, parent) = place
         .split_last()
         .ok_or_else(|| Error::DiffFailed(format!("{path} is the whole document")))?;
-    let parent = root.at_mut(parent).ok_or_else(|| missing(path))?;
+    let parent = root
+        .at_mut(parent)
+        .ok_or_else(|| missing_element_error(path))?;
     Ok((parent, *index))
 }
 
-fn missing(path: &str) -> Error {
+fn missing_element_error(path: &str) -> Error {
     Error::DiffFailed(format!("there is no {path}"))
 }
 
 /// Resolves a path to the child indexes of its first match.
 pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, Error> {
-    let steps = steps(path)?;
+    let steps = parse_path_steps(path)?;
     let mut steps = steps.into_iter();
-    let first: Option<Step<'_>> = steps.next();
+    let first: Option<PathStep<'_>> = steps.next();
     if !first.is_some_and(|(tag, _)| root.is(tag)) {
         return Ok(None);
     }
@@ -178,10 +184,10 @@ pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, E
 }
 
 /// A tag and an optional id.
-type Step<'a> = (&'a str, Option<&'a str>);
+type PathStep<'a> = (&'a str, Option<&'a str>);
 
 /// Splits a path into steps. An id may contain anything except its terminator.
-fn steps(path: &str) -> Result<Vec<Step<'_>>, Error> {
+fn parse_path_steps(path: &str) -> Result<Vec<PathStep<'_>>, Error> {
     let invalid = || Error::Invalid(format!("`{path}` is not a path of a patch"));
     let mut rest = path;
     let mut out = Vec::new();

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{
-    super::{Version, version::COUNTERS},
+    super::{Version, version::COUNTER_ATTRIBUTES},
     Change, Patch, path_below,
 };
 use crate::{
@@ -19,12 +19,12 @@ use crate::{
 
 /// Returns the changes, ignoring attribute order.
 pub fn diff(old: &Element, new: &Element) -> Patch {
-    make(old, new, false)
+    compute_patch(old, new, false)
 }
 
 /// Returns the changes, including changes of attribute order.
 pub fn diff_in_order(old: &Element, new: &Element) -> Patch {
-    make(old, new, true)
+    compute_patch(old, new, true)
 }
 
 impl Patch {
@@ -46,13 +46,13 @@ impl Patch {
     }
 }
 
-fn make(old: &Element, new: &Element, in_order: bool) -> Patch {
+fn compute_patch(old: &Element, new: &Element, in_order: bool) -> Patch {
     let mut differ = Differ {
         in_order,
         deletions: Vec::new(),
         others: Vec::new(),
     };
-    differ.element(old, new, &path_below("", new));
+    differ.diff_element(old, new, &path_below("", new));
     let mut changes = differ.deletions;
     changes.append(&mut differ.others);
     Patch {
@@ -69,7 +69,7 @@ fn version_of(root: &Element) -> Version {
         root.get(name)
             .map_or(1, |value| text::integer(value).unwrap_or(0))
     };
-    let [admin_epoch, epoch, num_updates] = COUNTERS.map(read);
+    let [admin_epoch, epoch, num_updates] = COUNTER_ATTRIBUTES.map(read);
     Version {
         admin_epoch,
         epoch,
@@ -83,28 +83,28 @@ struct Differ {
     others: Vec<Change>,
 }
 
-type Key<'a> = (&'a str, Option<&'a str>);
+type ElementKey<'a> = (&'a str, Option<&'a str>);
 
-fn key(element: &Element) -> Key<'_> {
+fn element_key(element: &Element) -> ElementKey<'_> {
     (element.tag(), element.id())
 }
 
 /// Old and new positions of matching nodes.
-type Pairs = Vec<(usize, usize)>;
+type MatchedPositions = Vec<(usize, usize)>;
 
 impl Differ {
-    fn element(&mut self, old: &Element, new: &Element, path: &str) {
+    fn diff_element(&mut self, old: &Element, new: &Element, path: &str) {
         if old.ptr_eq(new) {
             return;
         }
         self.others
             .extend(attribute_change(old, new, path, self.in_order));
         let (old, new) = (old.nodes(), new.nodes());
-        let pairs = self.pairs(old, new);
+        let pairs = self.match_retained(old, new);
         // Deletions are reported in the old document's order, at any depth. `self.deletions` is
         // empty here, because each caller takes the deletions found by its recursive call.
-        let mut gone: Vec<(usize, Vec<Change>)> = deleted(old, &pairs, path);
-        let moved = moved(&pairs);
+        let mut gone: Vec<(usize, Vec<Change>)> = collect_deletions(old, &pairs, path);
+        let moved = moved_positions(&pairs);
         let mut pairs = pairs.iter().peekable();
         for (position, node) in new.iter().enumerate() {
             let counterpart = pairs.next_if(|(_, at)| *at == position);
@@ -126,7 +126,7 @@ impl Differ {
                     let is_moved = moved.contains(&position);
                     if is_moved || !before.ptr_eq(element) {
                         let path = path_below(path, element);
-                        self.element(before, element, &path);
+                        self.diff_element(before, element, &path);
                         gone.push((*from, std::mem::take(&mut self.deletions)));
                         if is_moved {
                             self.others.push(Change::Move { path, position });
@@ -140,20 +140,20 @@ impl Differ {
     }
 
     /// Returns the retained nodes, ordered by new position. All others were deleted or created.
-    fn pairs(&self, old: &[Node], new: &[Node]) -> Pairs {
+    fn match_retained(&self, old: &[Node], new: &[Node]) -> MatchedPositions {
         let mut pairs = match_nodes(old, new, &BTreeSet::new());
         // A change must not use a path that matches several siblings.
-        let mut ambiguous: BTreeSet<Key<'_>> = BTreeSet::new();
-        let mut names: Option<[Names<'_>; 2]> = None;
+        let mut ambiguous: BTreeSet<ElementKey<'_>> = BTreeSet::new();
+        let mut names: Option<[SiblingCounts<'_>; 2]> = None;
         loop {
-            let mut touched = touched(old, new, &pairs, self.in_order);
+            let mut touched = changed_keys(old, new, &pairs, self.in_order);
             touched.retain(|key| !ambiguous.contains(key));
             if touched.is_empty() {
                 return pairs;
             }
-            let names = names.get_or_insert_with(|| [old, new].map(Names::of));
-            let many = |key: &Key<'_>| names.iter().any(|names| names.fits_many(*key));
-            let doubtful: BTreeSet<Key<'_>> = touched.into_iter().filter(many).collect();
+            let names = names.get_or_insert_with(|| [old, new].map(SiblingCounts::from_nodes));
+            let many = |key: &ElementKey<'_>| names.iter().any(|names| names.is_ambiguous(*key));
+            let doubtful: BTreeSet<ElementKey<'_>> = touched.into_iter().filter(many).collect();
             if doubtful.is_empty() {
                 return pairs;
             }
@@ -163,7 +163,7 @@ impl Differ {
                 .map(|(tag, _)| *tag)
                 .collect();
             let all = old.iter().chain(new).filter_map(Node::as_element);
-            ambiguous.extend(all.filter(|e| tags.contains(e.tag())).map(key));
+            ambiguous.extend(all.filter(|e| tags.contains(e.tag())).map(element_key));
             ambiguous.extend(doubtful);
             pairs = match_nodes(old, new, &ambiguous);
         }
@@ -171,7 +171,11 @@ impl Differ {
 }
 
 /// Returns deletions for unmatched nodes, each with its position among the old siblings.
-fn deleted(old: &[Node], pairs: &Pairs, path: &str) -> Vec<(usize, Vec<Change>)> {
+fn collect_deletions(
+    old: &[Node],
+    pairs: &MatchedPositions,
+    path: &str,
+) -> Vec<(usize, Vec<Change>)> {
     let mut out = Vec::new();
     if pairs.len() == old.len() {
         return out;
@@ -197,29 +201,35 @@ fn deleted(old: &[Node], pairs: &Pairs, path: &str) -> Vec<(usize, Vec<Change>)>
 }
 
 /// Pairs matching nodes, ordered by new position. Elements with a key in `without` stay unmatched.
-fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<Key<'_>>) -> Pairs {
+fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<ElementKey<'_>>) -> MatchedPositions {
     let same = |a: &Node, b: &Node| match (a, b) {
         (Node::Element(a), Node::Element(b)) => {
-            (a.ptr_eq(b) || key(a) == key(b)) && (without.is_empty() || !without.contains(&key(a)))
+            (a.ptr_eq(b) || element_key(a) == element_key(b))
+                && (without.is_empty() || !without.contains(&element_key(a)))
         }
         (Node::Comment(a), Node::Comment(b)) => a == b,
         _ => false,
     };
     let prefix = old.iter().zip(new).take_while(|(a, b)| same(a, b)).count();
-    let mut pairs: Pairs = (0..prefix).map(|at| (at, at)).collect();
+    let mut pairs: MatchedPositions = (0..prefix).map(|at| (at, at)).collect();
     if prefix == old.len() && prefix == new.len() {
         return pairs;
     }
-    let mut waiting: BTreeMap<Key<'_>, VecDeque<usize>> = BTreeMap::new();
+    let mut waiting: BTreeMap<ElementKey<'_>, VecDeque<usize>> = BTreeMap::new();
     for (index, node) in old.iter().enumerate().skip(prefix) {
         if let Node::Element(element) = node {
-            waiting.entry(key(element)).or_default().push_back(index);
+            waiting
+                .entry(element_key(element))
+                .or_default()
+                .push_back(index);
         }
     }
     for (index, node) in new.iter().enumerate().skip(prefix) {
         let from = match node {
-            Node::Element(e) if without.contains(&key(e)) => None,
-            Node::Element(e) => waiting.get_mut(&key(e)).and_then(VecDeque::pop_front),
+            Node::Element(e) if without.contains(&element_key(e)) => None,
+            Node::Element(e) => waiting
+                .get_mut(&element_key(e))
+                .and_then(VecDeque::pop_front),
             Node::Comment(text) => {
                 let stayed =
                     matches!(old.get(index), Some(Node::Comment(before)) if before == text);
@@ -233,7 +243,7 @@ fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<Key<'_>>) -> Pairs
 }
 
 /// Returns the new positions of nodes whose rank among the retained nodes changed.
-fn moved(pairs: &Pairs) -> BTreeSet<usize> {
+fn moved_positions(pairs: &MatchedPositions) -> BTreeSet<usize> {
     if pairs.windows(2).all(|two| two[0].0 < two[1].0) {
         return BTreeSet::new();
     }
@@ -244,24 +254,24 @@ fn moved(pairs: &Pairs) -> BTreeSet<usize> {
 }
 
 /// Returns the keys of deleted, moved or modified elements.
-fn touched<'a>(
+fn changed_keys<'a>(
     old: &'a [Node],
     new: &'a [Node],
-    pairs: &Pairs,
+    pairs: &MatchedPositions,
     in_order: bool,
-) -> BTreeSet<Key<'a>> {
+) -> BTreeSet<ElementKey<'a>> {
     let mut out = BTreeSet::new();
-    let moved = moved(pairs);
+    let moved = moved_positions(pairs);
     for (from, to) in pairs {
         if let (Node::Element(a), Node::Element(b)) = (&old[*from], &new[*to])
             && !a.ptr_eq(b)
             && (moved.contains(to) || a != b || (in_order && !a.attrs().eq(b.attrs())))
         {
-            out.insert(key(b));
+            out.insert(element_key(b));
         } else if moved.contains(to)
             && let Node::Element(b) = &new[*to]
         {
-            out.insert(key(b));
+            out.insert(element_key(b));
         }
     }
     if pairs.len() < old.len() {
@@ -270,30 +280,30 @@ fn touched<'a>(
             .iter()
             .enumerate()
             .filter(|(index, _)| !stayed.contains(index));
-        out.extend(gone.filter_map(|(_, node)| node.as_element().map(key)));
+        out.extend(gone.filter_map(|(_, node)| node.as_element().map(element_key)));
     }
     out
 }
 
 /// Sibling counts by tag and by key.
-struct Names<'a> {
+struct SiblingCounts<'a> {
     tags: BTreeMap<&'a str, usize>,
-    keys: BTreeMap<Key<'a>, usize>,
+    keys: BTreeMap<ElementKey<'a>, usize>,
 }
 
-impl<'a> Names<'a> {
-    fn of(nodes: &'a [Node]) -> Self {
+impl<'a> SiblingCounts<'a> {
+    fn from_nodes(nodes: &'a [Node]) -> Self {
         let (mut tags, mut keys) = (BTreeMap::new(), BTreeMap::new());
         for element in nodes.iter().filter_map(Node::as_element) {
             *tags.entry(element.tag()).or_default() += 1;
-            *keys.entry(key(element)).or_default() += 1;
+            *keys.entry(element_key(element)).or_default() += 1;
         }
         Self { tags, keys }
     }
 
     /// Whether the key's path matches several siblings. A path without an id also matches elements
     /// that have one.
-    fn fits_many(&self, key: Key<'_>) -> bool {
+    fn is_ambiguous(&self, key: ElementKey<'_>) -> bool {
         let (tag, id) = key;
         let fitting = match id {
             Some(_) => self.keys.get(&key),

@@ -1,7 +1,7 @@
 //! Patches as XML. // rules/cluster §3.3
 
 use super::{
-    super::{Error, Version, version::COUNTERS},
+    super::{Error, Version, version::COUNTER_ATTRIBUTES},
     Change, Patch,
 };
 use crate::xml::{Element, Node};
@@ -51,7 +51,7 @@ impl Patch {
 }
 
 fn version_element(tag: &str, version: Version) -> Element {
-    COUNTERS
+    COUNTER_ATTRIBUTES
         .iter()
         .zip(version.counters())
         .fold(Element::new(tag), |e, (name, value)| {

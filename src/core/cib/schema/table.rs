@@ -10,65 +10,65 @@ use std::sync::LazyLock;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 
-use super::Referent;
+use super::ReferenceTarget;
 
 /// The attributes and children allowed in an element.
 #[derive(Debug)]
-pub(super) struct Rules {
-    pub(super) attributes: Vec<Attribute>,
-    pub(super) children: Vec<Child>,
+pub(super) struct ElementRules {
+    pub(super) attributes: Vec<AttributeRule>,
+    pub(super) children: Vec<ChildRule>,
 }
 
 #[derive(Debug)]
-pub(super) struct Attribute {
+pub(super) struct AttributeRule {
     pub(super) name: &'static str,
     pub(super) required: bool,
-    pub(super) kind: Kind,
+    pub(super) kind: AttributeType,
     /// Whether any text is accepted. A value of the wrong type is treated as unset.
     pub(super) any_text: bool,
-    span: Versions,
+    span: VersionRange,
 }
 
 #[derive(Debug)]
-pub(super) struct Child {
+pub(super) struct ChildRule {
     pub(super) name: &'static str,
     pub(super) required: bool,
     /// Whether at most one is allowed.
     pub(super) once: bool,
-    span: Versions,
+    span: VersionRange,
 }
 
 /// A half-open range of schema versions.
 #[derive(Debug, Clone, Copy)]
-struct Versions {
+struct VersionRange {
     from: (u32, u32),
     before: (u32, u32),
 }
 
-impl Versions {
+impl VersionRange {
     fn contains(self, version: (u32, u32)) -> bool {
         self.from <= version && version < self.before
     }
 }
 
-impl Attribute {
-    pub(super) fn holds(&self, version: (u32, u32)) -> bool {
+impl AttributeRule {
+    pub(super) fn applies_to(&self, version: (u32, u32)) -> bool {
         self.span.contains(version)
     }
 }
 
-impl Child {
-    pub(super) fn holds(&self, version: (u32, u32)) -> bool {
+impl ChildRule {
+    pub(super) fn applies_to(&self, version: (u32, u32)) -> bool {
         self.span.contains(version)
     }
 }
 
 /// The type of an attribute value.
 #[derive(Debug)]
-pub(super) enum Kind {
+pub(super) enum AttributeType {
     Text,
     Id,
-    Reference(Referent),
+    Reference(ReferenceTarget),
     Boolean,
     Number,
     Score,
@@ -78,7 +78,7 @@ pub(super) enum Kind {
 }
 
 /// Elements that a constraint can reference.
-pub(super) const RESOURCES: [&str; 7] = [
+pub(super) const RESOURCE_TAGS: [&str; 7] = [
     "primitive",
     "group",
     "clone",
@@ -183,47 +183,47 @@ attribute | id:id! name! |
 ";
 
 /// Rules by element, sorted by tag.
-pub(super) type Table = IndexMap<&'static str, Rules, FixedState>;
+pub(super) type Table = IndexMap<&'static str, ElementRules, FixedState>;
 
 pub(super) fn rules() -> &'static Table {
     static RULES: LazyLock<Table> = LazyLock::new(|| {
         let lines = TABLE.lines().filter(|line| !line.is_empty());
-        let mut rules: Table = lines.map(read_line).collect();
+        let mut rules: Table = lines.map(parse_rule_line).collect();
         rules.sort_unstable_keys();
         rules
     });
     &RULES
 }
 
-fn read_line(line: &'static str) -> (&'static str, Rules) {
+fn parse_rule_line(line: &'static str) -> (&'static str, ElementRules) {
     let mut columns = line.split('|');
     let mut column = || columns.next().unwrap_or_default();
     let name = column().trim();
     let attributes = column().split_whitespace().map(|word| {
-        let (word, span) = read_versions(word);
-        let (word, required) = read_required(word);
+        let (word, span) = parse_version_range(word);
+        let (word, required) = parse_required(word);
         let (name, kind) = word.split_once(':').unwrap_or((word, "text"));
         let (kind, any_text) = match kind.strip_prefix('~') {
             Some(kind) => (kind, true),
             None => (kind, false),
         };
-        Attribute {
+        AttributeRule {
             name,
             required,
-            kind: read_kind(kind),
+            kind: parse_attribute_type(kind),
             any_text,
             span,
         }
     });
     let attributes = attributes.collect();
     let children = column().split_whitespace().map(|word| {
-        let (word, span) = read_versions(word);
-        let (name, required) = read_required(word);
+        let (word, span) = parse_version_range(word);
+        let (name, required) = parse_required(word);
         let (name, once) = match name.strip_suffix('?') {
             Some(name) => (name, true),
             None => (name, required),
         };
-        Child {
+        ChildRule {
             name,
             required,
             once,
@@ -232,20 +232,20 @@ fn read_line(line: &'static str) -> (&'static str, Rules) {
     });
     (
         name,
-        Rules {
+        ElementRules {
             attributes,
             children: children.collect(),
         },
     )
 }
 
-fn read_required(word: &'static str) -> (&'static str, bool) {
+fn parse_required(word: &'static str) -> (&'static str, bool) {
     word.strip_suffix('!')
         .map_or((word, false), |word| (word, true))
 }
 
-fn read_versions(word: &'static str) -> (&'static str, Versions) {
-    let always = Versions {
+fn parse_version_range(word: &'static str) -> (&'static str, VersionRange) {
+    let always = VersionRange {
         from: (0, 0),
         before: (u32::MAX, 0),
     };
@@ -255,34 +255,34 @@ fn read_versions(word: &'static str) -> (&'static str, Versions) {
     };
     if let Some((word, text)) = word.split_once('<') {
         let before = version(text).expect("the table is well-formed");
-        return (word, Versions { before, ..always });
+        return (word, VersionRange { before, ..always });
     }
     if let Some((word, text)) = word.split_once('>') {
         let from = version(text).expect("the table is well-formed");
-        return (word, Versions { from, ..always });
+        return (word, VersionRange { from, ..always });
     }
     (word, always)
 }
 
-fn read_kind(kind: &'static str) -> Kind {
+fn parse_attribute_type(kind: &'static str) -> AttributeType {
     if let Some(words) = kind
         .strip_prefix("choice(")
         .and_then(|rest| rest.strip_suffix(')'))
     {
-        return Kind::Choice(words.split(',').collect());
+        return AttributeType::Choice(words.split(',').collect());
     }
     match kind {
-        "id" => Kind::Id,
-        "same" => Kind::Reference(Referent::SameTag),
-        "resource" => Kind::Reference(Referent::Resource),
-        "template" => Kind::Reference(Referent::Template),
-        "role_id" => Kind::Reference(Referent::Role),
-        "anything" => Kind::Reference(Referent::Anything),
-        "boolean" => Kind::Boolean,
-        "number" => Kind::Number,
-        "score" => Kind::Score,
-        "span" => Kind::Span,
-        "role" => Kind::Role,
-        _ => Kind::Text,
+        "id" => AttributeType::Id,
+        "same" => AttributeType::Reference(ReferenceTarget::SameTag),
+        "resource" => AttributeType::Reference(ReferenceTarget::Resource),
+        "template" => AttributeType::Reference(ReferenceTarget::Template),
+        "role_id" => AttributeType::Reference(ReferenceTarget::Role),
+        "anything" => AttributeType::Reference(ReferenceTarget::Anything),
+        "boolean" => AttributeType::Boolean,
+        "number" => AttributeType::Number,
+        "score" => AttributeType::Score,
+        "span" => AttributeType::Span,
+        "role" => AttributeType::Role,
+        _ => AttributeType::Text,
     }
 }

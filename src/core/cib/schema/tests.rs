@@ -36,8 +36,8 @@ fn unparsable_values_that_pacemaker_accepts_only_warn() {
             .starts_with("interval is `soon`, it must be a time span")
     );
     // Members on the first release reject this, so all members must until those are upgraded.
-    assert!(check_replicated(&cib, Measure::Lenient).is_empty());
-    assert_eq!(check_replicated(&cib, Measure::Exact).len(), 2);
+    assert!(check_replicated(&cib, SchemaStrictness::Lenient).is_empty());
+    assert_eq!(check_replicated(&cib, SchemaStrictness::Exact).len(), 2);
 }
 
 /// Returns the violations of a configuration with these sections.

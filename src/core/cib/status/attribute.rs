@@ -1,7 +1,7 @@
 //! Transient node attributes, including fail counts. Agents and daemons set them, and they last
 //! until the node leaves. // rules/cluster §15.4
 
-use super::node_state::Place;
+use super::node_state::NodeIdentity;
 use crate::{
     cib::{Cib, Command, Flags, Op},
     terms::{OpKey, RscId, Score, Verb},
@@ -13,7 +13,7 @@ use crate::{
 pub const FEATURE_SET: &str = "#feature-set";
 
 /// Sets an attribute, or removes it if there is no value.
-pub fn set(place: &Place, set_id: Option<&str>, name: &str, value: Option<&str>) -> Command {
+pub fn set(place: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option<&str>) -> Command {
     let Some(value) = value else {
         let below = format!("/transient_attributes/*/nvpair[@name={}]", literal(name));
         let below = match set_id {
@@ -25,11 +25,15 @@ pub fn set(place: &Place, set_id: Option<&str>, name: &str, value: Option<&str>)
             ..Command::delete_xpath(&place.xpath(&below))
         };
     };
-    Command::modify("status", element(place, set_id, [(name, value)])).or_create()
+    Command::modify(
+        "status",
+        build_attributes_element(place, set_id, [(name, value)]),
+    )
+    .or_create()
 }
 
 /// Removes all attributes of a node that has left.
-pub fn forget_all(place: &Place) -> Command {
+pub fn forget_all(place: &NodeIdentity) -> Command {
     let xpath = place.xpath("/transient_attributes");
     Command {
         op: Op::DeleteAll,
@@ -48,8 +52,8 @@ pub fn get<'a>(cib: &'a Cib, node_id: &str, name: &str) -> Option<&'a str> {
         .get("value")
 }
 
-fn element<'a>(
-    place: &Place,
+fn build_attributes_element<'a>(
+    place: &NodeIdentity,
     set_id: Option<&str>,
     pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Element {
@@ -73,7 +77,7 @@ fn element<'a>(
 
 /// The effect of a failure on the fail count. // rules/cluster §11
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Increment {
+pub enum FailCountIncrement {
     /// Increment by one.
     One,
     /// Ban the resource from the node until it is cleaned up.
@@ -92,19 +96,24 @@ pub fn last_failure_name(op: &OpKey) -> String {
 
 /// Records the failure time and, if `count` is set, updates the fail count in the same write. The
 /// increment is evaluated when the write is applied, so concurrent failures are not lost.
-pub fn failed(place: &Place, op: &OpKey, count: Option<Increment>, now_s: i64) -> Command {
+pub fn failed(
+    place: &NodeIdentity,
+    op: &OpKey,
+    count: Option<FailCountIncrement>,
+    now_s: i64,
+) -> Command {
     let (count_name, time_name) = (fail_count_name(op), last_failure_name(op));
     let infinity = Score::INFINITY.to_string();
     let value = count.map(|increment| match increment {
-        Increment::One => "value++",
-        Increment::Infinity => infinity.as_str(),
+        FailCountIncrement::One => "value++",
+        FailCountIncrement::Infinity => infinity.as_str(),
     });
     let now = now_s.to_string();
     let pairs = value.map(|value| (count_name.as_str(), value));
     let pairs = pairs
         .into_iter()
         .chain([(time_name.as_str(), now.as_str())]);
-    let mut command = Command::modify("status", element(place, None, pairs))
+    let mut command = Command::modify("status", build_attributes_element(place, None, pairs))
         .or_create()
         .at(now_s);
     command.flags = Flags {
@@ -134,7 +143,7 @@ pub fn counted(state: &Element) -> Vec<String> {
 }
 
 /// Clears a resource's failures on a node, for all operations or for one.
-pub fn clear_failures(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
+pub fn clear_failures(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let condition = match op {
         Some((task, interval_ms)) => {
             let op = OpKey::new(rsc.clone(), task.clone(), interval_ms);
@@ -160,6 +169,8 @@ pub fn clear_failures(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> C
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::FailCountIncrement as Increment;
 /// Replaces each character that an id may not contain with a dot.
 #[doc(hidden)]
 #[deprecated(note = "use `xml::id_of`, which also checks the first character")]
@@ -175,7 +186,7 @@ mod tests {
 
     #[test]
     fn attributes_are_set_and_removed() {
-        let place = Place::new(1, "n1");
+        let place = NodeIdentity::new(1, "n1");
         let cib = apply(&Cib::empty(), &set(&place, None, "pingd", Some("100"))).cib;
         let cib = apply(&cib, &set(&place, Some("x"), "other", Some("y"))).cib;
         assert_eq!(
@@ -193,17 +204,25 @@ mod tests {
 
     #[test]
     fn failures_are_counted_and_cleared() {
-        let place = Place::new(1, "n1");
+        let place = NodeIdentity::new(1, "n1");
         let op: OpKey = "a:1_monitor_10000".parse().unwrap();
         let mut cib = Cib::empty();
         for expected in ["1", "2"] {
-            cib = apply(&cib, &failed(&place, &op, Some(Increment::One), 77)).cib;
+            cib = apply(
+                &cib,
+                &failed(&place, &op, Some(FailCountIncrement::One), 77),
+            )
+            .cib;
             assert_eq!(
                 get(&cib, "1", "fail-count-a:1#monitor_10000"),
                 Some(expected)
             );
         }
-        cib = apply(&cib, &failed(&place, &op, Some(Increment::Infinity), 78)).cib;
+        cib = apply(
+            &cib,
+            &failed(&place, &op, Some(FailCountIncrement::Infinity), 78),
+        )
+        .cib;
         assert_eq!(
             get(&cib, "1", "fail-count-a:1#monitor_10000"),
             Some("INFINITY")

@@ -11,7 +11,7 @@ use crate::{
 /// resource with recorded state. `rsc` limits the result to that resource and its children.
 /// // rules/cluster §18.2
 pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<RscId> {
-    let members = rsc.map(|rsc| members(cib, rsc));
+    let members = rsc.map(|rsc| primitive_ids(cib, rsc));
     let is_wanted = |name: &str| {
         let base = without_instance(name);
         let mut members = members.iter().flatten();
@@ -46,7 +46,7 @@ pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<
 
 /// Returns the ids of a resource's primitives and their guest node connections, or its own id if it
 /// is no longer configured.
-fn members(cib: &Cib, rsc: &str) -> Vec<String> {
+fn primitive_ids(cib: &Cib, rsc: &str) -> Vec<String> {
     let configured = cib.section("resources").and_then(|all| all.find_id(rsc));
     let Some(element) = configured else {
         return vec![rsc.to_owned()];

@@ -73,7 +73,7 @@ impl Entry {
 
 /// A history entry that a write created or changed, with its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Written {
+pub struct WrittenEntry {
     /// The id of the `<node_state>`.
     pub node_id: String,
     /// The entry after the write.
@@ -81,7 +81,7 @@ pub struct Written {
 }
 
 /// Returns the entries that a patch created or changed, in document order.
-pub fn written(patch: &Patch) -> Vec<Written> {
+pub fn written(patch: &Patch) -> Vec<WrittenEntry> {
     let mut out = Vec::new();
     for change in &patch.changes {
         match change {
@@ -89,14 +89,14 @@ pub fn written(patch: &Patch) -> Vec<Written> {
                 let Some(element) = node.as_element() else {
                     continue;
                 };
-                let node_id = id_in(path, "node_state");
-                let rsc = id_in(path, "lrm_resource");
-                collect(element, node_id.as_deref(), rsc.as_deref(), &mut out);
+                let node_id = extract_id(path, "node_state");
+                let rsc = extract_id(path, "lrm_resource");
+                collect_written_entries(element, node_id.as_deref(), rsc.as_deref(), &mut out);
             }
             Change::Modify { path, result, .. } if result.is("lrm_rsc_op") => {
-                let node_id = id_in(path, "node_state");
-                let rsc = id_in(path, "lrm_resource");
-                collect(result, node_id.as_deref(), rsc.as_deref(), &mut out);
+                let node_id = extract_id(path, "node_state");
+                let rsc = extract_id(path, "lrm_resource");
+                collect_written_entries(result, node_id.as_deref(), rsc.as_deref(), &mut out);
             }
             _ => {}
         }
@@ -104,7 +104,12 @@ pub fn written(patch: &Patch) -> Vec<Written> {
     out
 }
 
-fn collect(element: &Element, node_id: Option<&str>, rsc: Option<&str>, out: &mut Vec<Written>) {
+fn collect_written_entries(
+    element: &Element,
+    node_id: Option<&str>,
+    rsc: Option<&str>,
+    out: &mut Vec<WrittenEntry>,
+) {
     let (mut node_id, mut rsc) = (node_id, rsc);
     match element.tag() {
         "node_state" => node_id = element.id(),
@@ -112,7 +117,7 @@ fn collect(element: &Element, node_id: Option<&str>, rsc: Option<&str>, out: &mu
         "lrm_rsc_op" => {
             if let (Some(node_id), Some(rsc)) = (node_id, rsc) {
                 let entry = Entry::read(&rsc.into(), element);
-                out.push(Written {
+                out.push(WrittenEntry {
                     node_id: node_id.into(),
                     entry,
                 });
@@ -123,11 +128,11 @@ fn collect(element: &Element, node_id: Option<&str>, rsc: Option<&str>, out: &mu
     }
     element
         .children()
-        .for_each(|child| collect(child, node_id, rsc, out));
+        .for_each(|child| collect_written_entries(child, node_id, rsc, out));
 }
 
 /// Extracts the id of the element with this tag from a patch path.
-fn id_in(path: &str, tag: &str) -> Option<String> {
+fn extract_id(path: &str, tag: &str) -> Option<String> {
     let (_, rest) = path.split_once(&format!("/{tag}[@id='"))?;
     let ends = rest.match_indices("']").map(|(end, _)| end);
     let mut ends = ends.filter(|end| matches!(rest.as_bytes().get(end + 2), None | Some(b'/')));
@@ -141,7 +146,11 @@ pub fn of_node(cib: &Cib, node_id: &str) -> Vec<Entry> {
         .status()
         .and_then(|s| s.child_by_id("node_state", node_id))
     {
-        collect(state, None, None, &mut found);
+        collect_written_entries(state, None, None, &mut found);
     }
     found.into_iter().map(|written| written.entry).collect()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::WrittenEntry as Written;

@@ -19,7 +19,7 @@ pub const PROBE_ALL: &str = "probe-all";
 
 /// Identifies a node by CIB id and name. For remote nodes, the id is the name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct NodeIdentity {
     /// `id` of the node and of its state.
     pub id: String,
     /// `uname`.
@@ -28,7 +28,7 @@ pub struct Place {
     pub remote: bool,
 }
 
-impl Place {
+impl NodeIdentity {
     /// Creates the identifier of a cluster node.
     pub fn new(id: impl ToString, name: impl Into<NodeName>) -> Self {
         Self {
@@ -43,7 +43,7 @@ impl Place {
         let element = Element::new("node_state")
             .with("id", &self.id)
             .with("uname", self.name.as_str())
-            .with("crm-debug-origin", ORIGIN);
+            .with("crm-debug-origin", DEBUG_ORIGIN);
         if self.remote {
             element.with("remote_node", "true")
         } else {
@@ -58,7 +58,7 @@ impl Place {
 }
 
 /// The value written to `crm-debug-origin`.
-pub(super) const ORIGIN: &str = "systole";
+pub(super) const DEBUG_ORIGIN: &str = "systole";
 
 /// A node's membership state. Times are Unix seconds, or 0 for false. // rules/cluster §8.3
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -127,7 +127,7 @@ impl NodeState {
 
 /// An update to a node's state. Fields that are `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Membership {
+pub struct MembershipUpdate {
     /// When the node became a member, in Unix seconds; 0 if it is not one.
     pub in_ccm: Option<i64>,
     /// When the node's daemon came online, in Unix seconds; 0 if it is offline.
@@ -138,7 +138,7 @@ pub struct Membership {
     pub expected: Option<&'static str>,
 }
 
-impl Membership {
+impl MembershipUpdate {
     /// The update for a node that has joined.
     pub fn joined(now_s: i64) -> Self {
         Self {
@@ -168,7 +168,7 @@ impl Membership {
     }
 
     /// Returns the command that writes this update.
-    pub fn command(&self, place: &Place, now_s: i64) -> Command {
+    pub fn command(&self, place: &NodeIdentity, now_s: i64) -> Command {
         let element = place
             .element()
             .with_some("in_ccm", self.in_ccm.map(|s| s.to_string()))
@@ -181,7 +181,7 @@ impl Membership {
 
 /// Records that a node was fenced: marks it down and expected down, and deletes its history and
 /// transient attributes. // rules/cluster §12.1
-pub fn fenced(place: &Place, now_s: i64) -> Command {
+pub fn fenced(place: &NodeIdentity, now_s: i64) -> Command {
     let mut element = place
         .element()
         .with("join", "down")
@@ -201,14 +201,20 @@ pub fn fenced(place: &Place, now_s: i64) -> Command {
 }
 
 /// Deletes the node's operation history.
-pub fn forget_history(place: &Place) -> Command {
+pub fn forget_history(place: &NodeIdentity) -> Command {
     Command::delete_xpath(&place.xpath("/lrm"))
 }
 
 /// Deletes the state of a node that was removed from the cluster.
-pub fn remove(place: &Place) -> Command {
+pub fn remove(place: &NodeIdentity) -> Command {
     Command::delete_xpath(&place.xpath(""))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::MembershipUpdate as Membership;
+#[doc(hidden)]
+pub use self::NodeIdentity as Place;
 
 #[cfg(test)]
 mod tests {
@@ -231,8 +237,12 @@ mod tests {
 
     #[test]
     fn join_fencing_and_removal_update_the_state() {
-        let place = Place::new(1, "n1");
-        let joined = apply(&Cib::empty(), &Membership::joined(5).command(&place, 5)).cib;
+        let place = NodeIdentity::new(1, "n1");
+        let joined = apply(
+            &Cib::empty(),
+            &MembershipUpdate::joined(5).command(&place, 5),
+        )
+        .cib;
         assert!(NodeState::all(&joined)[0].is_active());
         let mut root = joined.into_root();
         let state = root.at_mut(&[1, 0]).unwrap();

@@ -2,8 +2,8 @@
 //! entry are written atomically, so a crash cannot lose one of them. // rules/cluster §11, §13
 
 use super::{
-    attribute::{self, Increment},
-    node_state::{ORIGIN, Place},
+    attribute::{self, FailCountIncrement},
+    node_state::{DEBUG_ORIGIN, NodeIdentity},
 };
 use crate::{
     cib::{Cib, Command, Op, Target},
@@ -117,7 +117,7 @@ impl Execution {
 
     /// Returns the effect on the fail count: `None` if no failure is recorded, `Some(None)` if only
     /// its time is. // rules/cluster §11
-    fn counts(&self, rules: Counting) -> Option<Option<Increment>> {
+    fn fail_count_effect(&self, rules: FailCountOffsets) -> Option<Option<FailCountIncrement>> {
         let unsettled = [ExecStatus::Pending, ExecStatus::Cancelled].contains(&self.status);
         if unsettled || self.rc.effective().0 == self.key.target_rc {
             return None;
@@ -127,15 +127,15 @@ impl Execution {
         }
         let infinity = |fatal| {
             if fatal {
-                Increment::Infinity
+                FailCountIncrement::Infinity
             } else {
-                Increment::One
+                FailCountIncrement::One
             }
         };
         let by_itself = self.key.transition == -1;
         match self.recorded_op().task {
-            _ if self.op.interval_ms > 0 => Some(Some(Increment::One)),
-            Verb::Promote | Verb::Demote => Some(Some(Increment::One)),
+            _ if self.op.interval_ms > 0 => Some(Some(FailCountIncrement::One)),
+            Verb::Promote | Verb::Demote => Some(Some(FailCountIncrement::One)),
             Verb::Start => Some(Some(infinity(rules.start_is_fatal))),
             Verb::Stop => Some(Some(infinity(rules.stop_is_fatal))),
             Verb::Monitor
@@ -147,21 +147,21 @@ impl Execution {
             | Verb::MetaData
             | Verb::Cancel
             | Verb::Delete
-            | Verb::Other(_) => by_itself.then_some(Some(Increment::One)),
+            | Verb::Other(_) => by_itself.then_some(Some(FailCountIncrement::One)),
         }
     }
 }
 
 /// How failures affect the fail count: a graph's `failed-start-offset` and `failed-stop-offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Counting {
+pub struct FailCountOffsets {
     /// Whether a failed start sets the fail count to INFINITY.
     pub start_is_fatal: bool,
     /// Whether a failed stop sets the fail count to INFINITY.
     pub stop_is_fatal: bool,
 }
 
-impl Default for Counting {
+impl Default for FailCountOffsets {
     fn default() -> Self {
         Self {
             start_is_fatal: true,
@@ -170,7 +170,7 @@ impl Default for Counting {
     }
 }
 
-impl Counting {
+impl FailCountOffsets {
     /// Reads the settings from the cluster options.
     pub fn of(cib: &Cib) -> Self {
         use crate::cib::config::options;
@@ -183,12 +183,12 @@ impl Counting {
 }
 
 /// Returns the write that records a completed execution.
-pub fn result(place: &Place, execution: &Execution, rules: Counting) -> Command {
+pub fn result(place: &NodeIdentity, execution: &Execution, rules: FailCountOffsets) -> Command {
     results(place, std::slice::from_ref(execution), rules)
 }
 
 /// Returns a single write that records several completed executions.
-pub fn results(place: &Place, executions: &[Execution], rules: Counting) -> Command {
+pub fn results(place: &NodeIdentity, executions: &[Execution], rules: FailCountOffsets) -> Command {
     let now_s = executions
         .iter()
         .filter_map(|e| e.last_rc_change_s)
@@ -197,17 +197,17 @@ pub fn results(place: &Place, executions: &[Execution], rules: Counting) -> Comm
     let mut commands = Vec::new();
     for execution in executions {
         commands.push(entry_command(place, execution));
-        if let Some(count) = execution.counts(rules) {
+        if let Some(count) = execution.fail_count_effect(rules) {
             let op = execution.recorded_op();
             let when_s = execution.last_rc_change_s.unwrap_or(now_s);
             commands.push(attribute::failed(place, &op, count, when_s));
         }
     }
-    one(commands).at(now_s)
+    combine_commands(commands).at(now_s)
 }
 
 /// Returns the write that records an execution as pending.
-pub fn pending(place: &Place, execution: &Execution) -> Command {
+pub fn pending(place: &NodeIdentity, execution: &Execution) -> Command {
     let pending = Execution {
         call_id: -1,
         status: ExecStatus::Pending,
@@ -219,14 +219,14 @@ pub fn pending(place: &Place, execution: &Execution) -> Command {
 
 /// Returns the write that merges a node's local history into the CIB. Fail counts are unchanged,
 /// because failures were counted when they occurred.
-pub fn known(place: &Place, executions: &[Execution]) -> Command {
+pub fn known(place: &NodeIdentity, executions: &[Execution]) -> Command {
     let entries = executions.iter();
     Command::transaction(entries.map(|e| entry_command(place, e)).collect())
 }
 
 /// Returns the write that removes the entry of a cancelled recurring operation.
 pub fn cancelled(
-    place: &Place,
+    place: &NodeIdentity,
     op: &OpKey,
     call_id: Option<i64>,
     key: Option<&TransitionKey>,
@@ -244,7 +244,7 @@ pub fn cancelled(
 
 /// Returns a transaction precondition that fails unless the node's state has this incarnation and
 /// the incarnation was not fenced.
-pub fn in_life(place: &Place, incarnation: u64) -> Command {
+pub fn in_life(place: &NodeIdentity, incarnation: u64) -> Command {
     let life = literal(&incarnation.to_string());
     let entry = Target::XPath(place.xpath(&format!(
         "[@incarnation={life} and not(@fenced-incarnation={life})]"
@@ -256,7 +256,7 @@ pub fn in_life(place: &Place, incarnation: u64) -> Command {
 /// entry is still pending. In that case it deletes the resource's history on the node to force a
 /// probe: the pending entry replaced that of the last operation, so the remaining entries (such as
 /// a monitor from before the last stop) would be misleading.
-pub fn withdrawn(place: &Place, op: &OpKey, key: &TransitionKey) -> Command {
+pub fn withdrawn(place: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Command {
     let below = format!(
         "{}[lrm_rsc_op[@transition-key={} and @op-status='{}']]",
         resource_path(&op.rsc),
@@ -267,7 +267,7 @@ pub fn withdrawn(place: &Place, op: &OpKey, key: &TransitionKey) -> Command {
 }
 
 /// Returns the write that deletes a resource's history and failures on a node.
-pub fn cleaned(place: &Place, rsc: &RscId) -> Command {
+pub fn cleaned(place: &NodeIdentity, rsc: &RscId) -> Command {
     Command::transaction(vec![
         forgotten(place, rsc),
         attribute::clear_failures(place, rsc, None),
@@ -275,13 +275,13 @@ pub fn cleaned(place: &Place, rsc: &RscId) -> Command {
 }
 
 /// Returns the write that deletes a resource's history on a node.
-pub fn forgotten(place: &Place, rsc: &RscId) -> Command {
+pub fn forgotten(place: &NodeIdentity, rsc: &RscId) -> Command {
     Command::delete_xpath(&place.xpath(&resource_path(rsc)))
 }
 
 /// Returns the write that clears fail counts and the last-failure entry, for one operation or for
 /// all.
-pub fn failures_cleared(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
+pub fn failures_cleared(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let id = literal(&format!("{rsc}_last_failure_0"));
     let mut condition = format!("@id={id}");
     if let Some((task, interval_ms)) = op {
@@ -305,7 +305,7 @@ fn resource_path(rsc: &RscId) -> String {
     )
 }
 
-fn one(mut commands: Vec<Command>) -> Command {
+fn combine_commands(mut commands: Vec<Command>) -> Command {
     match commands.pop() {
         Some(command) if commands.is_empty() => command,
         last => {
@@ -315,7 +315,7 @@ fn one(mut commands: Vec<Command>) -> Command {
     }
 }
 
-fn entry_command(place: &Place, execution: &Execution) -> Command {
+fn entry_command(place: &NodeIdentity, execution: &Execution) -> Command {
     let mut rsc = Element::new("lrm_resource")
         .with("id", execution.op.rsc.as_str())
         .with("type", &execution.agent.kind)
@@ -327,13 +327,13 @@ fn entry_command(place: &Place, execution: &Execution) -> Command {
             execution.shutdown_lock.map(|s| s.to_string()),
         );
     for id in entry_ids(execution) {
-        rsc.push(entry(execution, &id));
+        rsc.push(entry_element(execution, &id));
     }
-    let state = place.element().with_child(lrm(place, vec![rsc]));
+    let state = place.element().with_child(lrm_element(place, vec![rsc]));
     Command::modify("status", state).or_create()
 }
 
-fn lrm(place: &Place, resources: Vec<Element>) -> Element {
+fn lrm_element(place: &NodeIdentity, resources: Vec<Element>) -> Element {
     let resources = Element::new("lrm_resources").with_children(resources);
     Element::new("lrm")
         .with("id", &place.id)
@@ -361,7 +361,7 @@ fn entry_ids(execution: &Execution) -> Vec<String> {
     }
 }
 
-fn entry(execution: &Execution, id: &str) -> Element {
+fn entry_element(execution: &Execution, id: &str) -> Element {
     let status = execution.recorded_status();
     let (code, rc) = (status.code(), execution.rc.0);
     let op = execution.recorded_op();
@@ -381,7 +381,7 @@ fn entry(execution: &Execution, id: &str) -> Element {
         .with("id", id)
         .with("operation_key", op.to_string())
         .with("operation", &op.task)
-        .with("crm-debug-origin", ORIGIN)
+        .with("crm-debug-origin", DEBUG_ORIGIN)
         .with("crm_feature_set", &execution.feature_set)
         .with("transition-key", execution.key.to_string())
         .with("transition-magic", magic.to_string())
@@ -420,6 +420,10 @@ fn entry(execution: &Execution, id: &str) -> Element {
             execution.migrate.as_ref().map(|(_, target)| target),
         )
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::FailCountOffsets as Counting;
 
 #[cfg(test)]
 mod tests;

@@ -2,40 +2,40 @@
 
 use std::collections::BTreeSet;
 
-use super::{drop_empty_sets, each, is_named, remove, section};
+use super::{drop_empty_sets, for_each_matching, is_named, remove_matching, section};
 use crate::cib::config::constraint::ENDS;
 use crate::xml::{Element, Node};
 
 pub(super) fn transform(root: &mut Element) {
-    named_references(root);
+    inline_renaming_references(root);
     let Some(configuration) = root.child_mut("configuration") else {
         return;
     };
-    pairs(configuration);
-    cluster_options(root);
-    ping_nodes(root);
-    resources(root);
+    upgrade_nvpairs(configuration);
+    upgrade_cluster_options(root);
+    upgrade_ping_nodes(root);
+    upgrade_resources(root);
     if let Some(constraints) = section(root, "constraints") {
-        lifetimes(constraints);
-        one_rule_each(constraints);
+        merge_lifetimes(constraints);
+        split_multi_rule_locations(constraints);
     }
     if let Some(topology) = section(root, "fencing-topology") {
         let too_late = |e: &Element| {
             e.is("fencing-level") && e.get("index").and_then(|i| i.parse::<u32>().ok()) > Some(9)
         };
-        remove(topology, &too_late);
+        remove_matching(topology, &too_late);
     }
 }
 
 /// Replaces an `id-ref` that renames a pair with a standalone pair.
-fn named_references(root: &mut Element) {
+fn inline_renaming_references(root: &mut Element) {
     let is_one = |e: &Element| e.is("nvpair") && e.has("id-ref") && e.has("name");
     if !root.descendants().any(is_one) {
         return;
     }
     let whole = root.clone();
     let mut count = 0;
-    each(root, &is_one, &mut |pair| {
+    for_each_matching(root, &is_one, &mut |pair| {
         let reference = pair.get("id-ref").unwrap_or_default();
         let target = whole
             .descendants()
@@ -51,10 +51,10 @@ fn named_references(root: &mut Element) {
     });
 }
 
-fn pairs(configuration: &mut Element) {
+fn upgrade_nvpairs(configuration: &mut Element) {
     let no_value = |e: &Element| e.is("nvpair") && !e.has("value") && !e.has("id-ref");
-    remove(configuration, &no_value);
-    each(
+    remove_matching(configuration, &no_value);
+    for_each_matching(
         configuration,
         &|e| e.is("date_spec") && e.has("moon"),
         &mut |spec| {
@@ -77,7 +77,7 @@ fn pairs(configuration: &mut Element) {
             && !default
             && names.iter().collect::<BTreeSet<_>>().len() < names.len()
     };
-    each(configuration, &repeats, &mut |set| {
+    for_each_matching(configuration, &repeats, &mut |set| {
         let mut seen = BTreeSet::new();
         set.retain_children(|pair| match pair.get("name") {
             Some(name) if pair.is("nvpair") => seen.insert(name.to_string()),
@@ -88,12 +88,12 @@ fn pairs(configuration: &mut Element) {
         set.is("meta_attributes") && set.children().any(|pair| is_named(pair, names))
     };
     const GONE: [&str; 3] = ["restart-type", "can_fail", "role_after_failure"];
-    each(configuration, &|e| in_meta(e, &GONE), &mut |set| {
-        remove(set, &|e| is_named(e, &GONE))
+    for_each_matching(configuration, &|e| in_meta(e, &GONE), &mut |set| {
+        remove_matching(set, &|e| is_named(e, &GONE))
     });
 }
 
-fn cluster_options(root: &mut Element) {
+fn upgrade_cluster_options(root: &mut Element) {
     const RENAMED: [(&str, &str); 3] = [
         ("crmd-finalization-timeout", "join-finalization-timeout"),
         ("crmd-integration-timeout", "join-integration-timeout"),
@@ -102,24 +102,24 @@ fn cluster_options(root: &mut Element) {
     let Some(crm_config) = section(root, "crm_config") else {
         return;
     };
-    remove(crm_config, &|e| is_named(e, &["remove-after-stop"]));
+    remove_matching(crm_config, &|e| is_named(e, &["remove-after-stop"]));
     for (old, new) in RENAMED {
-        each(crm_config, &|e| is_named(e, &[old]), &mut |pair| {
+        for_each_matching(crm_config, &|e| is_named(e, &[old]), &mut |pair| {
             pair.set("name", new)
         });
     }
     let poweroff =
         |e: &Element| is_named(e, &["stonith-action"]) && e.get("value") == Some("poweroff");
-    each(crm_config, &poweroff, &mut |pair| pair.set("value", "off"));
+    for_each_matching(crm_config, &poweroff, &mut |pair| pair.set("value", "off"));
 }
 
-fn ping_nodes(root: &mut Element) {
+fn upgrade_ping_nodes(root: &mut Element) {
     let mut pinged = Vec::new();
     let Some(nodes) = section(root, "nodes") else {
         return;
     };
     let is_ping = |e: &Element| e.is("node") && e.get("type") == Some("ping");
-    each(nodes, &is_ping, &mut |node| {
+    for_each_matching(nodes, &is_ping, &mut |node| {
         node.set("type", "member");
         pinged.extend(node.get("uname").map(str::to_string));
     });
@@ -142,11 +142,11 @@ fn ping_nodes(root: &mut Element) {
     }
 }
 
-fn resources(root: &mut Element) {
+fn upgrade_resources(root: &mut Element) {
     let Some(resources) = section(root, "resources") else {
         return;
     };
-    each(resources, &|e| e.is("master"), &mut |master| {
+    for_each_matching(resources, &|e| e.is("master"), &mut |master| {
         let id = format!(
             "{}-pcmk__3_10_upgrade-meta",
             master.id().unwrap_or_default()
@@ -164,18 +164,18 @@ fn resources(root: &mut Element) {
     });
     let has_masters =
         |e: &Element| matches!(e.tag(), "docker" | "podman" | "rkt") && e.has("masters");
-    each(resources, &has_masters, &mut |container| {
+    for_each_matching(resources, &has_masters, &mut |container| {
         let masters = container.get("masters").unwrap_or_default().to_string();
         container.unset("masters");
         if !container.has("promoted-max") {
             container.set("promoted-max", &masters);
         }
     });
-    drop_resources(root);
+    drop_unsupported_resources(root);
 }
 
 /// Removes resources of unsupported classes, and rkt bundles.
-fn drop_resources(root: &mut Element) {
+fn drop_unsupported_resources(root: &mut Element) {
     let Some(resources) = section(root, "resources") else {
         return;
     };
@@ -195,14 +195,14 @@ fn drop_resources(root: &mut Element) {
         _ => false,
     };
     let before = resources.clone();
-    remove(resources, &goes);
+    remove_matching(resources, &goes);
     let hollow = |e: &Element| match e.tag() {
         "group" => e.child("primitive").is_none(),
         "clone" => e.child("primitive").is_none() && e.child("group").is_none(),
         _ => false,
     };
-    remove(resources, &hollow);
-    remove(resources, &hollow);
+    remove_matching(resources, &hollow);
+    remove_matching(resources, &hollow);
     if before.ptr_eq(resources) || before == *resources {
         return;
     }
@@ -216,18 +216,18 @@ fn drop_resources(root: &mut Element) {
     let Some(configuration) = root.child_mut("configuration") else {
         return;
     };
-    remove(configuration, &|e| {
+    remove_matching(configuration, &|e| {
         matches!(e.tag(), "resource_ref" | "obj_ref") && names_gone(e.id())
     });
     let had_sets = |e: &Element| e.is("resource_set") && !e.has_children() && !e.has("id-ref");
     let Some(constraints) = configuration.child_mut("constraints") else {
         return;
     };
-    remove(constraints, &|e| {
+    remove_matching(constraints, &|e| {
         ENDS.iter().any(|name| names_gone(e.get(name)))
             || (e.children().any(had_sets) && e.children_named("resource_set").all(had_sets))
     });
-    each(
+    for_each_matching(
         constraints,
         &|e| e.children().any(had_sets),
         &mut |constraint| {
@@ -237,8 +237,8 @@ fn drop_resources(root: &mut Element) {
 }
 
 /// Merges a constraint's lifetime into its rule.
-fn lifetimes(constraints: &mut Element) {
-    each(
+fn merge_lifetimes(constraints: &mut Element) {
+    for_each_matching(
         constraints,
         &|e| e.child("lifetime").is_some(),
         &mut |constraint| {
@@ -299,7 +299,7 @@ fn lifetimes(constraints: &mut Element) {
 }
 
 /// Splits a location constraint with several rules into one constraint per rule.
-fn one_rule_each(constraints: &mut Element) {
+fn split_multi_rule_locations(constraints: &mut Element) {
     let several = |e: &Element| e.is("rsc_location") && e.children_named("rule").count() > 1;
     if !constraints.children().any(several) {
         return;

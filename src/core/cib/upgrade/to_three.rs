@@ -1,33 +1,35 @@
 //! Upgrade from 2.x to 3.0: renames options with underscores, moves defaults out of the cluster
 //! options, and moves meta-attributes out of the parameters. // rules/input §3.3
 
-use super::{add_pair, drop_empty_sets, each, is_named, pair, remove, section};
+use super::{
+    add_nvpair, drop_empty_sets, find_nvpair, for_each_matching, is_named, remove_matching, section,
+};
 use crate::xml::{Element, Node};
 
 pub(super) fn transform(root: &mut Element) {
     expand_references(root);
-    cluster_options(root);
+    upgrade_cluster_options(root);
     if let Some(nodes) = section(root, "nodes") {
         let normal = |e: &Element| e.is("node") && e.get("type") == Some("normal");
-        each(nodes, &normal, &mut |node| node.set("type", "member"));
+        for_each_matching(nodes, &normal, &mut |node| node.set("type", "member"));
     }
     if let Some(resources) = section(root, "resources") {
         let agents = |e: &Element| matches!(e.tag(), "primitive" | "template");
-        each(resources, &agents, &mut parameters);
+        for_each_matching(resources, &agents, &mut upgrade_parameters);
         let collectives = |e: &Element| {
             matches!(
                 e.tag(),
                 "primitive" | "template" | "group" | "clone" | "master"
             )
         };
-        each(resources, &collectives, &mut meta);
-        each(resources, &agents, &mut operations);
+        for_each_matching(resources, &collectives, &mut upgrade_meta_attributes);
+        for_each_matching(resources, &agents, &mut upgrade_operations);
     }
     if let Some(constraints) = section(root, "constraints") {
         let scored = |e: &Element| {
             e.is("rsc_colocation") && (e.has("score-attribute") || e.has("score-attribute-mangle"))
         };
-        each(constraints, &scored, &mut |constraint| {
+        for_each_matching(constraints, &scored, &mut |constraint| {
             constraint.unset("score-attribute");
             constraint.unset("score-attribute-mangle");
         });
@@ -41,7 +43,12 @@ fn expand_references(root: &mut Element) {
         .descendants()
         .filter(|op| op.is("op"))
         .flat_map(Element::children)
-        .filter(|set| set.id().is_some() && MOVED.iter().any(|name| pair(set, name).is_some()))
+        .filter(|set| {
+            set.id().is_some()
+                && MOVED_OP_META_ATTRIBUTES
+                    .iter()
+                    .any(|name| find_nvpair(set, name).is_some())
+        })
         .cloned()
         .collect();
     if shared.is_empty() {
@@ -55,7 +62,7 @@ fn expand_references(root: &mut Element) {
                 .any(|set| set.is(e.tag()) && set.id() == Some(id))
         })
     };
-    each(root, &refers, &mut |reference| {
+    for_each_matching(root, &refers, &mut |reference| {
         let id = reference.get("id-ref").unwrap_or_default().to_string();
         let Some(set) = shared.iter().find(|set| set.id() == Some(id.as_str())) else {
             return;
@@ -76,7 +83,7 @@ fn expand_references(root: &mut Element) {
     });
 }
 
-const UNDERSCORED: [&str; 12] = [
+const UNDERSCORED_OPTIONS: [&str; 12] = [
     "cluster_recheck_interval",
     "dc_deadtime",
     "election_timeout",
@@ -91,7 +98,7 @@ const UNDERSCORED: [&str; 12] = [
     "symmetric_cluster",
 ];
 
-const DROPPED: [&str; 4] = [
+const DROPPED_OPTIONS: [&str; 4] = [
     "default-migration-threshold",
     "expected-quorum-votes",
     "notification-agent",
@@ -99,7 +106,10 @@ const DROPPED: [&str; 4] = [
 ];
 
 /// Returns the section, name and value that replace an obsolete cluster option.
-fn moved_default(name: &str, value: &str) -> Option<Option<(&'static str, &'static str, String)>> {
+fn replacement_default(
+    name: &str,
+    value: &str,
+) -> Option<Option<(&'static str, &'static str, String)>> {
     let threshold = || ("rsc_defaults", "migration-threshold", "1".to_string());
     Some(match name {
         "default-action-timeout" => Some(("op_defaults", "timeout", value.into())),
@@ -114,17 +124,17 @@ fn moved_default(name: &str, value: &str) -> Option<Option<(&'static str, &'stat
 
 /// Returns the replacement for an obsolete cluster option, in crm shell syntax.
 pub fn option_today(name: &str, value: &str) -> Option<String> {
-    let (section, name, value) = moved_default(&name.replace('_', "-"), value)??;
+    let (section, name, value) = replacement_default(&name.replace('_', "-"), value)??;
     Some(format!("{section} {name}={value}"))
 }
 
-fn cluster_options(root: &mut Element) {
+fn upgrade_cluster_options(root: &mut Element) {
     let mut moved: Vec<(&'static str, Element)> = Vec::new();
     let Some(crm_config) = section(root, "crm_config") else {
         return;
     };
     let is_set = |e: &Element| e.is("cluster_property_set");
-    each(crm_config, &is_set, &mut |set| {
+    for_each_matching(crm_config, &is_set, &mut |set| {
         let rule = set.child("rule").cloned();
         let set_id = set.id().unwrap_or("cluster").to_string();
         let old = set.nodes().to_vec();
@@ -140,21 +150,24 @@ fn cluster_options(root: &mut Element) {
             let (name, value) = (pair.get("name").unwrap_or_default(), pair.get("value"));
             let value = value.unwrap_or_default();
             let dashed = name.replace('_', "-");
-            if DROPPED.contains(&dashed.as_str()) {
+            if DROPPED_OPTIONS.contains(&dashed.as_str()) {
                 continue;
             }
             let mut pair = pair.clone();
-            match moved_default(&dashed, value) {
+            match replacement_default(&dashed, value) {
                 Some(Some((section, name, value))) => {
                     pair.set("name", name);
                     pair.set("value", &value);
-                    moved.push((section, moved_set(&set_id, section, rule.as_ref(), pair)));
+                    moved.push((
+                        section,
+                        build_defaults_set(&set_id, section, rule.as_ref(), pair),
+                    ));
                     continue;
                 }
                 Some(None) => continue,
                 None => {}
             }
-            if UNDERSCORED.contains(&name) {
+            if UNDERSCORED_OPTIONS.contains(&name) {
                 pair.set("name", &dashed);
             } else if dashed == "transition-idle-timeout" {
                 pair.set("name", "cluster-delay");
@@ -181,7 +194,12 @@ fn cluster_options(root: &mut Element) {
     }
 }
 
-fn moved_set(set_id: &str, section: &str, rule: Option<&Element>, pair: Element) -> Element {
+fn build_defaults_set(
+    set_id: &str,
+    section: &str,
+    rule: Option<&Element>,
+    pair: Element,
+) -> Element {
     let name = pair.get("name").unwrap_or_default();
     let id = format!("{set_id}-{section}-{name}");
     let mut set = Element::new("meta_attributes").with("id", &id);
@@ -203,7 +221,7 @@ fn rename_ids(element: &mut Element, prefix: &str) {
         .for_each(|child| rename_ids(child, prefix));
 }
 
-fn parameters(rsc: &mut Element) {
+fn upgrade_parameters(rsc: &mut Element) {
     const COMMANDS: [&str; 6] = [
         "pcmk_list_cmd",
         "pcmk_monitor_cmd",
@@ -217,7 +235,7 @@ fn parameters(rsc: &mut Element) {
         .children_mut()
         .filter(|set| set.is("instance_attributes"))
     {
-        each(set, &is_command, &mut |pair| {
+        for_each_matching(set, &is_command, &mut |pair| {
             let name = pair
                 .get("name")
                 .unwrap_or_default()
@@ -226,8 +244,8 @@ fn parameters(rsc: &mut Element) {
         });
         let is_map = |e: &Element| is_named(e, &["pcmk_arg_map"]);
         let is_port = |e: &Element| e.get("value").is_some_and(|v| v.starts_with("port:"));
-        remove(set, &|e| is_map(e) && !is_port(e));
-        each(set, &is_map, &mut |pair| {
+        remove_matching(set, &|e| is_map(e) && !is_port(e));
+        for_each_matching(set, &is_map, &mut |pair| {
             let value = pair
                 .get("value")
                 .unwrap_or_default()
@@ -238,7 +256,7 @@ fn parameters(rsc: &mut Element) {
     }
 }
 
-fn meta(rsc: &mut Element) {
+fn upgrade_meta_attributes(rsc: &mut Element) {
     const ISOLATION: [&str; 4] = [
         "isolation",
         "isolation-host",
@@ -246,10 +264,13 @@ fn meta(rsc: &mut Element) {
         "isolation-wrapper",
     ];
     for set in rsc.children_mut().filter(|set| set.is("meta_attributes")) {
-        if ISOLATION.iter().any(|name| pair(set, name).is_some()) {
-            remove(set, &|e| is_named(e, &["target-role"]));
+        if ISOLATION
+            .iter()
+            .any(|name| find_nvpair(set, name).is_some())
+        {
+            remove_matching(set, &|e| is_named(e, &["target-role"]));
             let first = set.children().find(|e| is_named(e, &ISOLATION)).cloned();
-            remove(set, &|e| is_named(e, &ISOLATION));
+            remove_matching(set, &|e| is_named(e, &ISOLATION));
             if let Some(mut pair) = first {
                 pair.set("name", "target-role");
                 pair.set("value", "Stopped");
@@ -257,10 +278,10 @@ fn meta(rsc: &mut Element) {
             }
         }
         let stickiness = |e: &Element| is_named(e, &["resource-failure-stickiness"]);
-        remove(set, &|e| {
+        remove_matching(set, &|e| {
             stickiness(e) && e.get("value") != Some("-INFINITY")
         });
-        each(set, &stickiness, &mut |pair| {
+        for_each_matching(set, &stickiness, &mut |pair| {
             pair.set("name", "migration-threshold");
             pair.set("value", "1");
         });
@@ -268,7 +289,7 @@ fn meta(rsc: &mut Element) {
 }
 
 /// Operation meta-attributes that old configurations list among the agent parameters.
-const MOVED: [&str; 8] = [
+const MOVED_OP_META_ATTRIBUTES: [&str; 8] = [
     "requires",
     "interval-origin",
     "start-delay",
@@ -279,16 +300,19 @@ const MOVED: [&str; 8] = [
     "timeout",
 ];
 
-fn operations(rsc: &mut Element) {
+fn upgrade_operations(rsc: &mut Element) {
     let mut requires = None;
     let concerned = |e: &Element| {
         e.is("op")
             && (e.has("requires")
                 || e.descendants().any(|pair| is_named(pair, &["requires"]))
-                || e.children_named("instance_attributes")
-                    .any(|set| MOVED.iter().any(|n| pair(set, n).is_some())))
+                || e.children_named("instance_attributes").any(|set| {
+                    MOVED_OP_META_ATTRIBUTES
+                        .iter()
+                        .any(|n| find_nvpair(set, n).is_some())
+                }))
     };
-    each(rsc, &concerned, &mut |op| {
+    for_each_matching(rsc, &concerned, &mut |op| {
         let begins = matches!(op.get("name"), Some("start" | "promote"));
         let written = op.descendants().find(|e| is_named(e, &["requires"]));
         let value = op.get("requires").or(written.and_then(|e| e.get("value")));
@@ -296,10 +320,12 @@ fn operations(rsc: &mut Element) {
             requires = value.map(str::to_string);
         }
         op.unset("requires");
-        remove(op, &|e| is_named(e, &["requires"]));
+        remove_matching(op, &|e| is_named(e, &["requires"]));
         let mut moved: Vec<(String, String)> = Vec::new();
         for set in op.children().filter(|set| set.is("instance_attributes")) {
-            let names = set.children().filter(|e| is_named(e, &MOVED));
+            let names = set
+                .children()
+                .filter(|e| is_named(e, &MOVED_OP_META_ATTRIBUTES));
             moved.extend(
                 names.filter_map(|e| Some((e.get("name")?.into(), e.get("value")?.into()))),
             );
@@ -308,14 +334,14 @@ fn operations(rsc: &mut Element) {
             .children_mut()
             .filter(|set| set.is("instance_attributes"))
         {
-            remove(set, &|e| is_named(e, &MOVED));
+            remove_matching(set, &|e| is_named(e, &MOVED_OP_META_ATTRIBUTES));
         }
         moved
             .iter()
-            .for_each(|(name, value)| add_pair(op, "meta_attributes", name, value));
+            .for_each(|(name, value)| add_nvpair(op, "meta_attributes", name, value));
         drop_empty_sets(op, &["instance_attributes", "meta_attributes"]);
     });
     if let Some(value) = requires {
-        add_pair(rsc, "meta_attributes", "requires", &value);
+        add_nvpair(rsc, "meta_attributes", "requires", &value);
     }
 }

@@ -12,21 +12,21 @@ pub(super) fn transform(root: &mut Element) {
     acls.nodes_mut().extend(comments_of(&old));
     for element in old.children() {
         match element.tag() {
-            "acl_user" => user(acls, element),
-            "acl_role" => acls.push(role(element)),
+            "acl_user" => convert_acl_user(acls, element),
+            "acl_role" => acls.push(convert_acl_role(element)),
             _ => acls.push(element.clone()),
         }
     }
 }
 
 /// Converts an `<acl_user>`. Permissions granted directly to the user become a separate role.
-fn user(acls: &mut Element, old: &Element) {
+fn convert_acl_user(acls: &mut Element, old: &Element) {
     let id = old.id().unwrap_or_default();
     let mut target = Element::new("acl_target").with("id", id);
     for reference in old.children_named("role_ref") {
         target.push(Element::new("role").with_some("id", reference.id()));
     }
-    let own = role(old);
+    let own = convert_acl_role(old);
     if own.has_children() {
         let own_id = format!("auto-{id}");
         target.push(Element::new("role").with("id", &own_id));
@@ -38,7 +38,7 @@ fn user(acls: &mut Element, old: &Element) {
     acls.push(target);
 }
 
-fn role(old: &Element) -> Element {
+fn convert_acl_role(old: &Element) -> Element {
     let mut role = old.without_children();
     for node in old.nodes() {
         let Some(rule) = node.as_element() else {

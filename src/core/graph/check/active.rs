@@ -7,29 +7,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Index, Rule, Violation, Wanted, is_real, place, show, subject};
+use super::{
+    ActionIndex, RequiredOrdering, Rule, Violation, action_node, action_resource_id,
+    describe_action, is_real,
+};
 use crate::graph::{Action, Task};
 use crate::terms::Verb;
 use crate::xml::Element;
 
 /// Single-instance resources that are definitely active, keyed by id.
-pub(super) type Active<'c> = BTreeMap<&'c str, Runs<'c>>;
+pub(super) type ActiveResources<'c> = BTreeMap<&'c str, ActiveNodes<'c>>;
 
 /// The nodes on which a resource is active.
-pub(super) struct Runs<'c> {
-    kind: Kind,
+pub(super) struct ActiveNodes<'c> {
+    kind: FencingRequirement,
     nodes: BTreeSet<&'c str>,
 }
 
 /// Reads from the configuration and status where the resources that the graph starts are active.
 /// // rules/input §18, §21, §22
-pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
-    let mut active = Active::new();
+pub(super) fn find_active_resources<'c>(
+    cib: &'c Element,
+    index: &ActionIndex<'_>,
+) -> ActiveResources<'c> {
+    let mut active = ActiveResources::new();
     let begins: BTreeSet<&str> = index
         .steps
         .iter()
-        .filter(|step| begins(step))
-        .filter_map(|step| subject(step))
+        .filter(|step| is_activation(step))
+        .filter_map(|step| action_resource_id(step))
         .collect();
     if begins.is_empty() {
         return active;
@@ -39,14 +45,14 @@ pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
         return active;
     };
     let fencing = fencing_enabled(configuration);
-    let failed_stop_counts = !forgives(configuration);
-    let once = run_once(configuration);
+    let failed_stop_counts = !may_ignore_failures(configuration);
+    let once = single_instance_primitives(configuration);
     let states: Vec<&Element> = status.children_named("node_state").collect();
     for state in &states {
         let Some(name) = cluster_node(configuration, &states, state) else {
             continue;
         };
-        let presence = presence(state);
+        let presence = node_presence(state);
         for entry in state
             .descend(&["lrm", "lrm_resources"])
             .into_iter()
@@ -57,13 +63,16 @@ pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
                 continue;
             };
             let counts = match presence {
-                Presence::Member => true,
-                Presence::Lost => fencing && kind == Kind::NeedsFencing,
-                Presence::Unclear => false,
+                NodePresence::Member => true,
+                NodePresence::Lost => fencing && kind == FencingRequirement::NeedsFencing,
+                NodePresence::Unclear => false,
             };
-            if counts && certainly_active(entry, failed_stop_counts) && is_alone(state, entry) {
+            if counts
+                && is_certainly_active(entry, failed_stop_counts)
+                && is_only_history_entry(state, entry)
+            {
                 let nodes = BTreeSet::new();
-                let runs = active.entry(id).or_insert(Runs { kind, nodes });
+                let runs = active.entry(id).or_insert(ActiveNodes { kind, nodes });
                 runs.nodes.insert(name);
             }
         }
@@ -72,21 +81,21 @@ pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
 }
 
 /// Requires each starting resource to be stopped first on every other node where it is active.
-pub(super) fn started_elsewhere(
-    index: &Index<'_>,
-    active: &Active<'_>,
-    wanted: &mut Vec<Wanted>,
+pub(super) fn require_stop_before_start(
+    index: &ActionIndex<'_>,
+    active: &ActiveResources<'_>,
+    wanted: &mut Vec<RequiredOrdering>,
     found: &mut Vec<Violation>,
 ) {
     for (then, start) in index.steps.iter().enumerate() {
-        let runs = subject(start).and_then(|rsc| active.get(rsc));
-        let (Some(runs), Some(target)) = (runs, place(start)) else {
+        let runs = action_resource_id(start).and_then(|rsc| active.get(rsc));
+        let (Some(runs), Some(target)) = (runs, action_node(start)) else {
             continue;
         };
-        if !is_real(start) || !begins(start) || index.never[then] {
+        if !is_real(start) || !is_activation(start) || index.never[then] {
             continue;
         }
-        let rsc = subject(start).unwrap_or_default();
+        let rsc = action_resource_id(start).unwrap_or_default();
         let source = start
             .meta("migrate_source")
             .filter(|_| start.task == Verb::MigrateFrom);
@@ -100,22 +109,22 @@ pub(super) fn started_elsewhere(
             let stops = index.find(rsc, Verb::Stop);
             if stops
                 .iter()
-                .any(|stop| place(index.steps[*stop]) == Some(node))
+                .any(|stop| action_node(index.steps[*stop]) == Some(node))
             {
                 continue;
             }
             let kill = index
                 .steps
                 .iter()
-                .position(|step| step.kills_node() && place(step) == Some(node));
+                .position(|step| step.kills_node() && action_node(step) == Some(node));
             let rule = Rule::StartedElsewhere;
             match kill {
-                Some(_) if runs.kind == Kind::Other => {}
-                Some(first) => wanted.push(Wanted { first, then, rule }),
+                Some(_) if runs.kind == FencingRequirement::Other => {}
+                Some(first) => wanted.push(RequiredOrdering { first, then, rule }),
                 None => found.push(Violation {
                     rule,
                     first: format!("{rsc} on {node}"),
-                    then: show(start),
+                    then: describe_action(start),
                 }),
             }
         }
@@ -123,7 +132,7 @@ pub(super) fn started_elsewhere(
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Presence {
+enum NodePresence {
     /// The node is a cluster member, so only a stop deactivates its resources.
     Member,
     /// The node is expected to be a member but is not, so only fencing deactivates its resources.
@@ -132,19 +141,19 @@ enum Presence {
     Unclear,
 }
 
-fn presence(state: &Element) -> Presence {
+fn node_presence(state: &Element) -> NodePresence {
     let (Some(seen), Some(peer), Some(join), Some(expected)) = (
         state.get("in_ccm"),
         state.get("crmd"),
         state.get("join"),
         state.get("expected"),
     ) else {
-        return Presence::Unclear;
+        return NodePresence::Unclear;
     };
     match (seen, peer, join, expected) {
-        ("true", "online", "member", "member") => Presence::Member,
-        ("false", _, _, "member") => Presence::Lost,
-        _ => Presence::Unclear,
+        ("true", "online", "member", "member") => NodePresence::Member,
+        ("false", _, _, "member") => NodePresence::Lost,
+        _ => NodePresence::Unclear,
     }
 }
 
@@ -174,14 +183,14 @@ fn cluster_node<'c>(
 
 /// Whether a lost node must be fenced before the resource starts elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum FencingRequirement {
     NeedsFencing,
     /// Fencing is not assumed: fence devices, and resources that set `requires`.
     Other,
 }
 
 /// Returns the primitives outside clones and bundles.
-fn run_once(configuration: &Element) -> BTreeMap<&str, Kind> {
+fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, FencingRequirement> {
     let says_requires = |element: &Element| {
         element
             .descendants()
@@ -216,9 +225,9 @@ fn run_once(configuration: &Element) -> BTreeMap<&str, Kind> {
             let device = member.get("class") == Some("stonith");
             let open = elsewhere || templates || says_requires(top) || device;
             let kind = if open {
-                Kind::Other
+                FencingRequirement::Other
             } else {
-                Kind::NeedsFencing
+                FencingRequirement::NeedsFencing
             };
             if let Some(id) = member.id().filter(|_| !hosted(top)) {
                 once.insert(id, kind);
@@ -245,7 +254,7 @@ fn fencing_enabled(configuration: &Element) -> bool {
 
 /// Whether failures of any operation may be treated as successes: `on-fail` is `ignore` or
 /// `restart-container`.
-fn forgives(configuration: &Element) -> bool {
+fn may_ignore_failures(configuration: &Element) -> bool {
     let lenient = |text: Option<&str>| matches!(text, Some("ignore" | "restart-container"));
     configuration.descendants().any(|e| {
         lenient(e.get("on-fail"))
@@ -255,25 +264,27 @@ fn forgives(configuration: &Element) -> bool {
 }
 
 /// Returns the id without its instance number.
-fn bare(id: &str) -> &str {
+fn strip_instance_number(id: &str) -> &str {
     id.split(':').next().unwrap_or_default()
 }
 
 /// Whether the action activates a resource on a node (`start` or `migrate_from`).
-fn begins(step: &Action) -> bool {
+fn is_activation(step: &Action) -> bool {
     matches!(step.task, Task::Resource(Verb::Start | Verb::MigrateFrom))
 }
 
 /// Whether this is the node's only history entry for the resource.
-fn is_alone(state: &Element, entry: &Element) -> bool {
-    let own = entry.id().map(bare);
+fn is_only_history_entry(state: &Element, entry: &Element) -> bool {
+    let own = entry.id().map(strip_instance_number);
     let entries = state.descend(&["lrm", "lrm_resources"]);
     let same = entries.into_iter().flat_map(Element::children);
-    same.filter(|other| other.id().map(bare) == own).count() == 1
+    same.filter(|other| other.id().map(strip_instance_number) == own)
+        .count()
+        == 1
 }
 
 /// Whether the latest conclusive operation shows that the resource is active.
-fn certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
+fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
     let mut rows: Vec<(i64, &Element)> = Vec::new();
     let on_node = |row: &Element| row.get("on_node").map(str::to_owned);
     let first = entry.children_named("lrm_rsc_op").next().map(on_node);

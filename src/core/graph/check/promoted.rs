@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Index, Rule, Violation, Wanted, is_real, show, subject};
+use super::{
+    ActionIndex, RequiredOrdering, Rule, Violation, action_resource_id, describe_action, is_real,
+};
 use crate::graph::Task;
 use crate::terms::Verb;
 
 /// The promote and demote actions of one promotable resource.
 #[derive(Default)]
-struct Family {
+struct RoleChanges {
     promotes: Vec<usize>,
     demotes: Vec<usize>,
     /// `promoted-max`, as given in the promote actions.
@@ -17,10 +19,15 @@ struct Family {
 
 /// Requires demotions to precede promotions, since they free the promoted slots, and reports a
 /// graph that promotes more than `promoted-max` instances.
-pub(super) fn promoted(index: &Index<'_>, wanted: &mut Vec<Wanted>, found: &mut Vec<Violation>) {
-    let mut families: BTreeMap<&str, Family> = BTreeMap::new();
+pub(super) fn check_promotions(
+    index: &ActionIndex<'_>,
+    wanted: &mut Vec<RequiredOrdering>,
+    found: &mut Vec<Violation>,
+) {
+    let mut families: BTreeMap<&str, RoleChanges> = BTreeMap::new();
     for (at, action) in index.steps.iter().enumerate() {
-        let Some(rsc) = subject(action).filter(|_| is_real(action) && !index.never[at]) else {
+        let Some(rsc) = action_resource_id(action).filter(|_| is_real(action) && !index.never[at])
+        else {
             continue;
         };
         let base = rsc.split_once(':').map_or(rsc, |(base, _)| base);
@@ -44,12 +51,12 @@ pub(super) fn promoted(index: &Index<'_>, wanted: &mut Vec<Wanted>, found: &mut 
             found.push(Violation {
                 rule: Rule::TooManyPromoted,
                 first: format!("promoted-max={most}"),
-                then: show(index.steps[*last]),
+                then: describe_action(index.steps[*last]),
             });
         }
         for &then in &family.promotes {
             for &first in &family.demotes {
-                wanted.push(Wanted {
+                wanted.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::PromoteBeforeDemote,

@@ -1,8 +1,8 @@
 //! Deletes objects, along with references to them and parents that become empty.
 
-use super::{Document, ids, index::Places, is_resource, name, tree::path_to};
+use super::{Document, ids, index::PositionIndex, is_resource, object_name, tree::path_to};
 use crate::cib::config::constraint::ENDS;
-use crate::language::parse::Place;
+use crate::language::parse::ObjectSection;
 use crate::xml::Element;
 
 impl Document {
@@ -16,10 +16,10 @@ impl Document {
         };
         let element = element.clone();
         let mut gone = Vec::new();
-        if place == Place::Topology {
+        if place == ObjectSection::Topology {
             self.configuration
                 .retain_children(|section| !section.is("fencing-topology"));
-        } else if place == Place::Resource {
+        } else if place == ObjectSection::Resource {
             self.delete_resource(&element, &mut gone)?;
         } else {
             if element.is("acl_role") {
@@ -41,12 +41,13 @@ impl Document {
                 }
             }
             let section = self.configuration.child_or_new(place.section());
-            section
-                .retain_children(|child| child.tag() != element.tag() || name(place, child) != id);
+            section.retain_children(|child| {
+                child.tag() != element.tag() || object_name(place, child) != id
+            });
         }
         // Rebuild from scratch, so that the ids of all deleted objects can be reused.
-        self.used = ids::used(&self.configuration);
-        self.places = Places::of(&self.configuration);
+        self.used = ids::defined_ids(&self.configuration);
+        self.places = PositionIndex::build(&self.configuration);
         Ok(gone)
     }
 

@@ -6,36 +6,36 @@ use super::{is_resource, tree::path_to};
 use crate::xml::{Element, Node};
 
 /// Sections that may hold thousands of objects.
-const LARGE: [&str; 5] = ["resources", "constraints", "tags", "acls", "alerts"];
+const INDEXED_SECTIONS: [&str; 5] = ["resources", "constraints", "tags", "acls", "alerts"];
 
 /// Maps each name in these sections to the position of the top-level element that has or contains
 /// it.
 ///
 /// Positions ignore removals since the index was built, so later elements need no renumbering.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Places {
+pub(super) struct PositionIndex {
     known: BTreeMap<(&'static str, String), usize>,
     /// Sorted positions of the elements removed from the resources section.
     gone: Vec<usize>,
 }
 
 /// The only section that loses elements while others are added, as members move into their groups.
-const RESOURCES: &str = "resources";
+const RESOURCES_SECTION: &str = "resources";
 
-fn large(tag: &str) -> Option<&'static str> {
-    LARGE.into_iter().find(|large| *large == tag)
+fn indexed_section(tag: &str) -> Option<&'static str> {
+    INDEXED_SECTIONS.into_iter().find(|large| *large == tag)
 }
 
-impl Places {
-    pub(super) fn of(configuration: &Element) -> Self {
+impl PositionIndex {
+    pub(super) fn build(configuration: &Element) -> Self {
         let mut places = Self::default();
         for section in configuration.children() {
-            let Some(tag) = large(section.tag()) else {
+            let Some(tag) = indexed_section(section.tag()) else {
                 continue;
             };
             for (at, node) in section.nodes().iter().enumerate() {
                 if let Some(element) = node.as_element() {
-                    places.stands(tag, element, at);
+                    places.record_position(tag, element, at);
                 }
             }
         }
@@ -43,26 +43,26 @@ impl Places {
     }
 
     /// Records the position of an element and of all resources in it.
-    pub(super) fn stands(&mut self, section: &str, element: &Element, at: usize) {
-        let Some(section) = large(section) else {
+    pub(super) fn record_position(&mut self, section: &str, element: &Element, at: usize) {
+        let Some(section) = indexed_section(section) else {
             return;
         };
-        let place = self.counted(section, at);
-        self.note(section, element, place);
+        let place = self.index_position(section, at);
+        self.index_element(section, element, place);
     }
 
-    fn note(&mut self, section: &'static str, element: &Element, place: usize) {
+    fn index_element(&mut self, section: &'static str, element: &Element, place: usize) {
         if let Some(id) = element.id() {
             self.known.insert((section, id.to_owned()), place);
         }
         for inner in element.children().filter(|inner| is_resource(inner.tag())) {
-            self.note(section, inner, place);
+            self.index_element(section, inner, place);
         }
     }
 
     /// Converts a current position to an index position, which ignores removals.
-    fn counted(&self, section: &str, at: usize) -> usize {
-        if section != RESOURCES {
+    fn index_position(&self, section: &str, at: usize) -> usize {
+        if section != RESOURCES_SECTION {
             return at;
         }
         let (mut low, mut high) = (0, self.gone.len());
@@ -85,12 +85,12 @@ impl Places {
     ) -> Option<usize> {
         let nodes = section.nodes();
         let fits = |at: &usize| nodes.get(*at).and_then(Node::as_element).is_some_and(&is);
-        let Some(tag) = large(section.tag()) else {
+        let Some(tag) = indexed_section(section.tag()) else {
             return (0..nodes.len()).find(fits);
         };
         let place = *self.known.get(&(tag, id.to_owned()))?;
         let at = match tag {
-            RESOURCES => place - self.gone.partition_point(|gone| *gone < place),
+            RESOURCES_SECTION => place - self.gone.partition_point(|gone| *gone < place),
             _ => place,
         };
         // Objects of different kinds may share a name.
@@ -115,8 +115,8 @@ impl Places {
     }
 
     /// Records the removal of the resource at this position.
-    pub(super) fn took_out(&mut self, at: usize) {
-        let place = self.counted(RESOURCES, at);
+    pub(super) fn record_removal(&mut self, at: usize) {
+        let place = self.index_position(RESOURCES_SECTION, at);
         let before = self.gone.partition_point(|gone| *gone < place);
         self.gone.insert(before, place);
     }
@@ -133,24 +133,24 @@ mod tests {
         #[test]
         fn index_tracks_positions_across_edits(steps in prop::collection::vec((0..3u8, any::<prop::sample::Index>()), 0..60)) {
             let named = |at: usize| Element::new("primitive").with("id", format!("r{at}"));
-            let resources = Element::new(RESOURCES).with_children((0..8).map(named));
+            let resources = Element::new(RESOURCES_SECTION).with_children((0..8).map(named));
             let mut configuration = Element::new("configuration").with_child(resources);
-            let mut places = Places::of(&configuration);
+            let mut places = PositionIndex::build(&configuration);
             let mut made = 8;
             for (what, which) in steps {
-                let resources = configuration.child_or_new(RESOURCES);
+                let resources = configuration.child_or_new(RESOURCES_SECTION);
                 let count = resources.nodes().len();
                 let at = if what == 2 || count == 0 { count } else { which.index(count) };
                 if what == 0 && at < count {
                     resources.nodes_mut().remove(at);
-                    places.took_out(at);
+                    places.record_removal(at);
                 } else {
                     let element = named(made);
                     made += 1;
-                    places.stands(RESOURCES, &element, at);
+                    places.record_position(RESOURCES_SECTION, &element, at);
                     super::super::put_at(resources, at, element);
                 }
-                let resources = configuration.child_or_new(RESOURCES);
+                let resources = configuration.child_or_new(RESOURCES_SECTION);
                 for (at, element) in resources.children().enumerate() {
                     let id = element.id().unwrap_or_default();
                     // Require a hit on the first probe, because the linear fallback would hide a

@@ -11,12 +11,16 @@ use crate::language::equivalence;
 
 /// Restores the elements of `new` that are semantically equal to those in `old`. Returns whether
 /// any were restored. Explicitly written ids are significant.
-pub(super) fn keep(new: &mut Element, old: &Element, written: &BTreeSet<String>) -> bool {
+pub(super) fn restore_unchanged(
+    new: &mut Element,
+    old: &Element,
+    written: &BTreeSet<String>,
+) -> bool {
     if new == old {
         return false;
     }
-    let mut named = equivalence::referenced(old);
-    named.extend(equivalence::referenced(new));
+    let mut named = equivalence::referenced_ids(old);
+    named.extend(equivalence::referenced_ids(new));
     named.extend(written.iter().cloned());
     let mut any = false;
     for section in new.children_mut() {
@@ -28,7 +32,7 @@ pub(super) fn keep(new: &mut Element, old: &Element, written: &BTreeSet<String>)
             let levels = |section: &Element| {
                 let mut levels: Vec<String> = section
                     .children()
-                    .map(|level| equivalence::meaning(level, &named))
+                    .map(|level| equivalence::canonical_child(level, &named))
                     .collect();
                 levels.sort_unstable();
                 levels
@@ -39,27 +43,31 @@ pub(super) fn keep(new: &mut Element, old: &Element, written: &BTreeSet<String>)
             }
             is_same
         } else {
-            keep_children(section, former, &named)
+            restore_unchanged_children(section, former, &named)
         };
     }
     any
 }
 
-fn keep_children(parent: &mut Element, old: &Element, named: &BTreeSet<String>) -> bool {
+fn restore_unchanged_children(
+    parent: &mut Element,
+    old: &Element,
+    named: &BTreeSet<String>,
+) -> bool {
     let formers: BTreeMap<(&str, &str), &Element> = old
         .children()
-        .map(|former| (identity(former), former))
+        .map(|former| (identity_key(former), former))
         .collect();
     let mut any = false;
     for child in parent.children_mut() {
-        let former = formers.get(&identity(child)).copied();
+        let former = formers.get(&identity_key(child)).copied();
         let Some(former) = former.filter(|former| *former != child) else {
             continue;
         };
         if child.children().any(|member| is_resource(member.tag())) {
-            any |= keep_children(child, former, named);
+            any |= restore_unchanged_children(child, former, named);
         }
-        if equivalence::same(child, former, named) && former != child {
+        if equivalence::is_equivalent(child, former, named) && former != child {
             *child = with_members(former, child);
             any = true;
         }
@@ -81,7 +89,7 @@ fn with_members(former: &Element, now: &Element) -> Element {
 
 /// Restores the order of existing objects, which breaks scheduling ties, and appends new ones.
 /// Keeps comments between objects and empty option sets, which the language cannot express.
-pub(super) fn keep_order(new: &mut Element, old: &Element) {
+pub(super) fn restore_order(new: &mut Element, old: &Element) {
     for section in new.children_mut() {
         let former = old.children().find(|former| former.is(section.tag()));
         let Some(former) = former.filter(|former| *former != section) else {
@@ -95,7 +103,7 @@ pub(super) fn keep_order(new: &mut Element, old: &Element) {
             .iter()
             .enumerate()
             .filter_map(|(at, node)| {
-                let (tag, name) = identity(node.as_ref()?.as_element()?);
+                let (tag, name) = identity_key(node.as_ref()?.as_element()?);
                 Some(((tag.to_owned(), name.to_owned()), at))
             })
             .collect();
@@ -105,7 +113,7 @@ pub(super) fn keep_order(new: &mut Element, old: &Element) {
                 nodes.push(node.clone());
                 continue;
             };
-            let (tag, name) = identity(element);
+            let (tag, name) = identity_key(element);
             match places.get(&(tag.to_owned(), name.to_owned())) {
                 Some(at) => nodes.extend(left[*at].take()),
                 None if is_empty_list(element) => nodes.push(node.clone()),
@@ -122,7 +130,7 @@ fn is_empty_list(element: &Element) -> bool {
 }
 
 /// Returns the key that matches an object across versions.
-fn identity(element: &Element) -> (&str, &str) {
+fn identity_key(element: &Element) -> (&str, &str) {
     let name = match element.tag() {
         "node" => element.get("uname"),
         _ => element.id(),

@@ -11,7 +11,7 @@ use crate::{
 
 /// A constraint that was redirected from a member to its new collective.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Followed {
+pub struct RedirectedConstraint {
     /// The constraint id.
     pub constraint: String,
     /// The member that it referenced.
@@ -22,7 +22,10 @@ pub struct Followed {
 }
 
 /// Returns the resources referenced by all constraints not listed in `except`.
-pub(super) fn named(constraints: &Element, except: &BTreeSet<String>) -> BTreeSet<String> {
+pub(super) fn referenced_resources(
+    constraints: &Element,
+    except: &BTreeSet<String>,
+) -> BTreeSet<String> {
     let others = constraints
         .children()
         .filter(|constraint| !constraint.id().is_some_and(|id| except.contains(id)));
@@ -33,12 +36,12 @@ pub(super) fn named(constraints: &Element, except: &BTreeSet<String>) -> BTreeSe
 }
 
 /// Replaces references to `from` with `to` in all constraints not listed in `except`.
-pub(super) fn follow(
+pub(super) fn redirect_references(
     constraints: &mut Element,
     from: &str,
     to: &str,
     except: &BTreeSet<String>,
-) -> Vec<Followed> {
+) -> Vec<RedirectedConstraint> {
     let moves = |constraint: &Element| {
         !constraint.id().is_some_and(|id| except.contains(id))
             && constraint::named(constraint).any(|id| id == from)
@@ -53,8 +56,8 @@ pub(super) fn follow(
             left.push(node.clone());
             continue;
         };
-        let renamed = renamed(constraint, from, to);
-        followed.push(Followed {
+        let renamed = with_reference_replaced(constraint, from, to);
+        followed.push(RedirectedConstraint {
             constraint: constraint.id().unwrap_or_default().to_owned(),
             from: from.to_owned(),
             to: renamed.is_some().then(|| to.to_owned()),
@@ -67,7 +70,7 @@ pub(super) fn follow(
 
 /// Returns the constraint with the reference replaced, or `None` if it would relate a resource to
 /// itself.
-fn renamed(constraint: &Element, from: &str, to: &str) -> Option<Element> {
+fn with_reference_replaced(constraint: &Element, from: &str, to: &str) -> Option<Element> {
     let mut new = constraint.clone();
     for end in ENDS {
         if new.get(end) == Some(from) {
@@ -93,11 +96,11 @@ fn renamed(constraint: &Element, from: &str, to: &str) -> Option<Element> {
     if named.len() < 2 && related {
         return None;
     }
-    Some(as_pair(&new).unwrap_or(new))
+    Some(to_simple_ordering(&new).unwrap_or(new))
 }
 
 /// Converts an ordering with a single two-member set to a simple ordering.
-fn as_pair(order: &Element) -> Option<Element> {
+fn to_simple_ordering(order: &Element) -> Option<Element> {
     let mut sets = order.children_named("resource_set");
     let (set, None) = (sets.next()?, sets.next()) else {
         return None;

@@ -4,7 +4,7 @@ use super::Document;
 use crate::{cib::config::constraint::ENDS, xml::Element};
 
 /// The other attributes that hold the id of an object.
-const REFERENCES: [&str; 3] = ["id", "template", "reference"];
+const REFERENCE_ATTRIBUTES: [&str; 3] = ["id", "template", "reference"];
 
 impl Document {
     /// Returns a copy of the configuration with the object renamed.
@@ -16,7 +16,7 @@ impl Document {
 }
 
 fn rename(element: &mut Element, old: &str, new: &str) {
-    for name in REFERENCES.into_iter().chain(ENDS) {
+    for name in REFERENCE_ATTRIBUTES.into_iter().chain(ENDS) {
         if element.get(name) == Some(old) {
             element.set(name, new);
         }

@@ -1,17 +1,20 @@
 //! Helpers for locating and replacing elements in the configuration tree.
 
 use super::is_resource;
-use crate::language::parse::Place;
+use crate::language::parse::ObjectSection;
 use crate::xml::Element;
 
 /// Collects all resources and templates below `parent`, including members of collectives.
-pub(super) fn resources<'a>(parent: &'a Element, found: &mut Vec<(Place, &'a Element)>) {
+pub(super) fn collect_resources<'a>(
+    parent: &'a Element,
+    found: &mut Vec<(ObjectSection, &'a Element)>,
+) {
     for child in parent
         .children()
         .filter(|child| is_resource(child.tag()) || child.is("template"))
     {
-        found.push((Place::Resource, child));
-        resources(child, found);
+        found.push((ObjectSection::Resource, child));
+        collect_resources(child, found);
     }
 }
 
@@ -57,7 +60,7 @@ pub(super) fn remove_resources(parent: &mut Element, ids: &[String], keep: &str)
 }
 
 /// Replaces the element with the same `key` attribute, or appends the element.
-pub(super) fn store(section: &mut Element, element: Element, key: &str) {
+pub(super) fn upsert_element(section: &mut Element, element: Element, key: &str) {
     let at = section.nodes().iter().position(|node| {
         node.as_element()
             .is_some_and(|child| child.get(key) == element.get(key))
@@ -70,7 +73,7 @@ pub(super) fn store(section: &mut Element, element: Element, key: &str) {
 
 /// Merges new values into existing attribute sets. Attributes and sets that are not mentioned are
 /// kept.
-pub(super) fn merged(former: &Element, new: &Element) -> Element {
+pub(super) fn merge_attribute_sets(former: &Element, new: &Element) -> Element {
     let mut out = former.clone();
     for (name, value) in new.attrs().filter(|(name, _)| *name != "id") {
         out.set(name, value);
@@ -90,7 +93,7 @@ pub(super) fn merged(former: &Element, new: &Element) -> Element {
             Some(old) if old.is("nvpair") => {
                 old.set("value", child.get("value").unwrap_or_default())
             }
-            Some(old) => *old = merged(old, child),
+            Some(old) => *old = merge_attribute_sets(old, child),
             None => out.push(child.clone()),
         }
     }

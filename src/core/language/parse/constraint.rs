@@ -1,7 +1,7 @@
 //! Parses location, colocation, order and ticket constraints and their resource sets.
 
 use crate::{
-    language::{error::SyntaxError, lex::Word},
+    language::{error::SyntaxError, lex::StatementToken},
     terms::Role,
     xml::Element,
 };
@@ -9,10 +9,10 @@ use crate::{
 use super::{
     Cursor,
     resource::References,
-    set::{bad_score, rule, split_score},
+    set::{invalid_score_error, parse_rule, split_score},
 };
 
-pub(super) fn location(
+pub(super) fn parse_location(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -21,9 +21,11 @@ pub(super) fn location(
     let what = cursor.next("a resource, /PATTERN/ or { RESOURCES }")?;
     let mut sets = Vec::new();
     if what.is("{") {
-        sets = Sets::new("role").read(cursor, references)?.found;
+        sets = ResourceSetParser::new("role")
+            .parse(cursor, references)?
+            .found;
         if !cursor.take("}") {
-            return Err(cursor.missing("}"));
+            return Err(cursor.missing_token_error("}"));
         }
     } else if let Some(pattern) = what.text.strip_prefix('/') {
         let pattern = pattern.strip_suffix('/').ok_or_else(|| {
@@ -49,11 +51,11 @@ pub(super) fn location(
     }
     let word = cursor
         .peek()
-        .ok_or_else(|| cursor.missing("SCORE: NODE, or rule ..."))?;
+        .ok_or_else(|| cursor.missing_token_error("SCORE: NODE, or rule ..."))?;
     if word.is("rule") {
         element = element.with_children(sets);
         while cursor.take("rule") {
-            element.push(rule(cursor)?);
+            element.push(parse_rule(cursor)?);
         }
         if let Some(word) = cursor.peek() {
             return Err(SyntaxError::at(
@@ -66,7 +68,7 @@ pub(super) fn location(
         }
         return Ok(element);
     }
-    let score = split_score(&word.text).ok_or_else(|| bad_score(word))?;
+    let score = split_score(&word.text).ok_or_else(|| invalid_score_error(word))?;
     cursor.skip();
     let node = cursor.next("the node")?;
     element.set("score", &score);
@@ -74,19 +76,19 @@ pub(super) fn location(
     Ok(element.with_children(sets))
 }
 
-pub(super) fn colocation(
+pub(super) fn parse_colocation(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("colocation")?;
     let word = cursor.next("a score, for example inf:")?;
-    let score = keyword_score(word).ok_or_else(|| bad_score(word))?;
+    let score = parse_score(word).ok_or_else(|| invalid_score_error(word))?;
     let mut element = Element::new("rsc_colocation")
         .with("id", &id.text)
         .with("score", &score);
-    let sets = Sets::new("role").read(cursor, references)?;
-    sets.enough(cursor, "two resources")?;
-    if let Some([(first, first_role), (with, with_role)]) = sets.two() {
+    let sets = ResourceSetParser::new("role").parse(cursor, references)?;
+    sets.require_enough_resources(cursor, "two resources")?;
+    if let Some([(first, first_role), (with, with_role)]) = sets.simple_pair() {
         if first == with {
             let span = references
                 .last()
@@ -97,9 +99,9 @@ pub(super) fn colocation(
             );
         }
         element.set("rsc", first);
-        set_some(&mut element, "rsc-role", first_role);
+        set_if_some(&mut element, "rsc-role", first_role);
         element.set("with-rsc", with);
-        set_some(&mut element, "with-rsc-role", with_role);
+        set_if_some(&mut element, "with-rsc-role", with_role);
     } else {
         element = element.with_children(sets.found);
     }
@@ -114,7 +116,7 @@ pub(super) fn colocation(
     }
 }
 
-pub(super) fn order(
+pub(super) fn parse_order(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -127,7 +129,7 @@ pub(super) fn order(
         let kind = ["Mandatory", "Optional", "Serialize"]
             .into_iter()
             .find(|kind| kind.eq_ignore_ascii_case(text))
-            .or_else(|| match keyword_score(word)?.as_str() {
+            .or_else(|| match parse_score(word)?.as_str() {
                 "0" => Some("Optional"),
                 score if score.starts_with('-') => None,
                 _ => Some("Mandatory"),
@@ -142,9 +144,9 @@ pub(super) fn order(
         element.set("kind", kind);
         cursor.skip();
     }
-    let sets = Sets::new("action").read(cursor, references)?;
-    sets.enough(cursor, "two resources")?;
-    if let Some([(first, first_action), (then, then_action)]) = sets.two() {
+    let sets = ResourceSetParser::new("action").parse(cursor, references)?;
+    sets.require_enough_resources(cursor, "two resources")?;
+    if let Some([(first, first_action), (then, then_action)]) = sets.simple_pair() {
         if first == then && first_action == then_action {
             let span = references
                 .last()
@@ -155,9 +157,9 @@ pub(super) fn order(
             );
         }
         element.set("first", first);
-        set_some(&mut element, "first-action", first_action);
+        set_if_some(&mut element, "first-action", first_action);
         element.set("then", then);
-        set_some(&mut element, "then-action", then_action);
+        set_if_some(&mut element, "then-action", then_action);
     } else {
         element = element.with_children(sets.found);
     }
@@ -179,7 +181,7 @@ pub(super) fn order(
     }
 }
 
-pub(super) fn ticket(
+pub(super) fn parse_ticket(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -195,11 +197,11 @@ pub(super) fn ticket(
     let mut element = Element::new("rsc_ticket")
         .with("id", &id.text)
         .with("ticket", ticket);
-    let sets = Sets::new("role").read(cursor, references)?;
-    sets.enough(cursor, "a resource")?;
+    let sets = ResourceSetParser::new("role").parse(cursor, references)?;
+    sets.require_enough_resources(cursor, "a resource")?;
     if let ([(resource, role)], false) = (sets.resources.as_slice(), sets.explicit) {
         element.set("rsc", resource);
-        set_some(&mut element, "rsc-role", role.as_deref());
+        set_if_some(&mut element, "rsc-role", role.as_deref());
     } else {
         element = element.with_children(sets.found);
     }
@@ -209,14 +211,14 @@ pub(super) fn ticket(
     Ok(element)
 }
 
-fn set_some(element: &mut Element, name: &str, value: Option<&str>) {
+fn set_if_some(element: &mut Element, name: &str, value: Option<&str>) {
     if let Some(value) = value {
         element.set(name, value);
     }
 }
 
 /// Parses a score, including crmsh's legacy keywords for 0 and INFINITY.
-fn keyword_score(word: &Word) -> Option<String> {
+fn parse_score(word: &StatementToken) -> Option<String> {
     match word.text.to_ascii_lowercase().as_str() {
         "mandatory:" => Some("INFINITY".to_owned()),
         "advisory:" => Some("0".to_owned()),
@@ -226,7 +228,7 @@ fn keyword_score(word: &Word) -> Option<String> {
 
 /// Parser state for resource sets. Consecutive resources with the same role or action form one set.
 /// `( )` is an unordered set, and `[ ]` a set of which any one member suffices.
-struct Sets {
+struct ResourceSetParser {
     /// `role` or `action`: what follows the colon of a resource.
     suffix: &'static str,
     found: Vec<Element>,
@@ -238,9 +240,9 @@ struct Sets {
     fresh: bool,
 }
 
-impl Sets {
+impl ResourceSetParser {
     fn new(suffix: &'static str) -> Self {
-        Sets {
+        ResourceSetParser {
             suffix,
             found: Vec::new(),
             resources: Vec::new(),
@@ -250,12 +252,12 @@ impl Sets {
     }
 
     /// Parses up to the first word that is neither a resource nor set syntax.
-    fn read(
+    fn parse(
         mut self,
         cursor: &mut Cursor<'_>,
         references: &mut References,
     ) -> Result<Self, SyntaxError> {
-        let mut open: Option<(Word, usize)> = None;
+        let mut open: Option<(StatementToken, usize)> = None;
         while let Some(word) = cursor.peek() {
             if word.is("}") {
                 break;
@@ -269,11 +271,11 @@ impl Sets {
                 if !matches!(name, "sequential" | "require-all") {
                     break;
                 }
-                self.attribute(open.as_ref().map(|(_, from)| *from), word, name, value)?;
+                self.set_attribute(open.as_ref().map(|(_, from)| *from), word, name, value)?;
                 cursor.skip();
                 continue;
             }
-            for piece in pieces(word) {
+            for piece in split_brackets(word) {
                 match piece.text.as_str() {
                     "(" | "[" => {
                         if let Some((earlier, _)) = &open {
@@ -309,7 +311,9 @@ impl Sets {
                         }
                         self.fresh = true;
                     }
-                    _ => self.resource(&piece, open.as_ref().map(|(word, _)| word), references)?,
+                    _ => {
+                        self.add_resource(&piece, open.as_ref().map(|(word, _)| word), references)?
+                    }
                 }
             }
             cursor.skip();
@@ -321,17 +325,17 @@ impl Sets {
         }
     }
 
-    fn resource(
+    fn add_resource(
         &mut self,
-        word: &Word,
-        open: Option<&Word>,
+        word: &StatementToken,
+        open: Option<&StatementToken>,
         references: &mut References,
     ) -> Result<(), SyntaxError> {
         let (name, suffix) = match word.text.split_once(':') {
             Some((name, suffix)) => (name, Some(suffix)),
             None => (word.text.as_str(), None),
         };
-        self.check(word, name, suffix)?;
+        self.validate_resource(word, name, suffix)?;
         references.push((name.to_owned(), word.span.clone()));
         self.resources
             .push((name.to_owned(), suffix.map(str::to_owned)));
@@ -355,7 +359,12 @@ impl Sets {
         Ok(())
     }
 
-    fn check(&self, word: &Word, name: &str, suffix: Option<&str>) -> Result<(), SyntaxError> {
+    fn validate_resource(
+        &self,
+        word: &StatementToken,
+        name: &str,
+        suffix: Option<&str>,
+    ) -> Result<(), SyntaxError> {
         if !super::is_id(name) {
             return Err(SyntaxError::at(
                 word.span.clone(),
@@ -386,10 +395,10 @@ impl Sets {
         }))
     }
 
-    fn attribute(
+    fn set_attribute(
         &mut self,
         open: Option<usize>,
-        word: &Word,
+        word: &StatementToken,
         name: &str,
         value: &str,
     ) -> Result<(), SyntaxError> {
@@ -419,7 +428,11 @@ impl Sets {
         Ok(())
     }
 
-    fn enough(&self, cursor: &Cursor<'_>, wanted: &str) -> Result<(), SyntaxError> {
+    fn require_enough_resources(
+        &self,
+        cursor: &Cursor<'_>,
+        wanted: &str,
+    ) -> Result<(), SyntaxError> {
         let least = if wanted == "a resource" || self.explicit {
             1
         } else {
@@ -433,12 +446,12 @@ impl Sets {
                 word.span.clone(),
                 format!("expected {wanted} before {:?}", word.text),
             ),
-            None => cursor.missing(wanted),
+            None => cursor.missing_token_error(wanted),
         })
     }
 
     /// The two resources of a simple constraint.
-    fn two(&self) -> Option<[(&str, Option<&str>); 2]> {
+    fn simple_pair(&self) -> Option<[(&str, Option<&str>); 2]> {
         match self.resources.as_slice() {
             [a, b] if !self.explicit => Some([
                 (a.0.as_str(), a.1.as_deref()),
@@ -450,17 +463,17 @@ impl Sets {
 }
 
 /// Splits adjacent brackets off a word: `(a` becomes `(` and `a`.
-fn pieces(word: &Word) -> Vec<Word> {
+fn split_brackets(word: &StatementToken) -> Vec<StatementToken> {
     if word.quoted {
         return vec![word.clone()];
     }
     let text = word.text.as_str();
     let begin = text.len() - text.trim_start_matches(['(', '[']).len();
     let end = text.trim_end_matches([')', ']']).len().max(begin);
-    let mut found: Vec<Word> = (0..begin).map(|at| word.part(at, at + 1)).collect();
+    let mut found: Vec<StatementToken> = (0..begin).map(|at| word.substring(at, at + 1)).collect();
     if end > begin {
-        found.push(word.part(begin, end));
+        found.push(word.substring(begin, end));
     }
-    found.extend((end..text.len()).map(|at| word.part(at, at + 1)));
+    found.extend((end..text.len()).map(|at| word.substring(at, at + 1)));
     found
 }

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 pub use set::split_score;
 
-pub(crate) use other::shortcut;
+pub(crate) use other::expand_acl_shortcut;
 
 use crate::terms::Role;
 pub use crate::xml::is_id;
@@ -22,16 +22,16 @@ use crate::xml::{self, Element, Limits, Node};
 
 use super::{
     error::{SyntaxError, meant},
-    lex::{Statement, Word, statements},
+    lex::{Statement, StatementToken, statements},
 };
 
 /// Tag of a placeholder that references a member of a group, clone or bundle. The member is a
 /// separate object.
-pub(crate) const MEMBER: &str = "crmsh-ref";
+pub(crate) const MEMBER_REF_TAG: &str = "crmsh-ref";
 
 /// The part of the configuration that an object belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum ObjectSection {
     /// A node.
     Node,
     /// A resource or template.
@@ -54,34 +54,38 @@ pub enum Place {
     Alert,
 }
 
-impl Place {
+impl ObjectSection {
     /// Returns the tag of its section under `configuration`.
     pub fn section(self) -> &'static str {
         match self {
-            Place::Node => "nodes",
-            Place::Resource => "resources",
-            Place::Tag => "tags",
-            Place::Constraint => "constraints",
-            Place::Topology => "fencing-topology",
-            Place::Property => "crm_config",
-            Place::RscDefaults => "rsc_defaults",
-            Place::OpDefaults => "op_defaults",
-            Place::Acl => "acls",
-            Place::Alert => "alerts",
+            ObjectSection::Node => "nodes",
+            ObjectSection::Resource => "resources",
+            ObjectSection::Tag => "tags",
+            ObjectSection::Constraint => "constraints",
+            ObjectSection::Topology => "fencing-topology",
+            ObjectSection::Property => "crm_config",
+            ObjectSection::RscDefaults => "rsc_defaults",
+            ObjectSection::OpDefaults => "op_defaults",
+            ObjectSection::Acl => "acls",
+            ObjectSection::Alert => "alerts",
         }
     }
 
     /// Returns where elements with this tag belong.
-    pub fn of_tag(tag: &str) -> Option<Place> {
+    pub fn of_tag(tag: &str) -> Option<ObjectSection> {
         Some(match tag {
-            "node" => Place::Node,
-            "primitive" | "group" | "clone" | "master" | "bundle" | "template" => Place::Resource,
-            "tag" => Place::Tag,
-            "rsc_location" | "rsc_colocation" | "rsc_order" | "rsc_ticket" => Place::Constraint,
-            "fencing-topology" => Place::Topology,
-            "cluster_property_set" => Place::Property,
-            "acl_role" | "acl_target" | "acl_group" | "acl_user" => Place::Acl,
-            "alert" => Place::Alert,
+            "node" => ObjectSection::Node,
+            "primitive" | "group" | "clone" | "master" | "bundle" | "template" => {
+                ObjectSection::Resource
+            }
+            "tag" => ObjectSection::Tag,
+            "rsc_location" | "rsc_colocation" | "rsc_order" | "rsc_ticket" => {
+                ObjectSection::Constraint
+            }
+            "fencing-topology" => ObjectSection::Topology,
+            "cluster_property_set" => ObjectSection::Property,
+            "acl_role" | "acl_target" | "acl_group" | "acl_user" => ObjectSection::Acl,
+            "alert" => ObjectSection::Alert,
             _ => return None,
         })
     }
@@ -105,8 +109,8 @@ pub const SECTIONS: &[&str] = &[
 #[derive(Clone, Debug)]
 pub struct Object {
     /// The part of the configuration that it belongs to.
-    pub place: Place,
-    /// The element, without generated ids. Members are `MEMBER` placeholders.
+    pub place: ObjectSection,
+    /// The element, without generated ids. Members are `MEMBER_REF_TAG` placeholders.
     pub element: Element,
     /// Source span of the statement.
     pub span: Range<usize>,
@@ -118,7 +122,7 @@ pub struct Object {
 
 impl Object {
     /// Wraps an element that was read as XML.
-    pub fn of(place: Place, element: Element) -> Self {
+    pub fn of(place: ObjectSection, element: Element) -> Self {
         Object {
             place,
             element,
@@ -131,8 +135,8 @@ impl Object {
     /// Returns the id, or the name for a node.
     pub fn id(&self) -> &str {
         match self.place {
-            Place::Node => self.element.get("uname").unwrap_or_default(),
-            Place::Topology => "fencing_topology",
+            ObjectSection::Node => self.element.get("uname").unwrap_or_default(),
+            ObjectSection::Topology => "fencing_topology",
             _ => self.element.id().unwrap_or_default(),
         }
     }
@@ -181,77 +185,80 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
         .peek()
         .map_or(keyword.span.clone(), |word| word.span.clone());
     let (place, mut element) = match keyword.text.as_str() {
-        "node" => (Place::Node, other::node(&mut cursor)?),
+        "node" => (ObjectSection::Node, other::parse_node(&mut cursor)?),
         "primitive" => (
-            Place::Resource,
-            resource::primitive(&mut cursor, "primitive")?,
+            ObjectSection::Resource,
+            resource::parse_primitive(&mut cursor, "primitive")?,
         ),
         "rsc_template" => (
-            Place::Resource,
-            resource::primitive(&mut cursor, "template")?,
+            ObjectSection::Resource,
+            resource::parse_primitive(&mut cursor, "template")?,
         ),
         "group" => (
-            Place::Resource,
-            resource::group(&mut cursor, &mut references)?,
+            ObjectSection::Resource,
+            resource::parse_group(&mut cursor, &mut references)?,
         ),
         "clone" => (
-            Place::Resource,
-            resource::clone(&mut cursor, "clone", &mut references)?,
+            ObjectSection::Resource,
+            resource::parse_clone(&mut cursor, "clone", &mut references)?,
         ),
         "ms" | "master" => (
-            Place::Resource,
-            resource::clone(&mut cursor, "master", &mut references)?,
+            ObjectSection::Resource,
+            resource::parse_clone(&mut cursor, "master", &mut references)?,
         ),
         "bundle" => (
-            Place::Resource,
-            resource::bundle(&mut cursor, &mut references)?,
+            ObjectSection::Resource,
+            resource::parse_bundle(&mut cursor, &mut references)?,
         ),
-        "tag" => (Place::Tag, other::tag(&mut cursor, &mut references)?),
+        "tag" => (
+            ObjectSection::Tag,
+            other::parse_tag(&mut cursor, &mut references)?,
+        ),
         "location" => (
-            Place::Constraint,
-            constraint::location(&mut cursor, &mut references)?,
+            ObjectSection::Constraint,
+            constraint::parse_location(&mut cursor, &mut references)?,
         ),
         "colocation" | "collocation" => (
-            Place::Constraint,
-            constraint::colocation(&mut cursor, &mut references)?,
+            ObjectSection::Constraint,
+            constraint::parse_colocation(&mut cursor, &mut references)?,
         ),
         "order" => (
-            Place::Constraint,
-            constraint::order(&mut cursor, &mut references)?,
+            ObjectSection::Constraint,
+            constraint::parse_order(&mut cursor, &mut references)?,
         ),
         "rsc_ticket" => (
-            Place::Constraint,
-            constraint::ticket(&mut cursor, &mut references)?,
+            ObjectSection::Constraint,
+            constraint::parse_ticket(&mut cursor, &mut references)?,
         ),
         "property" => (
-            Place::Property,
-            set::options(&mut cursor, "cluster_property_set", "cib-bootstrap-options")?,
+            ObjectSection::Property,
+            set::parse_options(&mut cursor, "cluster_property_set", "cib-bootstrap-options")?,
         ),
         "rsc_defaults" => (
-            Place::RscDefaults,
-            set::options(&mut cursor, "meta_attributes", "rsc-options")?,
+            ObjectSection::RscDefaults,
+            set::parse_options(&mut cursor, "meta_attributes", "rsc-options")?,
         ),
         "op_defaults" => (
-            Place::OpDefaults,
-            set::options(&mut cursor, "meta_attributes", "op-options")?,
+            ObjectSection::OpDefaults,
+            set::parse_options(&mut cursor, "meta_attributes", "op-options")?,
         ),
         "fencing_topology" => (
-            Place::Topology,
-            other::topology(&mut cursor, &mut references)?,
+            ObjectSection::Topology,
+            other::parse_fencing_topology(&mut cursor, &mut references)?,
         ),
-        "role" => (Place::Acl, other::role(&mut cursor)?),
+        "role" => (ObjectSection::Acl, other::parse_acl_role(&mut cursor)?),
         "acl_target" => (
-            Place::Acl,
-            other::grant(&mut cursor, "acl_target", &mut references)?,
+            ObjectSection::Acl,
+            other::parse_acl_target(&mut cursor, "acl_target", &mut references)?,
         ),
         "acl_group" => (
-            Place::Acl,
-            other::grant(&mut cursor, "acl_group", &mut references)?,
+            ObjectSection::Acl,
+            other::parse_acl_target(&mut cursor, "acl_group", &mut references)?,
         ),
-        "alert" => (Place::Alert, other::alert(&mut cursor)?),
+        "alert" => (ObjectSection::Alert, other::parse_alert(&mut cursor)?),
         "xml" => {
-            let (place, element) = raw(statement)?;
-            let members = element.children().filter(|child| child.is(MEMBER));
+            let (place, element) = parse_raw_xml(statement)?;
+            let members = element.children().filter(|child| child.is(MEMBER_REF_TAG));
             let named =
                 members.filter_map(|child| Some((child.id()?.to_owned(), statement.span.clone())));
             references.extend(named);
@@ -270,7 +277,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
     };
     if keyword.text != "xml" {
         cursor.finish()?;
-        spell_roles(&mut element);
+        normalize_roles(&mut element);
     }
     if !statement.comments.is_empty() {
         let comments = statement
@@ -289,7 +296,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
 }
 
 /// Normalizes role names to the schema's spelling.
-fn spell_roles(element: &mut Element) {
+fn normalize_roles(element: &mut Element) {
     for name in ["role", "rsc-role", "with-rsc-role"] {
         let typed = element.get(name);
         let spelled = typed.and_then(Role::spelled);
@@ -302,12 +309,12 @@ fn spell_roles(element: &mut Element) {
         .children_mut()
         .filter(|part| part.descendants().any(has_role))
     {
-        spell_roles(part);
+        normalize_roles(part);
     }
 }
 
 /// Parses `xml <...>`, taking the element verbatim.
-fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
+fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), SyntaxError> {
     let element = xml::parse(&statement.rest, &Limits::CIB).map_err(|error| {
         SyntaxError::at(
             statement.span.clone(),
@@ -316,22 +323,22 @@ fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
     })?;
     let tag = element.tag().to_owned();
     let place = match tag.as_str() {
-        "meta_attributes" => Some(defaults_of(&element)),
+        "meta_attributes" => Some(infer_defaults_section(&element)),
         "rsc_defaults" | "op_defaults" => {
             let place = if tag == "op_defaults" {
-                Place::OpDefaults
+                ObjectSection::OpDefaults
             } else {
-                Place::RscDefaults
+                ObjectSection::RscDefaults
             };
             let inner = element.children().next().cloned();
             return inner.map(|inner| (place, inner)).ok_or_else(|| {
                 SyntaxError::at(statement.span.clone(), format!("<{tag}> is empty"))
             });
         }
-        _ => Place::of_tag(&tag),
+        _ => ObjectSection::of_tag(&tag),
     };
     match place {
-        Some(Place::Topology) => Ok((Place::Topology, element)),
+        Some(ObjectSection::Topology) => Ok((ObjectSection::Topology, element)),
         Some(place) if element.id().is_some() => Ok((place, element)),
         Some(_) => Err(SyntaxError::at(statement.span.clone(), format!("the element <{tag}> has no id"))
             .cure("give it an id=\"...\"")),
@@ -345,7 +352,7 @@ fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
 
 /// Decides whether a bare set, as crmsh writes it, holds resource or operation defaults: by its
 /// option names, or by its id if it has none.
-fn defaults_of(set: &Element) -> Place {
+fn infer_defaults_section(set: &Element) -> ObjectSection {
     const OF_OPERATIONS: &[&str] = &[
         "timeout",
         "interval",
@@ -363,31 +370,31 @@ fn defaults_of(set: &Element) -> Place {
         || names().any(|name| OF_OPERATIONS.contains(&name))
         || (names().count() == 0 && set.id().is_some_and(|id| id.starts_with("op")));
     if of_operations {
-        Place::OpDefaults
+        ObjectSection::OpDefaults
     } else {
-        Place::RscDefaults
+        ObjectSection::RscDefaults
     }
 }
 
 /// A position in a statement's words.
 pub(super) struct Cursor<'a> {
-    words: &'a [Word],
+    words: &'a [StatementToken],
     at: usize,
     end: usize,
 }
 
 impl<'a> Cursor<'a> {
     /// Returns the next word without consuming it.
-    pub(super) fn peek(&self) -> Option<&'a Word> {
+    pub(super) fn peek(&self) -> Option<&'a StatementToken> {
         self.words.get(self.at)
     }
 
     /// Consumes the next word, which is required.
-    pub(super) fn next(&mut self, wanted: &str) -> Result<&'a Word, SyntaxError> {
+    pub(super) fn next(&mut self, wanted: &str) -> Result<&'a StatementToken, SyntaxError> {
         let word = self
             .words
             .get(self.at)
-            .ok_or_else(|| self.missing(wanted))?;
+            .ok_or_else(|| self.missing_token_error(wanted))?;
         self.at += 1;
         Ok(word)
     }
@@ -421,7 +428,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes an object name, which must be a valid XML id.
-    pub(super) fn id(&mut self, of: &str) -> Result<&'a Word, SyntaxError> {
+    pub(super) fn id(&mut self, of: &str) -> Result<&'a StatementToken, SyntaxError> {
         let word = self.next(&format!("the id of the {of}"))?;
         if is_id(&word.text) {
             return Ok(word);
@@ -445,7 +452,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Builds the error for a missing word at the end of the statement.
-    pub(super) fn missing(&self, wanted: &str) -> SyntaxError {
+    pub(super) fn missing_token_error(&self, wanted: &str) -> SyntaxError {
         let span = match self.words.get(self.at.wrapping_sub(1)) {
             Some(last) if self.at >= self.words.len() => last.span.end..last.span.end,
             _ => self.end..self.end,

@@ -1,13 +1,13 @@
 //! Parses nodes, tags, fencing levels, ACLs and alerts.
 
 use crate::{
-    language::{error::SyntaxError, lex::Word},
+    language::{error::SyntaxError, lex::StatementToken},
     xml::Element,
 };
 
 use super::{Cursor, resource::References, set};
 
-pub(super) fn node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+pub(super) fn parse_node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let mut element = Element::new("node");
     if let Some(id) = cursor.take_pair("$id") {
         element.set("id", id);
@@ -51,18 +51,18 @@ pub(super) fn node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
             "attributes" | "params" => "instance_attributes",
             "utilization" => "utilization",
             _ if word.pair().is_some() || word.is("rule") => {
-                element.push(set::set(cursor, "instance_attributes")?);
+                element.push(set::parse_set(cursor, "instance_attributes")?);
                 continue;
             }
-            _ => return Err(set::unexpected(word)),
+            _ => return Err(set::unexpected_token_error(word)),
         };
         cursor.skip();
-        element.push(set::set(cursor, tag)?);
+        element.push(set::parse_set(cursor, tag)?);
     }
     Ok(element)
 }
 
-pub(super) fn tag(
+pub(super) fn parse_tag(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -75,14 +75,14 @@ pub(super) fn tag(
         element.push(Element::new("obj_ref").with("id", &member.text));
     }
     if !element.has_children() {
-        return Err(cursor.missing("the objects to tag"));
+        return Err(cursor.missing_token_error("the objects to tag"));
     }
     Ok(element)
 }
 
 /// Parses fencing levels in statement order. `Document` expands levels without a target to every
 /// node.
-pub(super) fn topology(
+pub(super) fn parse_fencing_topology(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -136,12 +136,14 @@ pub(super) fn topology(
     }
     // The keyword alone means no levels, but a target without devices is an error.
     if !element.has_children() && target.attr_count() > 0 {
-        return Err(cursor.missing("fence devices, for example node1: device1,device2 device3"));
+        return Err(
+            cursor.missing_token_error("fence devices, for example node1: device1,device2 device3")
+        );
     }
     Ok(element)
 }
 
-pub(super) fn grant(
+pub(super) fn parse_acl_target(
     cursor: &mut Cursor<'_>,
     tag: &str,
     references: &mut References,
@@ -154,12 +156,12 @@ pub(super) fn grant(
         element.push(Element::new("role").with("id", &role.text));
     }
     if !element.has_children() {
-        return Err(cursor.missing("a role"));
+        return Err(cursor.missing_token_error("a role"));
     }
     Ok(element)
 }
 
-pub(super) fn role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let id = cursor.id("role")?;
     let mut element = Element::new("acl_role").with("id", &id.text);
     if let Some(text) = cursor.take_pair("description") {
@@ -174,19 +176,19 @@ pub(super) fn role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
             .cure("one of read, write, deny, followed by its target"));
         }
         cursor.skip();
-        for permission in permissions(cursor, &word.text)? {
+        for permission in parse_permissions(cursor, &word.text)? {
             element.push(permission);
         }
     }
     if !element.has_children() {
-        return Err(cursor.missing("read, write or deny"));
+        return Err(cursor.missing_token_error("read, write or deny"));
     }
     Ok(element)
 }
 
 /// Parses one permission per object, because a permission that names two objects matches neither.
 /// An attribute belongs to the adjacent tag.
-fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
+fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
     let new = || Element::new("acl_permission").with("kind", kind);
     let mut found: Vec<Element> = Vec::new();
     while let Some(word) = cursor.peek() {
@@ -208,7 +210,7 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
         };
         match (name, rest) {
             ("xpath", Some(path)) => {
-                if let Some(bare) = without_quotes(path) {
+                if let Some(bare) = find_unquoted_comparison(path) {
                     let text = format!(
                         "`{bare}` compares an attribute with an element and never matches: its \
                          quotes are missing"
@@ -223,7 +225,7 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
             ("ref", Some(id)) => element.set("reference", id),
             ("tag" | "type", Some(tag)) => element.set("object-type", tag),
             ("attr" | "attribute", Some(attribute)) => element.set("attribute", attribute),
-            _ => match shortcut(name, rest) {
+            _ => match expand_acl_shortcut(name, rest) {
                 Some(path) => element.set("xpath", &path),
                 None => {
                     return Err(SyntaxError::at(
@@ -238,14 +240,14 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
         cursor.skip();
     }
     if found.is_empty() {
-        return Err(cursor.missing("the permission's target, for example ref:ID"));
+        return Err(cursor.missing_token_error("the permission's target, for example ref:ID"));
     }
     Ok(found)
 }
 
 /// Finds a comparison of an attribute with an unquoted word. In XPath, `@name=ip` compares with an
 /// element `<ip>`.
-fn without_quotes(path: &str) -> Option<&str> {
+fn find_unquoted_comparison(path: &str) -> Option<&str> {
     let is_name = |c: char| c.is_alphanumeric() || "_-.".contains(c);
     path.match_indices('@').find_map(|(begin, _)| {
         let rest = &path[begin + 1..];
@@ -258,7 +260,7 @@ fn without_quotes(path: &str) -> Option<&str> {
 }
 
 /// Expands an ACL shortcut to its XPath.
-pub(crate) fn shortcut(name: &str, rest: Option<&str>) -> Option<String> {
+pub(crate) fn expand_acl_shortcut(name: &str, rest: Option<&str>) -> Option<String> {
     let (subject, attribute) = match rest.map(|rest| rest.split_once(':').unwrap_or((rest, ""))) {
         Some((subject, attribute)) => (
             Some(subject),
@@ -300,7 +302,7 @@ pub(crate) fn shortcut(name: &str, rest: Option<&str>) -> Option<String> {
     }
 }
 
-pub(super) fn alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+pub(super) fn parse_alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let id = cursor.id("alert")?;
     let path = cursor.next("the path of the alert agent")?;
     if path.pair().is_some() && !path.quoted {
@@ -320,30 +322,34 @@ pub(super) fn alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         match word.text.as_str() {
             "to" => {
                 cursor.skip();
-                element.push(recipient(cursor)?);
+                element.push(parse_recipient(cursor)?);
             }
             "select" => {
                 cursor.skip();
-                element.push(select(cursor)?);
+                element.push(parse_select(cursor)?);
             }
-            _ => sets_of(cursor, &mut element, word)?,
+            _ => parse_alert_attributes(cursor, &mut element, word)?,
         }
     }
     Ok(element)
 }
 
-fn sets_of(cursor: &mut Cursor<'_>, element: &mut Element, word: &Word) -> Result<(), SyntaxError> {
+fn parse_alert_attributes(
+    cursor: &mut Cursor<'_>,
+    element: &mut Element,
+    word: &StatementToken,
+) -> Result<(), SyntaxError> {
     let tag = match word.text.as_str() {
         "attributes" | "params" => "instance_attributes",
         "meta" => "meta_attributes",
-        _ => return Err(set::unexpected(word)),
+        _ => return Err(set::unexpected_token_error(word)),
     };
     cursor.skip();
-    element.push(set::set(cursor, tag)?);
+    element.push(set::parse_set(cursor, tag)?);
     Ok(())
 }
 
-fn recipient(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+fn parse_recipient(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let braced = cursor.take("{");
     let mut element = Element::new("recipient");
     if let Some(id) = cursor.take_pair("$id") {
@@ -357,19 +363,19 @@ fn recipient(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         } else if braced && cursor.take("}") {
             return Ok(element);
         } else if matches!(word.text.as_str(), "attributes" | "params" | "meta") {
-            sets_of(cursor, &mut element, word)?;
+            parse_alert_attributes(cursor, &mut element, word)?;
         } else {
             break;
         }
     }
     if braced {
-        Err(cursor.missing("}"))
+        Err(cursor.missing_token_error("}"))
     } else {
         Ok(element)
     }
 }
 
-fn select(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+fn parse_select(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let mut element = Element::new("select");
     while let Some(word) = cursor.peek() {
         match word.text.as_str() {
@@ -396,6 +402,6 @@ fn select(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     if element.has_children() {
         Ok(element)
     } else {
-        Err(cursor.missing("nodes, fencing, resources or attributes { NAME ... }"))
+        Err(cursor.missing_token_error("nodes, fencing, resources or attributes { NAME ... }"))
     }
 }

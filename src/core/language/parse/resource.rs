@@ -5,14 +5,14 @@ use std::ops::Range;
 use crate::{
     language::{
         error::{SyntaxError, meant},
-        lex::Word,
+        lex::StatementToken,
     },
     xml::Element,
 };
 
 use super::{
-    Cursor, MEMBER,
-    set::{self, SECTIONS, unexpected},
+    Cursor, MEMBER_REF_TAG,
+    set::{self, SECTION_KEYWORDS, unexpected_token_error},
 };
 
 /// Referenced names, with their source spans.
@@ -32,11 +32,11 @@ const OP_ATTRIBUTES: &[&str] = &[
     "description",
 ];
 
-const CLASSES: &[&str] = &[
+const AGENT_CLASSES: &[&str] = &[
     "ocf", "stonith", "systemd", "service", "lsb", "upstart", "nagios",
 ];
 
-pub(super) fn primitive(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxError> {
+pub(super) fn parse_primitive(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxError> {
     let id = cursor.id(if tag == "template" {
         "template"
     } else {
@@ -46,14 +46,14 @@ pub(super) fn primitive(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, S
     let agent = cursor.next("the agent as [class:[provider:]]type, or @TEMPLATE")?;
     match agent.text.strip_prefix('@').filter(|_| tag == "primitive") {
         Some(template) => element.set("template", template),
-        None => agent_name(agent, &mut element)?,
+        None => parse_agent_name(agent, &mut element)?,
     }
-    parts(cursor, &mut element, "instance_attributes", true)?;
+    parse_sets_and_operations(cursor, &mut element, "instance_attributes", true)?;
     Ok(element)
 }
 
 /// Parses `[class:[provider:]]type`. The class defaults to ocf and the provider to heartbeat.
-fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
+fn parse_agent_name(word: &StatementToken, element: &mut Element) -> Result<(), SyntaxError> {
     let parts: Vec<&str> = word.text.splitn(3, ':').collect();
     let bad = |message: String| {
         Err(SyntaxError::at(word.span.clone(), message)
@@ -66,7 +66,7 @@ fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
         [kind] => ("ocf", Some("heartbeat"), (*kind).to_owned()),
         ["ocf", kind] => ("ocf", Some("heartbeat"), (*kind).to_owned()),
         ["ocf", provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
-        [class, rest @ ..] if CLASSES.contains(class) => (*class, None, rest.join(":")),
+        [class, rest @ ..] if AGENT_CLASSES.contains(class) => (*class, None, rest.join(":")),
         [provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
         [class, ..] => return bad(format!("{class:?} is not an agent class")),
         [] => return bad("an agent is missing".to_owned()),
@@ -81,7 +81,7 @@ fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
 
 /// Parses the attribute sets and operations after the head. Pairs before any keyword go into a set
 /// with the tag `first`.
-pub(super) fn parts(
+pub(super) fn parse_sets_and_operations(
     cursor: &mut Cursor<'_>,
     element: &mut Element,
     first: &str,
@@ -95,24 +95,24 @@ pub(super) fn parts(
             continue;
         }
         if word.quoted && word.pair().is_none() {
-            return Err(unexpected(word));
+            return Err(unexpected_token_error(word));
         }
         let keyword = word.text.as_str();
         if !matches!(keyword, "op_params" | "op_meta") {
-            ops = close(op.take(), ops);
+            ops = append_operation(op.take(), ops);
         }
         match keyword {
             "params" => {
                 cursor.skip();
-                element.push(set::set(cursor, "instance_attributes")?);
+                element.push(set::parse_set(cursor, "instance_attributes")?);
             }
             "meta" => {
                 cursor.skip();
-                element.push(set::set(cursor, "meta_attributes")?);
+                element.push(set::parse_set(cursor, "meta_attributes")?);
             }
             "utilization" => {
                 cursor.skip();
-                element.push(set::set(cursor, "utilization")?);
+                element.push(set::parse_set(cursor, "utilization")?);
             }
             "operations" if operations => {
                 cursor.skip();
@@ -130,12 +130,12 @@ pub(super) fn parts(
                     ));
                 }
                 ops = Some(found);
-                place_operations(element);
+                reserve_operations_position(element);
             }
             "op" if operations => {
                 cursor.skip();
-                op = Some(operation(cursor)?);
-                place_operations(element);
+                op = Some(parse_operation(cursor)?);
+                reserve_operations_position(element);
             }
             "op_params" | "op_meta" => {
                 let tag = if keyword == "op_meta" {
@@ -144,7 +144,7 @@ pub(super) fn parts(
                     "instance_attributes"
                 };
                 cursor.skip();
-                let parameters = set::set(cursor, tag)?;
+                let parameters = set::parse_set(cursor, tag)?;
                 match op.as_mut() {
                     Some(op) => op.push(parameters),
                     None => {
@@ -157,12 +157,12 @@ pub(super) fn parts(
                 }
             }
             _ if word.pair().is_some() || keyword == "rule" || keyword.starts_with('@') => {
-                element.push(set::set(cursor, first)?);
+                element.push(set::parse_set(cursor, first)?);
             }
-            _ => return Err(wrong_part(word, operations)),
+            _ => return Err(unexpected_section_error(word, operations)),
         }
     }
-    ops = close(op.take(), ops);
+    ops = append_operation(op.take(), ops);
     if let Some(ops) = ops
         && let Some(slot) = element.children_mut().find(|child| child.is("operations"))
     {
@@ -171,7 +171,7 @@ pub(super) fn parts(
     Ok(())
 }
 
-fn wrong_part(word: &Word, operations: bool) -> SyntaxError {
+fn unexpected_section_error(word: &StatementToken, operations: bool) -> SyntaxError {
     let known = ["params", "meta", "utilization", "operations", "op"];
     let known = &known[..if operations { 5 } else { 3 }];
     match meant(&word.text, known.iter().copied()) {
@@ -180,18 +180,18 @@ fn wrong_part(word: &Word, operations: bool) -> SyntaxError {
             format!("{:?} is not expected here", word.text),
         )
         .cure(format!("did you mean {meant:?}?")),
-        None => unexpected(word),
+        None => unexpected_token_error(word),
     }
 }
 
 /// Reserves the position of `<operations>` where the first operation was written.
-fn place_operations(element: &mut Element) {
+fn reserve_operations_position(element: &mut Element) {
     if element.child("operations").is_none() {
         element.push(Element::new("operations"));
     }
 }
 
-fn close(op: Option<Element>, ops: Option<Element>) -> Option<Element> {
+fn append_operation(op: Option<Element>, ops: Option<Element>) -> Option<Element> {
     match op {
         Some(op) => Some(
             ops.unwrap_or_else(|| Element::new("operations"))
@@ -201,7 +201,7 @@ fn close(op: Option<Element>, ops: Option<Element>) -> Option<Element> {
     }
 }
 
-fn operation(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+fn parse_operation(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let name = cursor.next("the name of the operation, for example monitor")?;
     if name.pair().is_some() {
         return Err(
@@ -237,7 +237,7 @@ fn operation(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     Ok(element)
 }
 
-pub(super) fn group(
+pub(super) fn parse_group(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -245,36 +245,36 @@ pub(super) fn group(
     let mut element = Element::new("group").with("id", &id.text);
     let mut members = Vec::new();
     while let Some(word) = cursor.peek() {
-        if word.quoted || word.pair().is_some() || SECTIONS.contains(&word.text.as_str()) {
+        if word.quoted || word.pair().is_some() || SECTION_KEYWORDS.contains(&word.text.as_str()) {
             break;
         }
-        members.push(member(cursor.id("member")?, references));
+        members.push(member_reference(cursor.id("member")?, references));
     }
     if members.is_empty() {
-        return Err(cursor.missing("the members of the group"));
+        return Err(cursor.missing_token_error("the members of the group"));
     }
-    parts(cursor, &mut element, "meta_attributes", false)?;
+    parse_sets_and_operations(cursor, &mut element, "meta_attributes", false)?;
     Ok(element.with_children(members))
 }
 
-fn member(word: &Word, references: &mut References) -> Element {
+fn member_reference(word: &StatementToken, references: &mut References) -> Element {
     references.push((word.text.clone(), word.span.clone()));
-    Element::new(MEMBER).with("id", &word.text)
+    Element::new(MEMBER_REF_TAG).with("id", &word.text)
 }
 
-pub(super) fn clone(
+pub(super) fn parse_clone(
     cursor: &mut Cursor<'_>,
     tag: &str,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("clone")?;
     let mut element = Element::new(tag).with("id", &id.text);
-    let inner = member(cursor.id("primitive or group to be cloned")?, references);
-    parts(cursor, &mut element, "meta_attributes", false)?;
+    let inner = member_reference(cursor.id("primitive or group to be cloned")?, references);
+    parse_sets_and_operations(cursor, &mut element, "meta_attributes", false)?;
     Ok(element.with_child(inner))
 }
 
-pub(super) fn bundle(
+pub(super) fn parse_bundle(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
@@ -288,16 +288,22 @@ pub(super) fn bundle(
         let keyword = word.text.as_str();
         cursor.skip();
         match keyword {
-            "docker" | "podman" | "rkt" => element.push(attributes(cursor, Element::new(keyword))),
+            "docker" | "podman" | "rkt" => {
+                element.push(parse_attributes(cursor, Element::new(keyword)))
+            }
             "network" => {
-                let network = attributes(cursor, Element::new("network"));
-                element.push(mappings(cursor, network, "port-mapping"));
+                let network = parse_attributes(cursor, Element::new("network"));
+                element.push(parse_mappings(cursor, network, "port-mapping"));
             }
             "storage" => {
-                element.push(mappings(cursor, Element::new("storage"), "storage-mapping"));
+                element.push(parse_mappings(
+                    cursor,
+                    Element::new("storage"),
+                    "storage-mapping",
+                ));
             }
-            "meta" => element.push(set::set(cursor, "meta_attributes")?),
-            "primitive" => element.push(member(cursor.id("primitive")?, references)),
+            "meta" => element.push(set::parse_set(cursor, "meta_attributes")?),
+            "primitive" => element.push(member_reference(cursor.id("primitive")?, references)),
             _ => {
                 return Err(SyntaxError::at(
                     word.span.clone(),
@@ -311,22 +317,22 @@ pub(super) fn bundle(
         .children()
         .any(|child| matches!(child.tag(), "docker" | "podman" | "rkt"))
     {
-        return Err(cursor.missing("docker, podman or rkt with image=IMAGE"));
+        return Err(cursor.missing_token_error("docker, podman or rkt with image=IMAGE"));
     }
     Ok(element)
 }
 
-fn attributes(cursor: &mut Cursor<'_>, mut element: Element) -> Element {
-    while let Some((name, value)) = cursor.peek().and_then(Word::pair) {
+fn parse_attributes(cursor: &mut Cursor<'_>, mut element: Element) -> Element {
+    while let Some((name, value)) = cursor.peek().and_then(StatementToken::pair) {
         element.set(name, value);
         cursor.skip();
     }
     element
 }
 
-fn mappings(cursor: &mut Cursor<'_>, mut element: Element, tag: &str) -> Element {
+fn parse_mappings(cursor: &mut Cursor<'_>, mut element: Element, tag: &str) -> Element {
     while cursor.take(tag) {
-        element.push(attributes(cursor, Element::new(tag)));
+        element.push(parse_attributes(cursor, Element::new(tag)));
     }
     element
 }

@@ -1,7 +1,7 @@
 //! Parses `name=value` lists and their rules.
 
 use crate::{
-    language::{error::SyntaxError, lex::Word},
+    language::{error::SyntaxError, lex::StatementToken},
     terms::{Comparison, Score},
     xml::Element,
 };
@@ -9,7 +9,7 @@ use crate::{
 use super::{Cursor, is_id};
 
 /// Keywords that end a list of pairs and start the next part of the statement.
-pub(super) const SECTIONS: &[&str] = &[
+pub(super) const SECTION_KEYWORDS: &[&str] = &[
     "params",
     "meta",
     "utilization",
@@ -33,7 +33,7 @@ pub(super) const SECTIONS: &[&str] = &[
 ];
 
 /// Parses `property`, `rsc_defaults` or `op_defaults`: an optional id, rules and pairs.
-pub(super) fn options(
+pub(super) fn parse_options(
     cursor: &mut Cursor<'_>,
     tag: &str,
     default: &str,
@@ -51,12 +51,12 @@ pub(super) fn options(
         cursor.skip();
     }
     let mut element = Element::new(tag).with("id", id);
-    body(cursor, &mut element)?;
+    parse_set_body(cursor, &mut element)?;
     Ok(element)
 }
 
 /// One attribute list: `[$id=ID] [SCORE:] [rule ...] name=value...` or `$id-ref=ID`.
-pub(super) fn set(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxError> {
+pub(super) fn parse_set(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxError> {
     let mut element = Element::new(tag);
     if let Some(reference) = cursor.take_pair("$id-ref") {
         return Ok(element.with("id-ref", reference));
@@ -64,11 +64,11 @@ pub(super) fn set(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxE
     if let Some(id) = cursor.take_pair("$id") {
         element.set("id", id);
     }
-    body(cursor, &mut element)?;
+    parse_set_body(cursor, &mut element)?;
     Ok(element)
 }
 
-fn body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxError> {
+fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxError> {
     if let Some(word) = cursor.peek()
         && let Some(score) = split_score(&word.text)
         && !word.quoted
@@ -77,11 +77,11 @@ fn body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxErro
         cursor.skip();
     }
     while cursor.take("rule") {
-        element.push(rule(cursor)?);
+        element.push(parse_rule(cursor)?);
     }
     while let Some(word) = cursor.peek() {
         let pair = if let Some((name, value)) = word.pair() {
-            let (id, name) = named(word, name)?;
+            let (id, name) = parse_pair_name(word, name)?;
             Element::new("nvpair")
                 .with_some("id", id)
                 .with("name", name)
@@ -94,7 +94,10 @@ fn body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxErro
             Element::new("nvpair")
                 .with("id-ref", reference)
                 .with_some("name", name)
-        } else if word.quoted || SECTIONS.contains(&word.text.as_str()) || !is_id(&word.text) {
+        } else if word.quoted
+            || SECTION_KEYWORDS.contains(&word.text.as_str())
+            || !is_id(&word.text)
+        {
             break;
         } else {
             Element::new("nvpair").with("name", &word.text)
@@ -106,7 +109,10 @@ fn body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxErro
 }
 
 /// Parses `NAME`, or `$ID:NAME` for a pair that others reference as `@ID`.
-fn named<'a>(word: &Word, name: &'a str) -> Result<(Option<&'a str>, &'a str), SyntaxError> {
+fn parse_pair_name<'a>(
+    word: &StatementToken,
+    name: &'a str,
+) -> Result<(Option<&'a str>, &'a str), SyntaxError> {
     let Some(rest) = name.strip_prefix('$') else {
         return Ok((None, name));
     };
@@ -122,12 +128,12 @@ fn named<'a>(word: &Word, name: &'a str) -> Result<(Option<&'a str>, &'a str), S
 }
 
 /// Builds the error for a word that does not start another part of the statement.
-pub(super) fn unexpected(word: &Word) -> SyntaxError {
+pub(super) fn unexpected_token_error(word: &StatementToken) -> SyntaxError {
     let error = SyntaxError::at(
         word.span.clone(),
         format!("expected name=value near {:?}", word.text),
     );
-    match super::meant(&word.text, SECTIONS.iter().copied()) {
+    match super::meant(&word.text, SECTION_KEYWORDS.iter().copied()) {
         Some(meant) => error.cure(format!("did you mean {meant:?}?")),
         None => error.cure("write name=value, with quotes around a value that has blanks"),
     }
@@ -147,7 +153,7 @@ pub fn split_score(word: &str) -> Option<String> {
 }
 
 /// What follows the word `rule`: `[$id=ID] [$role=ROLE] [SCORE:] EXPRESSION [and|or EXPRESSION ...]` or `$id-ref=ID`.
-pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let mut element = Element::new("rule");
     if let Some(reference) = cursor.take_pair("$id-ref") {
         return Ok(element.with("id-ref", reference));
@@ -166,21 +172,21 @@ pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     }
     let word = cursor
         .peek()
-        .ok_or_else(|| cursor.missing("a score or an expression"))?;
+        .ok_or_else(|| cursor.missing_token_error("a score or an expression"))?;
     match word.text.strip_suffix(':').filter(|_| !word.quoted) {
         Some(text) => {
             match split_score(&word.text) {
                 Some(score) => element.set("score", &score),
-                None if Score::parse(text).is_none() && is_attribute(text) => {
+                None if Score::parse(text).is_none() && is_attribute_name(text) => {
                     element.set("score-attribute", text);
                 }
-                None => return Err(bad_score(word)),
+                None => return Err(invalid_score_error(word)),
             }
             cursor.skip();
         }
         None => element.set("score", "INFINITY"),
     }
-    element.push(expression(cursor)?);
+    element.push(parse_expression(cursor)?);
     let mut combined: Option<&str> = None;
     while let Some(word) = cursor.peek() {
         let operator = match word.text.as_str() {
@@ -196,7 +202,7 @@ pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         }
         combined = Some(operator);
         cursor.skip();
-        element.push(expression(cursor)?);
+        element.push(parse_expression(cursor)?);
     }
     if combined == Some("or") {
         element.set("boolean-op", "or");
@@ -205,22 +211,22 @@ pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
 }
 
 /// Builds the error for an invalid score.
-pub(super) fn bad_score(word: &Word) -> SyntaxError {
+pub(super) fn invalid_score_error(word: &StatementToken) -> SyntaxError {
     SyntaxError::at(word.span.clone(), format!("{:?} is not a score", word.text))
         .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
 }
 
-fn is_attribute(text: &str) -> bool {
+fn is_attribute_name(text: &str) -> bool {
     text.chars()
         .all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '#'))
 }
 
-const TYPES: &[&str] = &["string", "integer", "number", "version"];
+const COMPARISON_TYPES: &[&str] = &["string", "integer", "number", "version"];
 
-fn expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+fn parse_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let first = cursor.next("an expression, for example #uname eq node1")?;
     match first.text.as_str() {
-        "date" if !first.quoted => return date(cursor),
+        "date" if !first.quoted => return parse_date_expression(cursor),
         unary @ ("defined" | "not_defined") if !first.quoted => {
             let attribute = cursor.next("the name of a node attribute")?;
             return Ok(Element::new("expression")
@@ -235,7 +241,7 @@ fn expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         None => (None, word.text.as_str()),
     };
     if !Comparison::WITH_VALUE.contains(&Comparison::from(operation))
-        || kind.is_some_and(|kind| !TYPES.contains(&kind))
+        || kind.is_some_and(|kind| !COMPARISON_TYPES.contains(&kind))
     {
         return Err(SyntaxError::at(
             word.span.clone(),
@@ -265,7 +271,7 @@ fn expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
 }
 
 /// Fields of a date specification or a duration.
-const FIELDS: &[&str] = &[
+const DATE_FIELDS: &[&str] = &[
     "seconds",
     "minutes",
     "hours",
@@ -281,16 +287,16 @@ const FIELDS: &[&str] = &[
     "moon",
 ];
 
-fn date(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
+fn parse_date_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let word = cursor.next("lt, gt, in or spec")?;
     let element = Element::new("date_expression");
     Ok(match word.text.as_str() {
         "lt" => {
-            let end = moment(cursor, "end")?;
+            let end = parse_date_value(cursor, "end")?;
             element.with("operation", "lt").with("end", end)
         }
         "gt" => {
-            let start = moment(cursor, "start")?;
+            let start = parse_date_value(cursor, "start")?;
             element.with("operation", "gt").with("start", start)
         }
         "in" | "in_range" => {
@@ -304,17 +310,17 @@ fn date(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
                     break;
                 }
             }
-            if let Some(duration) = fields(cursor, "duration") {
+            if let Some(duration) = parse_date_fields(cursor, "duration") {
                 element.push(duration);
             }
             if !element.has("start") && !element.has("end") {
-                return Err(cursor.missing("start=DATE, end=DATE or a duration"));
+                return Err(cursor.missing_token_error("start=DATE, end=DATE or a duration"));
             }
             element
         }
         "spec" | "date_spec" => {
-            let spec = fields(cursor, "date_spec")
-                .ok_or_else(|| cursor.missing("a field, for example hours=9-16"))?;
+            let spec = parse_date_fields(cursor, "date_spec")
+                .ok_or_else(|| cursor.missing_token_error("a field, for example hours=9-16"))?;
             element.with("operation", "date_spec").with_child(spec)
         }
         other => {
@@ -329,7 +335,7 @@ fn date(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     })
 }
 
-fn moment<'a>(cursor: &mut Cursor<'a>, name: &str) -> Result<&'a str, SyntaxError> {
+fn parse_date_value<'a>(cursor: &mut Cursor<'a>, name: &str) -> Result<&'a str, SyntaxError> {
     let word = cursor.next("a date, for example 2027-01-31")?;
     Ok(match word.pair() {
         Some((given, value)) if given == name => value,
@@ -337,10 +343,10 @@ fn moment<'a>(cursor: &mut Cursor<'a>, name: &str) -> Result<&'a str, SyntaxErro
     })
 }
 
-fn fields(cursor: &mut Cursor<'_>, tag: &str) -> Option<Element> {
+fn parse_date_fields(cursor: &mut Cursor<'_>, tag: &str) -> Option<Element> {
     let mut element = Element::new(tag);
-    while let Some((name, value)) = cursor.peek().and_then(Word::pair)
-        && FIELDS.contains(&name)
+    while let Some((name, value)) = cursor.peek().and_then(StatementToken::pair)
+        && DATE_FIELDS.contains(&name)
     {
         element.set(name, value);
         cursor.skip();

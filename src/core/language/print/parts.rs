@@ -1,15 +1,15 @@
 //! Prints the parts of statements: pairs, rule expressions, constraint resources and sets, and
 //! permissions.
 
-use super::{BREAK, quoted, value_text, word};
+use super::{LINE_CONTINUATION, format_token, quote_value, value_text};
 use crate::language::{
     document,
-    parse::{MEMBER, shortcut},
+    parse::{MEMBER_REF_TAG, expand_acl_shortcut},
 };
 use crate::xml::Element;
 
 /// Formats a leading id as `ID: `, or as `$id=ID ` if crmsh would not recognize it.
-pub(super) fn own_id(id: &str) -> String {
+pub(super) fn format_leading_id(id: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
     if id.chars().all(plain) {
         format!("{id}: ")
@@ -27,18 +27,18 @@ pub(super) fn rules_first(set: &Element) -> Vec<&Element> {
 
 /// Whether an element is a resource or a reference to one.
 pub(super) fn is_member(element: &Element) -> bool {
-    element.is(MEMBER) || document::is_resource(element.tag())
+    element.is(MEMBER_REF_TAG) || document::is_resource(element.tag())
 }
 
 /// Appends an element's attributes as `name=value` pairs.
-pub(super) fn attributes(element: &Element, out: &mut String) {
+pub(super) fn append_attributes(element: &Element, out: &mut String) {
     for (name, value) in element.attrs() {
         out.push_str(&format!(" {name}={}", value_text(value)));
     }
 }
 
 /// Formats an agent name.
-pub(super) fn agent_text(element: &Element) -> Option<String> {
+pub(super) fn format_agent(element: &Element) -> Option<String> {
     let (class, kind) = (element.get("class")?, element.get("type")?);
     Some(match (class, element.get("provider")) {
         ("ocf", Some("heartbeat")) => kind.to_owned(),
@@ -49,7 +49,7 @@ pub(super) fn agent_text(element: &Element) -> Option<String> {
 }
 
 /// Formats a pair. Returns `None` if the language cannot express it.
-pub(super) fn pair(pair: &Element) -> Option<String> {
+pub(super) fn format_pair(pair: &Element) -> Option<String> {
     let name = pair.get("name");
     // crmsh derives an id from the name, and an invalid id makes it reject the whole file.
     let fits = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -69,7 +69,7 @@ pub(super) fn pair(pair: &Element) -> Option<String> {
 }
 
 /// Formats a rule expression.
-pub(super) fn expression(element: &Element) -> Option<String> {
+pub(super) fn format_expression(element: &Element) -> Option<String> {
     let get = |name: &str| element.get(name);
     if element.is("date_expression") {
         let mut out = String::from("date ");
@@ -86,11 +86,11 @@ pub(super) fn expression(element: &Element) -> Option<String> {
                 element
                     .child("duration")
                     .into_iter()
-                    .for_each(|duration| fields(duration, &mut out));
+                    .for_each(|duration| append_date_fields(duration, &mut out));
             }
             "date_spec" => {
                 out.push_str("spec");
-                fields(element.child("date_spec")?, &mut out);
+                append_date_fields(element.child("date_spec")?, &mut out);
             }
             _ => return None,
         }
@@ -99,7 +99,7 @@ pub(super) fn expression(element: &Element) -> Option<String> {
     if !element.is("expression") {
         return None;
     }
-    let (attribute, operation) = (word(get("attribute")?), get("operation")?);
+    let (attribute, operation) = (format_token(get("attribute")?), get("operation")?);
     if matches!(operation, "defined" | "not_defined") {
         return Some(format!("{operation} {attribute}"));
     }
@@ -107,21 +107,21 @@ pub(super) fn expression(element: &Element) -> Option<String> {
         .map(|kind| format!("{kind}:"))
         .unwrap_or_default();
     let value = match get("value-source") {
-        None => word(get("value")?),
+        None => format_token(get("value")?),
         Some(source) => format!("{source}{{{}}}", get("value")?),
     };
     Some(format!("{attribute} {kind}{operation} {value}"))
 }
 
 /// Appends the fields of a date specification or duration.
-fn fields(element: &Element, out: &mut String) {
+fn append_date_fields(element: &Element, out: &mut String) {
     for (name, value) in element.attrs().filter(|(name, _)| *name != "id") {
         out.push_str(&format!(" {name}={}", value_text(value)));
     }
 }
 
 /// The resources of a constraint, written as two names or as sets.
-pub(super) fn resources(
+pub(super) fn append_resources(
     element: &Element,
     simple: &[(&str, &str)],
     suffix: &str,
@@ -129,11 +129,11 @@ pub(super) fn resources(
 ) -> Option<()> {
     let sets: Vec<&Element> = element.children_named("resource_set").collect();
     if !sets.is_empty() {
-        out.push_str(&format!(" {}", sets_text(&sets, suffix)?));
+        out.push_str(&format!(" {}", format_resource_sets(&sets, suffix)?));
         let named = sets.iter().map(|set| set.children().count()).sum::<usize>();
         let bare = sets.iter().all(|set| brackets(set).0.is_empty());
         if bare && named <= simple.len() {
-            let at = out.len() - sets_text(&sets, suffix)?.len();
+            let at = out.len() - format_resource_sets(&sets, suffix)?.len();
             out.insert_str(at, "_rsc_set_ ");
         }
         return Some(());
@@ -158,7 +158,7 @@ fn brackets(set: &Element) -> (&'static str, &'static str) {
 }
 
 /// Formats a sequence of resource sets.
-pub(super) fn sets_text(sets: &[&Element], suffix: &str) -> Option<String> {
+pub(super) fn format_resource_sets(sets: &[&Element], suffix: &str) -> Option<String> {
     let mut parts = Vec::new();
     for set in sets {
         let qualifier = set
@@ -176,13 +176,16 @@ pub(super) fn sets_text(sets: &[&Element], suffix: &str) -> Option<String> {
 }
 
 /// Formats an ACL role with its permissions.
-pub(super) fn role(element: &Element) -> Option<String> {
+pub(super) fn format_acl_role(element: &Element) -> Option<String> {
     let mut out = format!("role {}", element.id()?);
     if let Some(text) = element.get("description") {
-        out.push_str(&format!("{BREAK}description={}", value_text(text)));
+        out.push_str(&format!(
+            "{LINE_CONTINUATION}description={}",
+            value_text(text)
+        ));
     }
     for permission in element.children() {
-        out.push_str(&format!("{BREAK}{}", permission.get("kind")?));
+        out.push_str(&format!("{LINE_CONTINUATION}{}", permission.get("kind")?));
         if let Some(attribute) = permission.get("attribute") {
             out.push_str(&format!(" attr:{attribute}"));
         }
@@ -194,14 +197,16 @@ pub(super) fn role(element: &Element) -> Option<String> {
         }
         if let Some(path) = permission.get("xpath") {
             out.push(' ');
-            out.push_str(&short_path(path).unwrap_or_else(|| format!("xpath:{}", quoted(path))));
+            out.push_str(
+                &acl_shortcut(path).unwrap_or_else(|| format!("xpath:{}", quote_value(path))),
+            );
         }
     }
     Some(out)
 }
 
 /// Returns the ACL shortcut for an XPath, if there is one.
-fn short_path(path: &str) -> Option<String> {
+fn acl_shortcut(path: &str) -> Option<String> {
     let quoted: Vec<&str> = path.split('\'').skip(1).step_by(2).collect();
     let candidates = |names: &[&str]| -> Vec<String> {
         let joined = quoted.join(":");
@@ -235,6 +240,6 @@ fn short_path(path: &str) -> Option<String> {
             Some((name, rest)) => (name, Some(rest)),
             None => (text.as_str(), None),
         };
-        shortcut(name, rest).as_deref() == Some(path)
+        expand_acl_shortcut(name, rest).as_deref() == Some(path)
     })
 }

@@ -2,10 +2,10 @@
 //! rules/actions §9.6
 
 use super::super::RscIdx;
-use super::Make;
+use super::ActionScheduler;
 use super::plan::Task;
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_bundle(&mut self, rsc: RscIdx) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;
@@ -15,7 +15,7 @@ impl Make<'_> {
                 .into_iter()
                 .flatten()
             {
-                self.create(part);
+                self.create_actions(part);
             }
         }
         let containers: Vec<RscIdx> = bundle
@@ -25,10 +25,10 @@ impl Make<'_> {
             .collect();
         self.create_instances(rsc, &containers);
         let Some(clone) = bundle.clone else { return };
-        self.create(clone);
+        self.create_actions(clone);
         if self.facts.rscs[clone].flags.promotable {
             for task in [Task::PROMOTE, Task::PROMOTED, Task::DEMOTE, Task::DEMOTED] {
-                let point = self.point(rsc, task, true, true);
+                let point = self.collective_pseudo_action(rsc, task, true, true);
                 if task == Task::PROMOTED || task == Task::DEMOTED {
                     self.plan.get_mut(point).priority = 1_000_000;
                 }

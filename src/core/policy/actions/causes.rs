@@ -1,35 +1,43 @@
 //! Records the causes of actions while they are created. Recording never affects a decision and
 //! happens only on request.
 
-use super::super::causes::{Cause, Effect};
-use super::plan::{ActIdx, Because, Flags, Origin, Plan};
+use super::super::causes::{Cause, CauseEffect};
+use super::plan::{ActIdx, ActionFlags, FlagChange, OrderingOrigin, Plan};
 
 /// A cause, other than an ordering, that made an action required or unrunnable.
 #[derive(Clone, Debug)]
-pub struct Note {
+pub struct CauseRecord {
     /// The affected action.
     pub action: ActIdx,
     /// The effect on the action.
-    pub effect: Effect,
+    pub effect: CauseEffect,
     /// The cause of the effect.
     pub cause: Cause,
 }
 
 impl Plan {
     /// Records why an action is required.
-    pub(in super::super) fn required_by(&mut self, action: ActIdx, cause: impl FnOnce() -> Cause) {
-        self.note(action, Effect::Required, cause);
+    pub(in super::super) fn record_required(
+        &mut self,
+        action: ActIdx,
+        cause: impl FnOnce() -> Cause,
+    ) {
+        self.record_cause(action, CauseEffect::Required, cause);
     }
 
     /// Records why an action is unrunnable.
-    pub(in super::super) fn blocked_by(&mut self, action: ActIdx, cause: impl FnOnce() -> Cause) {
-        self.note(action, Effect::Blocked, cause);
+    pub(in super::super) fn record_blocked(
+        &mut self,
+        action: ActIdx,
+        cause: impl FnOnce() -> Cause,
+    ) {
+        self.record_cause(action, CauseEffect::Blocked, cause);
     }
 
-    fn note(&mut self, action: ActIdx, effect: Effect, cause: impl FnOnce() -> Cause) {
+    fn record_cause(&mut self, action: ActIdx, effect: CauseEffect, cause: impl FnOnce() -> Cause) {
         if self.record {
             let cause = cause();
-            self.notes.push(Note {
+            self.notes.push(CauseRecord {
                 action,
                 effect,
                 cause,
@@ -38,23 +46,28 @@ impl Plan {
     }
 
     /// Clears a flag because of another action, with no configured constraint involved.
-    pub(in super::super) fn lose(&mut self, action: ActIdx, flag: Flags, by: ActIdx) {
+    pub(in super::super) fn clear_flag_because_of(
+        &mut self,
+        action: ActIdx,
+        flag: ActionFlags,
+        by: ActIdx,
+    ) {
         if self.get(action).flags.has(flag) {
             self.get_mut(action).flags.clear(flag);
-            self.follows(action, flag, by, Origin::default());
+            self.record_consequence(action, flag, by, OrderingOrigin::default());
         }
     }
 
     /// Records that an action lost a flag because of another action.
-    pub(in super::super) fn follows(
+    pub(in super::super) fn record_consequence(
         &mut self,
         action: ActIdx,
-        lost: Flags,
+        lost: ActionFlags,
         by: ActIdx,
-        origin: Origin,
+        origin: OrderingOrigin,
     ) {
         if self.record {
-            self.because.push(Because {
+            self.because.push(FlagChange {
                 action,
                 lost,
                 by,
@@ -63,3 +76,7 @@ impl Plan {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::CauseRecord as Note;

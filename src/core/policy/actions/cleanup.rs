@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use super::super::causes::Cause;
 use super::super::{NodeIdx, RscIdx};
-use super::plan::{ActIdx, Key, Kinds, Side, Task};
-use super::{Make, request};
+use super::plan::{ActIdx, ActionKey, EdgeKinds, OrderingSide, Task};
+use super::{ActionScheduler, request};
 use crate::terms::Score;
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Removes a resource's history from a node, between stop and start.
     pub(super) fn clean_up(&mut self, rsc: RscIdx, node: NodeIdx) {
         if self.plan.now.rscs[rsc].failed || !self.plan.now.clean(node) {
             return;
         }
-        let delete = self.ask(rsc, Task::DELETE, Some(node), false);
+        let delete = self.find_or_create_action(rsc, Task::DELETE, Some(node), false);
         let removed = self.facts.rscs[rsc].flags.removed;
-        self.plan.required_by(delete, || {
+        self.plan.record_required(delete, || {
             if removed {
                 Cause::Removed
             } else {
@@ -25,14 +25,14 @@ impl Make<'_> {
             }
         });
         self.order(
-            Side::task(rsc, Task::STOP),
-            Side::task(rsc, Task::DELETE),
-            Kinds::ORD,
+            OrderingSide::task(rsc, Task::STOP),
+            OrderingSide::task(rsc, Task::DELETE),
+            EdgeKinds::ORD,
         );
         self.order(
-            Side::task(rsc, Task::DELETE),
-            Side::task(rsc, Task::START),
-            Kinds::ORD,
+            OrderingSide::task(rsc, Task::DELETE),
+            OrderingSide::task(rsc, Task::START),
+            EdgeKinds::ORD,
         );
     }
 
@@ -47,8 +47,8 @@ impl Make<'_> {
         call_id: Option<i64>,
         why: &'static str,
     ) -> ActIdx {
-        let key = Key::Op(task, interval_ms);
-        let idx = request::action(
+        let key = ActionKey::Op(task, interval_ms);
+        let idx = request::resource_action(
             &mut self.plan,
             self.facts,
             rsc,
@@ -57,7 +57,7 @@ impl Make<'_> {
             Some(node),
             false,
         );
-        self.plan.required_by(idx, || Cause::Cancelled(why));
+        self.plan.record_required(idx, || Cause::Cancelled(why));
         let name = Arc::clone(self.plan.name(task));
         let it = self.plan.get_mut(idx);
         it.task = Task::CANCEL;
@@ -66,7 +66,11 @@ impl Make<'_> {
         it.meta.set("interval", interval_ms.to_string());
         if let Some(call_id) = call_id {
             it.meta.set("call-id", call_id.to_string());
-            self.order(Side::task(rsc, Task::STOP), Side::action(idx), Kinds::ORD);
+            self.order(
+                OrderingSide::task(rsc, Task::STOP),
+                OrderingSide::action(idx),
+                EdgeKinds::ORD,
+            );
         }
         idx
     }
@@ -86,9 +90,9 @@ impl Make<'_> {
                 {
                     self.clear_failcount(*rsc, *node, None, Cause::Removed);
                     self.order(
-                        Side::task(*rsc, Task::CLEAR),
-                        Side::task(*rsc, Task::STOP),
-                        Kinds::ORD,
+                        OrderingSide::task(*rsc, Task::CLEAR),
+                        OrderingSide::task(*rsc, Task::STOP),
+                        EdgeKinds::ORD,
                     );
                 }
             }

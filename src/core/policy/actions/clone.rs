@@ -2,20 +2,20 @@
 //! rules/actions §9.3
 
 use super::super::RscIdx;
-use super::super::facts::Kind;
-use super::plan::{ActIdx, Flags, Key, Task};
-use super::{Make, notify, request};
+use super::super::facts::ResourceKind;
+use super::plan::{ActIdx, ActionFlags, ActionKey, Task};
+use super::{ActionScheduler, notify, request};
 
 /// Summary of the state and scheduled actions of a collective resource's primitives.
 #[derive(Clone, Copy, Debug, Default)]
-struct Doing {
+struct InstanceActivity {
     active: bool,
     starting: bool,
     stopping: bool,
     restarting: bool,
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_clone(&mut self, clone: RscIdx) {
         let instances = self.plan.now.rscs[clone].children.clone();
         self.create_instances(clone, &instances);
@@ -27,31 +27,32 @@ impl Make<'_> {
     /// Creates the instances' actions and the collective's start, running, stop and stopped
     /// pseudo-actions.
     pub(super) fn create_instances(&mut self, collective: RscIdx, instances: &[RscIdx]) {
-        let mut doing = Doing::default();
+        let mut doing = InstanceActivity::default();
         for instance in instances {
-            self.create(*instance);
+            self.create_actions(*instance);
             for leaf in self.plan.now.leaves(*instance) {
-                self.look(leaf, &mut doing);
+                self.summarize_activity(leaf, &mut doing);
             }
         }
-        let start = self.point(collective, Task::START, !doing.starting, true);
-        let running = self.point(
+        let start = self.collective_pseudo_action(collective, Task::START, !doing.starting, true);
+        let running = self.collective_pseudo_action(
             collective,
             Task::RUNNING,
             !doing.starting,
             doing.active || doing.starting,
         );
-        let stop = self.point(collective, Task::STOP, !doing.stopping, true);
-        let stopped = self.point(collective, Task::STOPPED, !doing.stopping, true);
+        let stop = self.collective_pseudo_action(collective, Task::STOP, !doing.stopping, true);
+        let stopped =
+            self.collective_pseudo_action(collective, Task::STOPPED, !doing.stopping, true);
         for done in [running, stopped] {
             self.plan.get_mut(done).priority = 1_000_000;
         }
         if !doing.restarting {
-            self.plan.get_mut(stop).flags.set(Flags::MIGRATABLE);
+            self.plan.get_mut(stop).flags.set(ActionFlags::MIGRATABLE);
         }
-        let clone = matches!(self.facts.rscs[collective].kind, Kind::Clone(_));
+        let clone = matches!(self.facts.rscs[collective].kind, ResourceKind::Clone(_));
         if clone && self.facts.rscs[collective].flags.notify {
-            notify::points(
+            notify::create_pseudo_actions(
                 &mut self.plan,
                 self.facts,
                 collective,
@@ -59,7 +60,7 @@ impl Make<'_> {
                 start,
                 running,
             );
-            notify::points(
+            notify::create_pseudo_actions(
                 &mut self.plan,
                 self.facts,
                 collective,
@@ -67,30 +68,30 @@ impl Make<'_> {
                 stop,
                 stopped,
             );
-            notify::cross(&mut self.plan, collective, Task::STOP, Task::START);
+            notify::order_notifications(&mut self.plan, collective, Task::STOP, Task::START);
         }
     }
 
     /// Returns a pseudo-action of a collective resource, creating it if needed.
-    pub(super) fn point(
+    pub(super) fn collective_pseudo_action(
         &mut self,
         rsc: RscIdx,
         task: Task,
         optional: bool,
         runnable: bool,
     ) -> ActIdx {
-        request::pseudo(
+        request::pseudo_action(
             &mut self.plan,
             self.facts,
             rsc,
-            Key::of(task),
+            ActionKey::of(task),
             task,
             optional,
             runnable,
         )
     }
 
-    fn look(&self, leaf: RscIdx, doing: &mut Doing) {
+    fn summarize_activity(&self, leaf: RscIdx, doing: &mut InstanceActivity) {
         doing.active |= !self.facts.rscs[leaf].active.is_empty();
         let (mut starts, mut stops) = (false, false);
         for idx in self.plan.of(leaf) {

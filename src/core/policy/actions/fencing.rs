@@ -4,14 +4,17 @@
 use std::sync::Arc;
 
 use super::super::causes::Cause;
-use super::super::facts::{Facts, Kind, NodeKind, QuorumPolicy};
+use super::super::facts::{Facts, NodeKind, QuorumPolicy, ResourceKind};
 use super::super::{NodeIdx, RscIdx};
-use super::Make;
-use super::plan::{ActIdx, Flags, Key, Kinds, Order, Origin, Plan, Side, Task};
+use super::ActionScheduler;
+use super::plan::{
+    ActIdx, ActionFlags, ActionKey, ActionOrdering, EdgeKinds, OrderingOrigin, OrderingSide, Plan,
+    Task,
+};
 use crate::terms::{FenceAction, Role, Verb};
 
 /// Marks a node for fencing. The action stays optional until the fencing phase. rules/actions §12.1
-pub(in super::super) fn want(
+pub(in super::super) fn request_fencing(
     plan: &mut Plan,
     facts: &Facts,
     node: NodeIdx,
@@ -25,7 +28,7 @@ pub(in super::super) fn want(
             && plan.now.rscs[host].managed
         {
             plan.now.nodes[node].remote_reset = true;
-            fail(plan, host);
+            mark_failed(plan, host);
         }
         return;
     }
@@ -36,7 +39,7 @@ pub(in super::super) fn want(
             && facts.rscs[rsc].flags.removed_launched
             && facts.rscs[rsc].launcher.is_none()
         {
-            fail(plan, rsc);
+            mark_failed(plan, rsc);
             return;
         }
         if connection.is_none_or(|rsc| plan.now.rscs[rsc].managed) {
@@ -46,17 +49,17 @@ pub(in super::super) fn want(
         return;
     }
     plan.now.nodes[node].unclean = true;
-    let fence = action(plan, facts, node, None, true, Some(reason), priority_delay);
-    plan.required_by(fence, cause);
+    let fence = find_or_create_fencing(plan, facts, node, None, true, Some(reason), priority_delay);
+    plan.record_required(fence, cause);
 }
 
-fn fail(plan: &mut Plan, rsc: RscIdx) {
+fn mark_failed(plan: &mut Plan, rsc: RscIdx) {
     plan.now.rscs[rsc].failed = true;
     plan.now.rscs[rsc].stop_if_failed = true;
 }
 
 /// Returns a node's fencing action, creating it if needed. rules/actions §12.2
-pub(in super::super) fn action(
+pub(in super::super) fn find_or_create_fencing(
     plan: &mut Plan,
     facts: &Facts,
     node: NodeIdx,
@@ -73,10 +76,10 @@ pub(in super::super) fn action(
         None => {
             let idx = plan.new_action(
                 Task::FENCE,
-                Key::of(name),
+                ActionKey::of(name),
                 None,
                 Some(node),
-                Flags::OPTIONAL | Flags::RUNNABLE,
+                ActionFlags::OPTIONAL | ActionFlags::RUNNABLE,
             );
             let fact = &facts.nodes[node];
             let meta = &mut plan.get_mut(idx).meta;
@@ -84,16 +87,16 @@ pub(in super::super) fn action(
             meta.set("on_node_uuid", &*fact.id);
             meta.set("stonith_action", operation.as_str());
             if facts.unfencing {
-                changed_devices = device_digests(plan, facts, idx, node);
+                changed_devices = add_device_digests(plan, facts, idx, node);
             }
             idx
         }
     };
-    delay(plan, facts, idx, node, priority_delay);
-    if (!optional || changed_devices) && possible(plan, facts, node) {
-        plan.get_mut(idx).flags.clear(Flags::OPTIONAL);
+    set_priority_delay(plan, facts, idx, node, priority_delay);
+    if (!optional || changed_devices) && can_fence(plan, facts, node) {
+        plan.get_mut(idx).flags.clear(ActionFlags::OPTIONAL);
         if changed_devices {
-            plan.required_by(idx, || Cause::DefinitionChanged);
+            plan.record_required(idx, || Cause::DefinitionChanged);
         }
     }
     if let Some(reason) = reason {
@@ -106,7 +109,7 @@ pub(in super::super) fn action(
 
 /// Adds the digests of the unfencing devices to the action. Returns whether one changed, which
 /// requires unfencing. rules/input §28.4
-fn device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) -> bool {
+fn add_device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) -> bool {
     let mut devices = Vec::new();
     for top in &facts.top {
         for leaf in facts.leaves(*top) {
@@ -146,7 +149,7 @@ fn device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) ->
 }
 
 /// Sets the action's `priority-fencing-delay`. rules/actions §12.5
-fn delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool) {
+fn set_priority_delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool) {
     const NAME: &str = "priority-fencing-delay";
     let configured = facts.options.priority_fencing_delay_s;
     if configured <= 0 || !(asked || plan.get(idx).meta.contains(NAME)) {
@@ -183,7 +186,7 @@ fn delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool
 }
 
 /// Whether the node can be fenced. rules/actions §12.3
-pub(in super::super) fn possible(plan: &Plan, facts: &Facts, node: NodeIdx) -> bool {
+pub(in super::super) fn can_fence(plan: &Plan, facts: &Facts, node: NodeIdx) -> bool {
     if facts.is_guest(node) {
         let Some(host) = facts.host_container(node) else {
             return true;
@@ -191,7 +194,7 @@ pub(in super::super) fn possible(plan: &Plan, facts: &Facts, node: NodeIdx) -> b
         return facts.rscs[host]
             .active
             .iter()
-            .all(|on| plan.now.nodes[*on].online || possible(plan, facts, *on));
+            .all(|on| plan.now.nodes[*on].online || can_fence(plan, facts, *on));
     }
     if !facts.options.fencing_enabled || !facts.fence_device_known {
         return false;
@@ -215,12 +218,12 @@ pub(in super::super) fn possible(plan: &Plan, facts: &Facts, node: NodeIdx) -> b
 }
 
 /// Orders stop, unfencing and start in that sequence on each node. rules/actions §8.1 rule 4
-pub(super) fn unfence_between(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
+pub(super) fn order_stop_unfence_start(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     for node in &facts.node_order {
         if !facts.rscs[rsc].allowed.contains(*node) {
             continue;
         }
-        let unfence = Side::action(action(
+        let unfence = OrderingSide::action(find_or_create_fencing(
             plan,
             facts,
             *node,
@@ -229,45 +232,46 @@ pub(super) fn unfence_between(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
             None,
             false,
         ));
-        let on_node = Kinds::ORD | Kinds::SAME_NODE;
-        plan.orders.push(Order {
-            first: Side::task(rsc, Task::STOP),
+        let on_node = EdgeKinds::ORD | EdgeKinds::SAME_NODE;
+        plan.orders.push(ActionOrdering {
+            first: OrderingSide::task(rsc, Task::STOP),
             then: unfence,
             kinds: on_node,
-            origin: Origin::default(),
+            origin: OrderingOrigin::default(),
         });
-        let kinds = Kinds::FIRST_PULLS_LOCAL | Kinds::SAME_NODE;
-        plan.orders.push(Order {
+        let kinds = EdgeKinds::FIRST_PULLS_LOCAL | EdgeKinds::SAME_NODE;
+        plan.orders.push(ActionOrdering {
             first: unfence,
-            then: Side::task(rsc, Task::START),
+            then: OrderingSide::task(rsc, Task::START),
             kinds,
-            origin: Origin::default(),
+            origin: OrderingOrigin::default(),
         });
     }
 }
 
 /// Orders an action after the unfencing of its node, if it requires that. rules/actions §12.4
-pub(super) fn after_unfencing(
+pub(super) fn order_after_unfencing(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
     node: NodeIdx,
     idx: ActIdx,
-    kinds: Kinds,
+    kinds: EdgeKinds,
 ) {
     let fact = &facts.rscs[rsc];
     let needs = fact.requires == super::super::facts::Requires::Unfencing;
     if !(needs || (fact.flags.fence_device && facts.unfencing)) {
         return;
     }
-    let unfence = action(plan, facts, node, Some(FenceAction::On), true, None, false);
+    let unfence =
+        find_or_create_fencing(plan, facts, node, Some(FenceAction::On), true, None, false);
     plan.relate(unfence, idx, kinds);
     let unfenced = facts.nodes[node].attributes.get("#node-unfenced");
     if unfenced.is_none_or(|text| text == "0") {
         let task = Arc::clone(plan.name(plan.get(idx).task));
         let reason = format!("required by {} {task}", fact.id);
         require_unfencing(plan, facts, None, Some(node), &reason);
-        plan.required_by(unfence, || Cause::Meta {
+        plan.record_required(unfence, || Cause::Meta {
             rsc,
             name: "requires",
         });
@@ -288,7 +292,7 @@ pub(super) fn require_unfencing(
     }
     let fit = |plan: &Plan, node: NodeIdx| plan.now.clean(node) && !plan.now.nodes[node].shutdown;
     if let Some(node) = node.filter(|node| fit(plan, *node)) {
-        let idx = action(
+        let idx = find_or_create_fencing(
             plan,
             facts,
             node,
@@ -298,12 +302,12 @@ pub(super) fn require_unfencing(
             false,
         );
         if device.is_some() {
-            plan.required_by(idx, || Cause::DefinitionChanged);
+            plan.record_required(idx, || Cause::DefinitionChanged);
         }
     } else if let Some(device) = device {
         for node in &facts.node_order {
             if facts.rscs[device].allowed.contains(*node) && fit(plan, *node) {
-                let idx = action(
+                let idx = find_or_create_fencing(
                     plan,
                     facts,
                     *node,
@@ -312,13 +316,13 @@ pub(super) fn require_unfencing(
                     Some(reason),
                     false,
                 );
-                plan.required_by(idx, || Cause::DefinitionChanged);
+                plan.record_required(idx, || Cause::DefinitionChanged);
             }
         }
     }
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Schedules fencing of unclean nodes and shutdown of leaving nodes, and orders both against
     /// other actions. rules/actions §12.6
     pub(super) fn fence_and_shut_down(&mut self) {
@@ -335,13 +339,13 @@ impl Make<'_> {
             let node = *node;
             let now = &self.plan.now.nodes[node];
             if facts.is_guest(node) {
-                if now.remote_reset && managed && possible(&self.plan, facts, node) {
+                if now.remote_reset && managed && can_fence(&self.plan, facts, node) {
                     self.fence_guest(node);
                 }
                 continue;
             }
-            if now.unclean && managed && possible(&self.plan, facts, node) {
-                let idx = action(
+            if now.unclean && managed && can_fence(&self.plan, facts, node) {
+                let idx = find_or_create_fencing(
                     &mut self.plan,
                     facts,
                     node,
@@ -351,13 +355,13 @@ impl Make<'_> {
                     false,
                 );
                 self.plan
-                    .required_by(idx, || Cause::NodeState("node is unclean"));
-                self.against_everything(idx, node);
+                    .record_required(idx, || Cause::NodeState("node is unclean"));
+                self.order_fencing_against_resources(idx, node);
                 if facts.nodes[node].is_dc {
                     dc_down = Some(idx);
                 } else {
                     if !concurrent && let Some(previous) = fencings.last() {
-                        self.plan.relate(*previous, idx, Kinds::ORD);
+                        self.plan.relate(*previous, idx, EdgeKinds::ORD);
                     }
                     fencings.push(idx);
                 }
@@ -373,7 +377,7 @@ impl Make<'_> {
         let Some(dc_down) = dc_down else { return };
         if self.plan.get(dc_down).task == Task::SHUTDOWN {
             for idx in shutdowns {
-                self.plan.relate(idx, dc_down, Kinds::ORD);
+                self.plan.relate(idx, dc_down, EdgeKinds::ORD);
             }
         }
         let before = if concurrent {
@@ -382,26 +386,26 @@ impl Make<'_> {
             &fencings[fencings.len().saturating_sub(1)..]
         };
         for idx in before {
-            self.plan.relate(*idx, dc_down, Kinds::ORD);
+            self.plan.relate(*idx, dc_down, EdgeKinds::ORD);
         }
     }
 
     /// Orders a fencing action against the actions of all managed resources. rules/actions §12.7
-    fn against_everything(&mut self, fencing: ActIdx, target: NodeIdx) {
+    fn order_fencing_against_resources(&mut self, fencing: ActIdx, target: NodeIdx) {
         for at in 0..self.place.order.len() {
             for leaf in self.plan.now.leaves(self.place.order[at]) {
                 if self.plan.now.rscs[leaf].managed {
-                    self.before_starts(fencing, target, leaf);
-                    self.implies_stops(fencing, target, leaf);
+                    self.order_fencing_before_starts(fencing, target, leaf);
+                    self.imply_stops_by_fencing(fencing, target, leaf);
                 }
             }
         }
     }
 
-    fn before_starts(&mut self, fencing: ActIdx, target: NodeIdx, rsc: RscIdx) {
+    fn order_fencing_before_starts(&mut self, fencing: ActIdx, target: NodeIdx, rsc: RscIdx) {
         let fact = &self.facts.rscs[rsc];
         let anonymous_parent = fact.parent.filter(|parent| {
-            matches!(self.facts.rscs[*parent].kind, Kind::Clone(_))
+            matches!(self.facts.rscs[*parent].kind, ResourceKind::Clone(_))
                 && !self.facts.rscs[*parent].flags.unique
         });
         let known = |rsc: RscIdx| self.facts.known[rsc].contains(target);
@@ -410,36 +414,39 @@ impl Make<'_> {
             let idx = self.plan.of(rsc)[at];
             let it = self.plan.get(idx);
             match it.needs {
-                super::super::facts::Needs::Fencing => {
-                    self.plan.relate(fencing, idx, Kinds::ORD);
+                super::super::facts::OpRequirement::Fencing => {
+                    self.plan.relate(fencing, idx, EdgeKinds::ORD);
                 }
-                super::super::facts::Needs::Quorum => {
+                super::super::facts::OpRequirement::Quorum => {
                     if it.task == Task::START && self.place.allowed[rsc].contains(target) && !known
                     {
                         self.plan
-                            .relate(fencing, idx, Kinds::ORD | Kinds::FIRST_GATES);
+                            .relate(fencing, idx, EdgeKinds::ORD | EdgeKinds::FIRST_GATES);
                     }
                 }
-                super::super::facts::Needs::Nothing => {}
+                super::super::facts::OpRequirement::Nothing => {}
             }
         }
     }
 
-    fn implies_stops(&mut self, fencing: ActIdx, target: NodeIdx, rsc: RscIdx) {
+    fn imply_stops_by_fencing(&mut self, fencing: ActIdx, target: NodeIdx, rsc: RscIdx) {
         let fact = &self.facts.rscs[rsc];
         let ordered = fact.needs_fencing() || self.facts.is_guest(target);
         let in_bundle = self.facts.bundle_of(rsc).is_some();
         let parent_stop = self.plan.newest(self.facts.top_of(rsc), Task::STOP, None);
-        for stop in self.plan.with_key_on(rsc, Key::of(Task::STOP), target) {
+        for stop in self
+            .plan
+            .with_key_on(rsc, ActionKey::of(Task::STOP), target)
+        {
             self.plan
                 .get_mut(stop)
                 .flags
-                .set(Flags::PSEUDO | Flags::RUNNABLE);
+                .set(ActionFlags::PSEUDO | ActionFlags::RUNNABLE);
             if ordered && !in_bundle {
-                self.plan.relate(fencing, stop, Kinds::GUEST_OK);
+                self.plan.relate(fencing, stop, EdgeKinds::GUEST_OK);
             }
             if ordered && let Some(parent_stop) = parent_stop {
-                self.plan.relate(fencing, parent_stop, Kinds::GUEST_OK);
+                self.plan.relate(fencing, parent_stop, EdgeKinds::GUEST_OK);
             }
             if fact.flags.notify {
                 self.notify_after_fencing(rsc, stop, fencing, target);
@@ -447,17 +454,20 @@ impl Make<'_> {
         }
         let there = &self.plan.now.nodes[target];
         let lost = !there.online || there.unclean || self.plan.now.rscs[rsc].failed;
-        for demote in self.plan.with_key_on(rsc, Key::of(Task::DEMOTE), target) {
+        for demote in self
+            .plan
+            .with_key_on(rsc, ActionKey::of(Task::DEMOTE), target)
+        {
             if !lost {
                 continue;
             }
             self.plan
                 .get_mut(demote)
                 .flags
-                .set(Flags::PSEUDO | Flags::RUNNABLE);
+                .set(ActionFlags::PSEUDO | ActionFlags::RUNNABLE);
             if !in_bundle && ordered {
                 self.plan
-                    .relate(fencing, demote, Kinds::GUEST_OK | Kinds::ORD);
+                    .relate(fencing, demote, EdgeKinds::GUEST_OK | EdgeKinds::ORD);
             }
         }
     }
@@ -473,7 +483,7 @@ impl Make<'_> {
             true => FenceAction::Reboot,
             false => FenceAction::Off,
         };
-        let fencing = action(
+        let fencing = find_or_create_fencing(
             &mut self.plan,
             facts,
             node,
@@ -483,22 +493,31 @@ impl Make<'_> {
             false,
         );
         if let Some(rsc) = container {
-            self.plan.required_by(fencing, || Cause::Recovery { rsc });
+            self.plan
+                .record_required(fencing, || Cause::Recovery { rsc });
         }
         self.plan
             .get_mut(fencing)
             .flags
-            .set(Flags::PSEUDO | Flags::RUNNABLE);
+            .set(ActionFlags::PSEUDO | ActionFlags::RUNNABLE);
         match stop {
             Some(stop) => {
-                let kinds = Kinds::FIRST_GATES | Kinds::FIRST_PULLS;
+                let kinds = EdgeKinds::FIRST_GATES | EdgeKinds::FIRST_PULLS;
                 let host = self
                     .plan
                     .get(stop)
                     .node
                     .filter(|_| self.plan.get(stop).pseudo());
                 let before = match host {
-                    Some(host) => action(&mut self.plan, facts, host, None, false, None, false),
+                    Some(host) => find_or_create_fencing(
+                        &mut self.plan,
+                        facts,
+                        host,
+                        None,
+                        false,
+                        None,
+                        false,
+                    ),
                     None => stop,
                 };
                 self.plan.relate(before, fencing, kinds);
@@ -507,11 +526,11 @@ impl Make<'_> {
                 if let Some(connection) = facts.nodes[node].connection
                     && let Some(stop) = self.plan.newest(connection, Task::STOP, None)
                 {
-                    self.plan.relate(stop, fencing, Kinds::ORD);
+                    self.plan.relate(stop, fencing, EdgeKinds::ORD);
                 }
             }
         }
-        self.against_everything(fencing, node);
+        self.order_fencing_against_resources(fencing, node);
     }
 
     fn shut_down(&mut self, node: NodeIdx) -> ActIdx {
@@ -521,13 +540,13 @@ impl Make<'_> {
             .point(&format!("do_shutdown-{}", facts.nodes[node].name));
         let idx = self.plan.new_action(
             Task::SHUTDOWN,
-            Key::of(name),
+            ActionKey::of(name),
             None,
             Some(node),
-            Flags::RUNNABLE,
+            ActionFlags::RUNNABLE,
         );
         self.plan.get_mut(idx).meta.set("op_no_wait", "true");
-        self.plan.required_by(idx, || Cause::Leaving { node });
+        self.plan.record_required(idx, || Cause::Leaving { node });
         for stop in self.plan.newest_first() {
             let it = self.plan.get(stop);
             let Some(rsc) = it.rsc else { continue };
@@ -541,13 +560,13 @@ impl Make<'_> {
             {
                 continue;
             }
-            self.plan.get_mut(stop).flags.clear(Flags::OPTIONAL);
-            self.plan.required_by(stop, || Cause::Leaving { node });
-            self.plan.orders.push(Order {
-                first: Side::action(stop),
-                then: Side::action(idx),
-                kinds: Kinds::ORD | Kinds::FIRST_GATES,
-                origin: Origin::default(),
+            self.plan.get_mut(stop).flags.clear(ActionFlags::OPTIONAL);
+            self.plan.record_required(stop, || Cause::Leaving { node });
+            self.plan.orders.push(ActionOrdering {
+                first: OrderingSide::action(stop),
+                then: OrderingSide::action(idx),
+                kinds: EdgeKinds::ORD | EdgeKinds::FIRST_GATES,
+                origin: OrderingOrigin::default(),
             });
         }
         idx

@@ -2,14 +2,14 @@
 
 use super::super::RscIdx;
 use super::super::assign::tree::is_true;
-use super::plan::{Key, Task};
-use super::{Make, request};
+use super::plan::{ActionKey, Task};
+use super::{ActionScheduler, request};
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_group(&mut self, group: RscIdx) {
         let facts = self.facts;
         for member in &facts.rscs[group].children {
-            self.create(*member);
+            self.create_actions(*member);
         }
         let promotable = facts.rscs[group]
             .meta
@@ -26,11 +26,11 @@ impl Make<'_> {
             Task::PROMOTED,
         ];
         for task in &all[..if promotable { 8 } else { 4 }] {
-            request::pseudo(
+            request::pseudo_action(
                 &mut self.plan,
                 facts,
                 group,
-                Key::of(*task),
+                ActionKey::of(*task),
                 *task,
                 true,
                 true,

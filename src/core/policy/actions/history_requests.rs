@@ -2,46 +2,57 @@
 //! rules/actions §5
 
 use super::super::causes::Cause;
-use super::super::facts::Wish;
+use super::super::facts::ActionRequest;
 use super::super::{NodeIdx, RscIdx};
-use super::plan::{Flags, Key, Kinds, Task};
-use super::{Make, fencing, request};
+use super::plan::{ActionFlags, ActionKey, EdgeKinds, Task};
+use super::{ActionScheduler, fencing, request};
 
-impl Make<'_> {
-    pub(super) fn wishes(&mut self) {
+impl ActionScheduler<'_> {
+    pub(super) fn schedule_history_requests(&mut self) {
         let facts = self.facts;
         for wish in &facts.wishes {
             match wish {
-                Wish::Recurring {
+                ActionRequest::Recurring {
                     rsc,
                     node,
                     task,
                     interval_ms,
                 } => {
                     let task = self.plan.task(task.as_str());
-                    let key = Key::Op(task, *interval_ms);
-                    request::action(&mut self.plan, facts, *rsc, key, task, Some(*node), true);
+                    let key = ActionKey::Op(task, *interval_ms);
+                    request::resource_action(
+                        &mut self.plan,
+                        facts,
+                        *rsc,
+                        key,
+                        task,
+                        Some(*node),
+                        true,
+                    );
                 }
-                Wish::Stop { rsc, node, cause } => {
-                    let stop = self.ask(*rsc, Task::STOP, Some(*node), false);
-                    self.plan.required_by(stop, || (**cause).clone());
+                ActionRequest::Stop { rsc, node, cause } => {
+                    let stop = self.find_or_create_action(*rsc, Task::STOP, Some(*node), false);
+                    self.plan.record_required(stop, || (**cause).clone());
                 }
-                Wish::Demote { rsc, node, cause } => {
-                    let demote = self.ask(*rsc, Task::DEMOTE, Some(*node), false);
-                    self.plan.required_by(demote, || (**cause).clone());
+                ActionRequest::Demote { rsc, node, cause } => {
+                    let demote = self.find_or_create_action(*rsc, Task::DEMOTE, Some(*node), false);
+                    self.plan.record_required(demote, || (**cause).clone());
                 }
-                Wish::StopsOptional { rsc, node } => {
-                    for stop in self.plan.with_key_on(*rsc, Key::of(Task::STOP), *node) {
-                        self.plan.get_mut(stop).flags.set(Flags::OPTIONAL);
+                ActionRequest::StopsOptional { rsc, node } => {
+                    for stop in self
+                        .plan
+                        .with_key_on(*rsc, ActionKey::of(Task::STOP), *node)
+                    {
+                        self.plan.get_mut(stop).flags.set(ActionFlags::OPTIONAL);
                     }
                 }
-                Wish::Fence {
+                ActionRequest::Fence {
                     node,
                     reason,
                     priority_delay,
                     cause,
                 } => {
-                    let fence = fencing::action(
+                    let fence = fencing::find_or_create_fencing(
                         &mut self.plan,
                         facts,
                         *node,
@@ -50,9 +61,9 @@ impl Make<'_> {
                         Some(reason),
                         *priority_delay,
                     );
-                    self.plan.required_by(fence, || (**cause).clone());
+                    self.plan.record_required(fence, || (**cause).clone());
                 }
-                Wish::ClearFailcount {
+                ActionRequest::ClearFailcount {
                     rsc,
                     node,
                     after_fencing,
@@ -60,12 +71,12 @@ impl Make<'_> {
                 } => {
                     self.clear_failcount(*rsc, *node, *after_fencing, Cause::Forget(reason));
                 }
-                Wish::LrmDelete { rsc, node } => self.forget_lock(*rsc, *node),
-                Wish::DeferredFailureCheck { .. } => {}
+                ActionRequest::LrmDelete { rsc, node } => self.clear_shutdown_lock(*rsc, *node),
+                ActionRequest::DeferredFailureCheck { .. } => {}
             }
         }
         for (node, reason, cause) in &self.place.fencing {
-            let fence = fencing::action(
+            let fence = fencing::find_or_create_fencing(
                 &mut self.plan,
                 facts,
                 *node,
@@ -74,10 +85,10 @@ impl Make<'_> {
                 Some(reason),
                 false,
             );
-            self.plan.required_by(fence, || cause.clone());
+            self.plan.record_required(fence, || cause.clone());
         }
         for (rsc, node) in &self.place.dropped_locks {
-            self.forget_lock(*rsc, *node);
+            self.clear_shutdown_lock(*rsc, *node);
         }
     }
 
@@ -89,29 +100,36 @@ impl Make<'_> {
         after_fencing: Option<NodeIdx>,
         cause: Cause,
     ) {
-        let clear = self.ask(rsc, Task::CLEAR, Some(node), false);
-        self.plan.required_by(clear, || cause);
+        let clear = self.find_or_create_action(rsc, Task::CLEAR, Some(node), false);
+        self.plan.record_required(clear, || cause);
         self.plan.get_mut(clear).meta.set("op_no_wait", "true");
         if let Some(remote) = after_fencing {
-            let fence =
-                fencing::action(&mut self.plan, self.facts, remote, None, true, None, false);
-            self.plan.relate(fence, clear, Kinds::FIRST_PULLS);
+            let fence = fencing::find_or_create_fencing(
+                &mut self.plan,
+                self.facts,
+                remote,
+                None,
+                true,
+                None,
+                false,
+            );
+            self.plan.relate(fence, clear, EdgeKinds::FIRST_PULLS);
         }
     }
 
-    fn forget_lock(&mut self, rsc: RscIdx, node: NodeIdx) {
-        let forget = self.ask(rsc, Task::LRM_DELETE, Some(node), false);
+    fn clear_shutdown_lock(&mut self, rsc: RscIdx, node: NodeIdx) {
+        let forget = self.find_or_create_action(rsc, Task::LRM_DELETE, Some(node), false);
         self.plan
-            .required_by(forget, || Cause::ShutdownLock { node });
+            .record_required(forget, || Cause::ShutdownLock { node });
     }
 
     /// Runs the digest checks that were deferred until after assignment, in reverse order.
     /// rules/input §25.5
-    pub(super) fn deferred_failure_checks(&mut self) {
+    pub(super) fn run_deferred_failure_checks(&mut self) {
         let facts = self.facts;
         for wish in facts.wishes.iter().rev() {
-            if let Wish::DeferredFailureCheck { rsc, node, entry } = wish
-                && self.changed_since(*rsc, *node, *entry)
+            if let ActionRequest::DeferredFailureCheck { rsc, node, entry } = wish
+                && self.params_changed_since_failure(*rsc, *node, *entry)
             {
                 self.clear_failcount(*rsc, *node, None, Cause::DefinitionChanged);
             }

@@ -2,10 +2,10 @@
 //! move if any link fails. rules/actions §8.6
 
 use super::super::{NodeIdx, RscIdx};
-use super::Make;
-use super::plan::{Flags, Kinds, Side, Task};
+use super::ActionScheduler;
+use super::plan::{ActionFlags, EdgeKinds, OrderingSide, Task};
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn may_migrate(&self, rsc: RscIdx, from: NodeIdx, to: NodeIdx) -> bool {
         let now = &self.plan.now.rscs[rsc];
         self.facts.rscs[rsc].flags.migratable
@@ -17,18 +17,19 @@ impl Make<'_> {
     }
 
     pub(super) fn create_migration(&mut self, rsc: RscIdx, from: NodeIdx, to: NodeIdx) {
-        let start = self.ask(rsc, Task::START, Some(to), true);
-        let stop = self.ask(rsc, Task::STOP, Some(from), true);
+        let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
+        let stop = self.find_or_create_action(rsc, Task::STOP, Some(from), true);
         let continues = self.plan.now.rscs[rsc].migration_target.is_some();
-        let leave = (!continues).then(|| self.ask(rsc, Task::MIGRATE_TO, Some(from), true));
-        let arrive = self.ask(rsc, Task::MIGRATE_FROM, Some(to), true);
+        let leave = (!continues)
+            .then(|| self.find_or_create_action(rsc, Task::MIGRATE_TO, Some(from), true));
+        let arrive = self.find_or_create_action(rsc, Task::MIGRATE_FROM, Some(to), true);
         for idx in [Some(start), Some(stop), leave, Some(arrive)]
             .into_iter()
             .flatten()
         {
-            self.plan.get_mut(idx).flags.set(Flags::MIGRATABLE);
+            self.plan.get_mut(idx).flags.set(ActionFlags::MIGRATABLE);
         }
-        self.plan.get_mut(start).flags.set(Flags::PSEUDO);
+        self.plan.get_mut(start).flags.set(ActionFlags::PSEUDO);
         let needs = self.plan.get(start).needs;
         let (source, target) = (
             self.facts.nodes[from].name.clone(),
@@ -39,7 +40,7 @@ impl Make<'_> {
             it.meta.set("migrate_source", source.as_str());
             it.meta.set("migrate_target", target.as_str());
         }
-        let probe = Side::task(rsc, Task::MONITOR);
+        let probe = OrderingSide::task(rsc, Task::MONITOR);
         match leave {
             Some(leave) => {
                 let it = self.plan.get_mut(leave);
@@ -47,29 +48,37 @@ impl Make<'_> {
                 if !self.facts.rscs[rsc].flags.connection {
                     it.meta.set("record-pending", "true");
                 }
-                self.order(probe, Side::task(rsc, Task::MIGRATE_TO), Kinds::ORD);
-                let kinds = Kinds::ORD | Kinds::MIG_CHAIN;
                 self.order(
-                    Side::task(rsc, Task::MIGRATE_TO),
-                    Side::task(rsc, Task::MIGRATE_FROM),
+                    probe,
+                    OrderingSide::task(rsc, Task::MIGRATE_TO),
+                    EdgeKinds::ORD,
+                );
+                let kinds = EdgeKinds::ORD | EdgeKinds::MIG_CHAIN;
+                self.order(
+                    OrderingSide::task(rsc, Task::MIGRATE_TO),
+                    OrderingSide::task(rsc, Task::MIGRATE_FROM),
                     kinds,
                 );
             }
             None => {
                 self.plan.get_mut(arrive).needs = needs;
-                self.order(probe, Side::task(rsc, Task::MIGRATE_FROM), Kinds::ORD);
+                self.order(
+                    probe,
+                    OrderingSide::task(rsc, Task::MIGRATE_FROM),
+                    EdgeKinds::ORD,
+                );
             }
         }
-        let chain = Kinds::ORD | Kinds::MIG_CHAIN;
+        let chain = EdgeKinds::ORD | EdgeKinds::MIG_CHAIN;
         self.order(
-            Side::task(rsc, Task::MIGRATE_FROM),
-            Side::task(rsc, Task::STOP),
+            OrderingSide::task(rsc, Task::MIGRATE_FROM),
+            OrderingSide::task(rsc, Task::STOP),
             chain,
         );
         self.order(
-            Side::task(rsc, Task::MIGRATE_FROM),
-            Side::task(rsc, Task::START),
-            chain | Kinds::ELSE_REAL,
+            OrderingSide::task(rsc, Task::MIGRATE_FROM),
+            OrderingSide::task(rsc, Task::START),
+            chain | EdgeKinds::ELSE_REAL,
         );
     }
 }

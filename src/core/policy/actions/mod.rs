@@ -24,16 +24,16 @@ pub(super) mod request;
 mod role_transitions;
 
 use super::assign::Placement;
-use super::assign::state::Now;
+use super::assign::state::WorkingState;
 use super::causes::Cause;
 use super::constraints::Constraints;
 use super::constraints::ticket::TicketEffectKind;
-use super::facts::{Facts, Kind};
+use super::facts::{Facts, ResourceKind};
 use super::{NodeIdx, RscIdx};
-use plan::{ActIdx, Kinds, Plan, Side, Task};
+use plan::{ActIdx, EdgeKinds, OrderingSide, Plan, Task};
 
 /// State of one scheduling run: its inputs and the plan being built.
-pub(super) struct Make<'a> {
+pub(super) struct ActionScheduler<'a> {
     pub(super) facts: &'a Facts,
     pub(super) place: &'a Placement,
     pub(super) plan: Plan,
@@ -48,8 +48,8 @@ pub(super) struct Make<'a> {
 /// recorded. The order of the calls determines the action ids. rules/actions §2
 #[must_use]
 pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record: bool) -> Plan {
-    let early = before_placement(facts, constraints);
-    let mut make = Make {
+    let early = state_before_placement(facts, constraints);
+    let mut make = ActionScheduler {
         facts,
         place,
         plan: Plan::new(early, constraints.tasks.clone()),
@@ -57,16 +57,16 @@ pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record:
         why: None,
     };
     make.plan.record = record;
-    make.wishes();
-    orders::from_constraints(&mut make.plan, facts, constraints);
-    make.definitions();
-    make.take_placement();
-    make.after_placement();
-    make.deferred_checks();
-    make.probes();
+    make.schedule_history_requests();
+    orders::add_constraint_orderings(&mut make.plan, facts, constraints);
+    make.check_definition_changes();
+    make.adopt_placement();
+    make.update_unassigned_actions();
+    make.run_deferred_digest_checks();
+    make.schedule_probes();
     make.clear_removed();
     for rsc in &place.order {
-        make.create(*rsc);
+        make.create_actions(*rsc);
     }
     make.order_remote();
     make.fence_and_shut_down();
@@ -75,8 +75,8 @@ pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record:
 
 /// Returns the state of resources and nodes before assignment, with ticket effects applied. History
 /// and definition changes request their actions in this state.
-fn before_placement(facts: &Facts, constraints: &Constraints) -> Now {
-    let mut now = Now::new(facts);
+fn state_before_placement(facts: &Facts, constraints: &Constraints) -> WorkingState {
+    let mut now = WorkingState::new(facts);
     for effect in &constraints.ticket_effects {
         if effect.kind == TicketEffectKind::Freeze {
             now.rscs[effect.rsc].managed = false;
@@ -86,10 +86,10 @@ fn before_placement(facts: &Facts, constraints: &Constraints) -> Now {
     now
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Switches to the resource and node state after assignment, keeping the flags set in the
     /// meantime.
-    fn take_placement(&mut self) {
+    fn adopt_placement(&mut self) {
         let early = std::mem::replace(&mut self.plan.now, self.place.now.clone());
         for (rsc, was) in early.rscs.enumerate() {
             let now = &mut self.plan.now.rscs[rsc];
@@ -107,39 +107,45 @@ impl Make<'_> {
     }
 
     /// Creates the actions of a resource of any kind.
-    fn create(&mut self, rsc: RscIdx) {
+    fn create_actions(&mut self, rsc: RscIdx) {
         match self.facts.rscs[rsc].kind {
-            Kind::Primitive => self.create_primitive(rsc),
-            Kind::Group(_) => self.create_group(rsc),
-            Kind::Clone(_) => self.create_clone(rsc),
-            Kind::Bundle(_) => self.create_bundle(rsc),
+            ResourceKind::Primitive => self.create_primitive(rsc),
+            ResourceKind::Group(_) => self.create_group(rsc),
+            ResourceKind::Clone(_) => self.create_clone(rsc),
+            ResourceKind::Bundle(_) => self.create_bundle(rsc),
         }
     }
 
     /// Updates the actions of resources that lost their node during assignment. rules/actions §3.6
-    fn after_placement(&mut self) {
+    fn update_unassigned_actions(&mut self) {
         for rsc in self.facts.rscs.indexes() {
             if self.plan.now.rscs[rsc].dropped {
-                self.plan.after_drop(rsc);
+                self.plan.update_after_unassign(rsc);
             }
         }
     }
 
     /// Adds an ordering and its live migration equivalents.
-    fn order(&mut self, first: Side, then: Side, kinds: Kinds) {
-        orders::add(&mut self.plan, self.facts, first, then, kinds);
+    fn order(&mut self, first: OrderingSide, then: OrderingSide, kinds: EdgeKinds) {
+        orders::add_ordering(&mut self.plan, self.facts, first, then, kinds);
     }
 
     /// Records the current cause as the reason why the action just created is required.
-    fn note_step(&mut self, step: ActIdx) {
+    fn record_current_cause(&mut self, step: ActIdx) {
         if let Some(cause) = self.why.clone() {
-            self.plan.required_by(step, || cause);
+            self.plan.record_required(step, || cause);
         }
     }
 
     /// Finds or creates a non-recurring action of a resource.
-    fn ask(&mut self, rsc: RscIdx, task: Task, node: Option<NodeIdx>, optional: bool) -> ActIdx {
-        request::task(&mut self.plan, self.facts, rsc, task, node, optional)
+    fn find_or_create_action(
+        &mut self,
+        rsc: RscIdx,
+        task: Task,
+        node: Option<NodeIdx>,
+        optional: bool,
+    ) -> ActIdx {
+        request::task_action(&mut self.plan, self.facts, rsc, task, node, optional)
     }
 }
 

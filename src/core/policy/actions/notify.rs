@@ -10,14 +10,14 @@ use std::sync::{Arc, LazyLock};
 use super::super::facts::Facts;
 use super::super::nvtable::Str;
 use super::super::{NodeIdx, NvTable, RscIdx};
-use super::Make;
-use super::plan::{ActIdx, Flags, Key, Kinds, NotifyPhase, Plan, Task};
+use super::ActionScheduler;
+use super::plan::{ActIdx, ActionFlags, ActionKey, EdgeKinds, NotifyPhase, Plan, Task};
 use super::request;
 use crate::terms::Role;
 
 /// The notification pseudo-actions for one task of one clone.
 #[derive(Clone, Copy, Debug)]
-pub struct Points {
+pub struct NotifyPseudoActions {
     task: Task,
     pre: Option<(ActIdx, ActIdx)>,
     post: (ActIdx, ActIdx),
@@ -25,7 +25,7 @@ pub struct Points {
 
 /// Creates the notification pseudo-actions around `action` and its completion `done`.
 /// rules/actions §16.1
-pub(super) fn points(
+pub(super) fn create_pseudo_actions(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
@@ -33,8 +33,8 @@ pub(super) fn points(
     action: ActIdx,
     done: ActIdx,
 ) {
-    let pre = point(plan, facts, rsc, NotifyPhase::Pre, task, task, action, true);
-    let pre_done = point(
+    let pre = create_pseudo_action(plan, facts, rsc, NotifyPhase::Pre, task, task, action, true);
+    let pre_done = create_pseudo_action(
         plan,
         facts,
         rsc,
@@ -44,13 +44,13 @@ pub(super) fn points(
         action,
         true,
     );
-    plan.relate(pre, pre_done, Kinds::ORD);
-    plan.relate(pre_done, action, Kinds::ORD);
-    let post = post_points(plan, facts, rsc, task, action, done);
-    plan.relate(pre_done, post.0, Kinds::ORD);
+    plan.relate(pre, pre_done, EdgeKinds::ORD);
+    plan.relate(pre_done, action, EdgeKinds::ORD);
+    let post = create_post_pseudo_actions(plan, facts, rsc, task, action, done);
+    plan.relate(pre_done, post.0, EdgeKinds::ORD);
     plan.notify.push((
         rsc,
-        Points {
+        NotifyPseudoActions {
             task,
             pre: Some((pre, pre_done)),
             post,
@@ -58,7 +58,7 @@ pub(super) fn points(
     ));
 }
 
-fn post_points(
+fn create_post_pseudo_actions(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
@@ -68,7 +68,7 @@ fn post_points(
 ) -> (ActIdx, ActIdx) {
     let runnable = plan.get(done).runnable();
     let told = plan.get(done).task;
-    let post = point(
+    let post = create_pseudo_action(
         plan,
         facts,
         rsc,
@@ -78,7 +78,7 @@ fn post_points(
         action,
         runnable,
     );
-    let post_done = point(
+    let post_done = create_pseudo_action(
         plan,
         facts,
         rsc,
@@ -91,14 +91,14 @@ fn post_points(
     for idx in [post, post_done] {
         plan.get_mut(idx).priority = 1_000_000;
     }
-    plan.relate(done, post, Kinds::FIRST_PULLS);
-    plan.relate(post, post_done, Kinds::FIRST_PULLS);
+    plan.relate(done, post, EdgeKinds::FIRST_PULLS);
+    plan.relate(post, post_done, EdgeKinds::FIRST_PULLS);
     (post, post_done)
 }
 
 /// Meta attribute names of a notification pseudo-action. Shared, because each clone with
 /// notifications has eight of them.
-static SAID: LazyLock<[Str; 4]> = LazyLock::new(|| {
+static NOTIFY_META_NAMES: LazyLock<[Str; 4]> = LazyLock::new(|| {
     [
         "notify_key_type",
         "notify_key_operation",
@@ -109,7 +109,7 @@ static SAID: LazyLock<[Str; 4]> = LazyLock::new(|| {
 });
 
 /// Returns the phase name used in keys and attributes, as a shared string.
-fn spelled(phase: NotifyPhase) -> Str {
+fn phase_name(phase: NotifyPhase) -> Str {
     static ALL: LazyLock<[Str; 4]> = LazyLock::new(|| {
         use NotifyPhase::{ConfirmedPost, ConfirmedPre, Post, Pre};
         [Pre, ConfirmedPre, Post, ConfirmedPost].map(|phase| phase.text().into())
@@ -121,7 +121,7 @@ fn spelled(phase: NotifyPhase) -> Str {
     clippy::too_many_arguments,
     reason = "each argument is one column of the table in the spec"
 )]
-fn point(
+fn create_pseudo_action(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
@@ -136,11 +136,11 @@ fn point(
         NotifyPhase::ConfirmedPre | NotifyPhase::ConfirmedPost => Task::NOTIFIED,
     };
     let optional = !plan.get(like).required();
-    let idx = request::pseudo(
+    let idx = request::pseudo_action(
         plan,
         facts,
         rsc,
-        Key::Notify(phase, told),
+        ActionKey::Notify(phase, told),
         task,
         optional,
         runnable,
@@ -150,23 +150,23 @@ fn point(
         Arc::clone(plan.name(operation)),
     );
     let it = plan.get_mut(idx);
-    it.flags.put(Flags::RUNNABLE, runnable);
+    it.flags.put(ActionFlags::RUNNABLE, runnable);
     let plain = match phase {
         NotifyPhase::Pre | NotifyPhase::ConfirmedPre => NotifyPhase::Pre,
         NotifyPhase::Post | NotifyPhase::ConfirmedPost => NotifyPhase::Post,
     };
-    let [key_type, key_operation, kind, what] = &*SAID;
+    let [key_type, key_operation, kind, what] = &*NOTIFY_META_NAMES;
     it.meta.set_all([
-        (Str::clone(key_type), spelled(phase)),
+        (Str::clone(key_type), phase_name(phase)),
         (Str::clone(key_operation), told),
-        (Str::clone(kind), spelled(plain)),
+        (Str::clone(kind), phase_name(plain)),
         (Str::clone(what), operation),
     ]);
     idx
 }
 
 /// Orders the confirmed post-notification of `before` ahead of the pre-notification of `after`.
-pub(super) fn cross(plan: &mut Plan, rsc: RscIdx, before: Task, after: Task) {
+pub(super) fn order_notifications(plan: &mut Plan, rsc: RscIdx, before: Task, after: Task) {
     let of = |task: Task| {
         plan.notify
             .iter()
@@ -176,11 +176,11 @@ pub(super) fn cross(plan: &mut Plan, rsc: RscIdx, before: Task, after: Task) {
         return;
     };
     if let (done, Some((pre, _))) = (before.post.1, after.pre) {
-        plan.relate(done, pre, Kinds::ORD);
+        plan.relate(done, pre, EdgeKinds::ORD);
     }
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Notifies the other instances of a stop that is implied by fencing. rules/actions §16.5
     pub(super) fn notify_after_fencing(
         &mut self,
@@ -190,32 +190,32 @@ impl Make<'_> {
         target: NodeIdx,
     ) {
         let (plan, facts) = (&mut self.plan, self.facts);
-        let post = post_points(plan, facts, rsc, Task::STOP, stop, fencing);
+        let post = create_post_pseudo_actions(plan, facts, rsc, Task::STOP, stop, fencing);
         let mut data = NvTable::new();
         data.set("notify_stop_resource", facts.rscs[rsc].id.as_str());
         data.set("notify_stop_uname", facts.nodes[target].name.as_str());
-        let points = Points {
+        let points = NotifyPseudoActions {
             task: Task::STOP,
             pre: None,
             post,
         };
-        let news = News::known(facts, data);
+        let news = NotifyData::with_attributes(facts, data);
         for leaf in plan.now.leaves(facts.top_of(rsc)) {
-            tell(plan, facts, leaf, &points, &news, true);
+            create_notifications(plan, facts, leaf, &points, &news, true);
         }
     }
 }
 
 /// Creates a clone's notify actions and their data when the graph is built. rules/actions §16.2
-pub(in super::super) fn tell_all(
+pub(in super::super) fn create_clone_notifications(
     plan: &mut Plan,
     facts: &Facts,
     allowed: &[NodeIdx],
     clone: RscIdx,
 ) {
     let leaves = plan.now.leaves(clone);
-    let news = collect(plan, facts, allowed, clone, &leaves);
-    for task in TASKS {
+    let news = collect_notify_data(plan, facts, allowed, clone, &leaves);
+    for task in NOTIFIED_TASKS {
         let found = plan
             .notify
             .iter()
@@ -223,7 +223,7 @@ pub(in super::super) fn tell_all(
         let Some((_, points)) = found.cloned() else {
             continue;
         };
-        let any = news.doing().any(|doing| doing == task);
+        let any = news.scheduled_tasks().any(|doing| doing == task);
         if any {
             let (pre, post) = (points.pre, points.post);
             for idx in pre
@@ -231,69 +231,70 @@ pub(in super::super) fn tell_all(
                 .flat_map(|(one, two)| [one, two])
                 .chain([post.0, post.1])
             {
-                plan.get_mut(idx).flags.clear(Flags::OPTIONAL);
+                plan.get_mut(idx).flags.clear(ActionFlags::OPTIONAL);
             }
         }
         for leaf in &leaves {
-            tell(plan, facts, *leaf, &points, &news, any);
+            create_notifications(plan, facts, *leaf, &points, &news, any);
         }
     }
 }
 
-type Entries = Vec<(RscIdx, NodeIdx)>;
+type InstanceNodes = Vec<(RscIdx, NodeIdx)>;
 
 /// Notification data, identical for all instances. Formatted lazily, when first needed.
-struct News<'a> {
+struct NotifyData<'a> {
     facts: &'a Facts,
-    what: What,
+    what: NotifyLists,
     words: OnceCell<NvTable>,
 }
 
 /// A clone's scheduled actions and current roles, by instance and node.
 #[derive(Default)]
-struct What {
-    tasks: [Entries; 4],
-    active: Entries,
-    unpromoted: Entries,
-    promoted: Entries,
+struct NotifyLists {
+    tasks: [InstanceNodes; 4],
+    active: InstanceNodes,
+    unpromoted: InstanceNodes,
+    promoted: InstanceNodes,
     inactive: Vec<RscIdx>,
     available: Vec<NodeIdx>,
     hosts: Option<Vec<NodeIdx>>,
 }
 
-const TASKS: [Task; 4] = [Task::START, Task::STOP, Task::PROMOTE, Task::DEMOTE];
+const NOTIFIED_TASKS: [Task; 4] = [Task::START, Task::STOP, Task::PROMOTE, Task::DEMOTE];
 
-impl<'a> News<'a> {
-    fn known(facts: &'a Facts, words: NvTable) -> Self {
-        News {
+impl<'a> NotifyData<'a> {
+    fn with_attributes(facts: &'a Facts, words: NvTable) -> Self {
+        NotifyData {
             facts,
-            what: What::default(),
+            what: NotifyLists::default(),
             words: OnceCell::from(words),
         }
     }
 
-    fn words(&self) -> &NvTable {
-        self.words.get_or_init(|| self.what.worded(self.facts))
+    fn attributes(&self) -> &NvTable {
+        self.words
+            .get_or_init(|| self.what.format_attributes(self.facts))
     }
 
     /// Returns the tasks that have at least one scheduled action.
-    fn doing(&self) -> impl Iterator<Item = Task> {
-        let with = TASKS.into_iter().zip(&self.what.tasks);
+    fn scheduled_tasks(&self) -> impl Iterator<Item = Task> {
+        let with = NOTIFIED_TASKS.into_iter().zip(&self.what.tasks);
         with.filter(|(_, entries)| !entries.is_empty())
             .map(|(task, _)| task)
     }
 }
 
-fn collect<'a>(
+fn collect_notify_data<'a>(
     plan: &Plan,
     facts: &'a Facts,
     allowed: &[NodeIdx],
     clone: RscIdx,
     leaves: &[RscIdx],
-) -> News<'a> {
-    let mut what = What {
+) -> NotifyData<'a> {
+    let mut what = NotifyLists {
         available: allowed.to_vec(),
-        ..What::default()
+        ..NotifyLists::default()
     };
     for leaf in leaves {
         let active = facts.rscs[*leaf].active.first();
@@ -313,7 +314,7 @@ fn collect<'a>(
         for idx in plan.of(*leaf) {
             let it = plan.get(*idx);
             let Some(node) = it.node else { continue };
-            let Some(at) = TASKS.iter().position(|task| *task == it.task) else {
+            let Some(at) = NOTIFIED_TASKS.iter().position(|task| *task == it.task) else {
                 continue;
             };
             let lost_stop = it.task == Task::STOP && plan.now.nodes[node].unclean;
@@ -335,18 +336,18 @@ fn collect<'a>(
         };
         what.hosts = Some(facts.node_order.iter().map(host).collect());
     }
-    News {
+    NotifyData {
         facts,
         what,
         words: OnceCell::new(),
     }
 }
 
-impl What {
-    fn worded(&self, facts: &Facts) -> NvTable {
+impl NotifyLists {
+    fn format_attributes(&self, facts: &Facts) -> NvTable {
         let mut data = NvTable::new();
         let id = |rsc: RscIdx| facts.rscs[rsc].id.as_str();
-        let mut both = |name: &str, entries: &Entries| {
+        let mut both = |name: &str, entries: &InstanceNodes| {
             let mut entries = entries.clone();
             entries.sort_by(|(rsc_a, a), (rsc_b, b)| {
                 let nodes = || facts.nodes[*a].id.cmp(&facts.nodes[*b].id);
@@ -355,12 +356,12 @@ impl What {
             entries.dedup_by(|later, kept| id(later.0) == id(kept.0));
             data.set(
                 format!("notify_{name}_resource"),
-                joined(entries.iter().map(|(rsc, _)| id(*rsc))),
+                join_names(entries.iter().map(|(rsc, _)| id(*rsc))),
             );
             let names = entries
                 .iter()
                 .map(|(_, node)| facts.nodes[*node].name.as_str());
-            data.set(format!("notify_{name}_uname"), joined(names));
+            data.set(format!("notify_{name}_uname"), join_names(names));
         };
         for (name, entries) in ["start", "stop", "promote", "demote"]
             .into_iter()
@@ -376,24 +377,24 @@ impl What {
         let mut inactive: Vec<&str> = self.inactive.iter().map(|rsc| id(*rsc)).collect();
         inactive.sort_unstable();
         inactive.dedup();
-        data.set("notify_inactive_resource", joined(inactive.into_iter()));
+        data.set("notify_inactive_resource", join_names(inactive.into_iter()));
         let name = |node: &NodeIdx| facts.nodes[*node].name.as_str();
         data.set(
             "notify_available_uname",
-            joined(self.available.iter().map(name)),
+            join_names(self.available.iter().map(name)),
         );
         data.set(
             "notify_all_uname",
-            joined(facts.node_order.iter().map(name)),
+            join_names(facts.node_order.iter().map(name)),
         );
         if let Some(hosts) = &self.hosts {
-            data.set("notify_all_hosts", joined(hosts.iter().map(name)));
+            data.set("notify_all_hosts", join_names(hosts.iter().map(name)));
         }
         data
     }
 }
 
-fn joined<'a>(words: impl Iterator<Item = &'a str>) -> String {
+fn join_names<'a>(words: impl Iterator<Item = &'a str>) -> String {
     let text = words.collect::<Vec<_>>().join(" ");
     if text.is_empty() {
         " ".to_owned()
@@ -403,7 +404,14 @@ fn joined<'a>(words: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Creates the notifications for one primitive. rules/actions §16.3
-fn tell(plan: &mut Plan, facts: &Facts, rsc: RscIdx, points: &Points, news: &News<'_>, any: bool) {
+fn create_notifications(
+    plan: &mut Plan,
+    facts: &Facts,
+    rsc: RscIdx,
+    points: &NotifyPseudoActions,
+    news: &NotifyData<'_>,
+    any: bool,
+) {
     for at in 0..plan.of(rsc).len() {
         let idx = plan.of(rsc)[at];
         let it = plan.get_mut(idx);
@@ -412,7 +420,7 @@ fn tell(plan: &mut Plan, facts: &Facts, rsc: RscIdx, points: &Points, news: &New
             Task::START | Task::STOP | Task::PROMOTE | Task::DEMOTE
         );
         if told && it.required() && it.node.is_some() {
-            it.meta.overwrite(news.words());
+            it.meta.overwrite(news.attributes());
         }
     }
     let task = points.task;
@@ -430,10 +438,10 @@ fn tell(plan: &mut Plan, facts: &Facts, rsc: RscIdx, points: &Points, news: &New
                 continue;
             }
             if let Some(pre) = points.pre {
-                one(plan, facts, rsc, *node, NotifyPhase::Pre, task, pre, news);
+                create_notify_action(plan, facts, rsc, *node, NotifyPhase::Pre, task, pre, news);
             }
             if task == Task::DEMOTE || stop.is_none_or(|stop| !plan.get(stop).required()) {
-                post(plan, facts, rsc, *node, points, news);
+                create_post_notification(plan, facts, rsc, *node, points, news);
             }
         }
     }
@@ -455,21 +463,21 @@ fn tell(plan: &mut Plan, facts: &Facts, rsc: RscIdx, points: &Points, news: &New
         if (task == Task::PROMOTE || start.is_none_or(|start| !plan.get(start).required()))
             && let Some(pre) = points.pre
         {
-            one(plan, facts, rsc, node, NotifyPhase::Pre, task, pre, news);
+            create_notify_action(plan, facts, rsc, node, NotifyPhase::Pre, task, pre, news);
         }
-        post(plan, facts, rsc, node, points, news);
+        create_post_notification(plan, facts, rsc, node, points, news);
     }
 }
 
-fn post(
+fn create_post_notification(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
     node: NodeIdx,
-    points: &Points,
-    news: &News<'_>,
+    points: &NotifyPseudoActions,
+    news: &NotifyData<'_>,
 ) {
-    one(
+    create_notify_action(
         plan,
         facts,
         rsc,
@@ -483,7 +491,7 @@ fn post(
         let idx = plan.of(rsc)[at];
         let it = plan.get(idx);
         if it.interval_ms() > 0 && it.task != Task::CANCEL {
-            plan.relate(points.post.1, idx, Kinds::ORD);
+            plan.relate(points.post.1, idx, EdgeKinds::ORD);
         }
     }
 }
@@ -492,7 +500,7 @@ fn post(
     clippy::too_many_arguments,
     reason = "recipient, node, phase, task and enclosing pseudo-actions are all needed"
 )]
-fn one(
+fn create_notify_action(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
@@ -500,24 +508,24 @@ fn one(
     phase: NotifyPhase,
     task: Task,
     (point, confirmed): (ActIdx, ActIdx),
-    news: &News<'_>,
+    news: &NotifyData<'_>,
 ) {
     if !plan.now.nodes[node].online || !plan.get(point).runnable() {
         return;
     }
     let optional = !plan.get(point).required();
-    let key = Key::Notify(phase, task);
-    let idx = request::action(plan, facts, rsc, key, Task::NOTIFY, Some(node), optional);
+    let key = ActionKey::Notify(phase, task);
+    let idx = request::resource_action(plan, facts, rsc, key, Task::NOTIFY, Some(node), optional);
     let inherited = plan.get(point).meta.clone();
     let it = plan.get_mut(idx);
     it.meta.add_missing(&inherited);
-    let told = it.required() || it.flags.has(Flags::SHOW_ALWAYS);
+    let told = it.required() || it.flags.has(ActionFlags::SHOW_ALWAYS);
     if told || news.words.get().is_some() {
-        it.meta.overwrite(news.words());
+        it.meta.overwrite(news.attributes());
     }
     if phase == NotifyPhase::Post {
         it.priority = 1_000_000;
     }
-    plan.relate(point, idx, Kinds::ORD);
-    plan.relate(idx, confirmed, Kinds::ORD);
+    plan.relate(point, idx, EdgeKinds::ORD);
+    plan.relate(idx, confirmed, EdgeKinds::ORD);
 }

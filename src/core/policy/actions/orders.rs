@@ -5,15 +5,18 @@ use super::super::constraints::{Constraints, OrderEnd, OrderItem};
 use super::super::facts::Facts;
 use super::super::nvtable::Str;
 use super::super::{IdxVec, RscIdx};
-use super::plan::{ActIdx, Flags, Key, Kinds, Order, Origin, Plan, Side, Task};
+use super::plan::{
+    ActIdx, ActionFlags, ActionKey, ActionOrdering, EdgeKinds, OrderingOrigin, OrderingSide, Plan,
+    Task,
+};
 use super::{fencing, request};
 use crate::policy::constraints::GateIdx;
 
 /// Adds all orderings from the constraints, in order. Their gates become pseudo-actions.
-pub(super) fn from_constraints(plan: &mut Plan, facts: &Facts, constraints: &Constraints) {
+pub(super) fn add_constraint_orderings(plan: &mut Plan, facts: &Facts, constraints: &Constraints) {
     let gates: IdxVec<GateIdx, ActIdx> = IdxVec::from_fn(constraints.gates.len(), |at| {
         let gate = &constraints.gates[at];
-        let idx = request::named(plan, &gate.name);
+        let idx = request::named_pseudo_action(plan, &gate.name);
         plan.get_mut(idx).min_before = gate.min_before;
         idx
     });
@@ -24,54 +27,55 @@ pub(super) fn from_constraints(plan: &mut Plan, facts: &Facts, constraints: &Con
     for item in &constraints.orderings {
         match item {
             OrderItem::Pair(ordering) => {
-                let origin = origin(plan, ordering.id.as_ref());
+                let origin = intern_origin(plan, ordering.id.as_ref());
                 let side = |end: OrderEnd| match end {
-                    OrderEnd::Task(rsc, task) => Side::task(rsc, task),
-                    OrderEnd::Gate(gate) => Side::action(gates[gate]),
+                    OrderEnd::Task(rsc, task) => OrderingSide::task(rsc, task),
+                    OrderEnd::Gate(gate) => OrderingSide::action(gates[gate]),
                 };
                 let (first, then) = (side(ordering.first), side(ordering.then));
-                plan.orders.push(Order {
+                plan.orders.push(ActionOrdering {
                     first,
                     then,
                     kinds: ordering.kinds,
                     origin,
                 });
             }
-            OrderItem::Unfencing(rsc) => fencing::unfence_between(plan, facts, *rsc),
-            OrderItem::Load(rsc) => load(plan, facts, *rsc),
+            OrderItem::Unfencing(rsc) => fencing::order_stop_unfence_start(plan, facts, *rsc),
+            OrderItem::Load(rsc) => add_load_orderings(plan, facts, *rsc),
         }
     }
 }
 
 /// Returns the index of a constraint id in the origins. Orderings of one constraint are
 /// consecutive.
-fn origin(plan: &mut Plan, id: Option<&Str>) -> Origin {
+fn intern_origin(plan: &mut Plan, id: Option<&Str>) -> OrderingOrigin {
     let Some(id) = id else {
-        return Origin::default();
+        return OrderingOrigin::default();
     };
     if plan.origins.last() != Some(id) {
         plan.origins.push(id.clone());
     }
-    Origin(u32::try_from(plan.origins.len() - 1).unwrap_or(0))
+    OrderingOrigin(u32::try_from(plan.origins.len() - 1).unwrap_or(0))
 }
 
 /// Orders stops on a node before starts on it, so that capacity is freed first. rules/actions §8.1
 /// rule 5
-fn load(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
+fn add_load_orderings(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     let stopped = |plan: &mut Plan, node| {
-        let idx = request::named(plan, &format!("load_stopped_{}", facts.nodes[node].name));
+        let idx =
+            request::named_pseudo_action(plan, &format!("load_stopped_{}", facts.nodes[node].name));
         let it = plan.get_mut(idx);
         it.node = Some(node);
-        it.flags.clear(Flags::OPTIONAL);
+        it.flags.clear(ActionFlags::OPTIONAL);
         idx
     };
     for node in &facts.rscs[rsc].active {
         let idx = stopped(plan, *node);
-        plan.orders.push(Order {
-            first: Side::task(rsc, Task::STOP),
-            then: Side::action(idx),
-            kinds: Kinds::LOAD,
-            origin: Origin::default(),
+        plan.orders.push(ActionOrdering {
+            first: OrderingSide::task(rsc, Task::STOP),
+            then: OrderingSide::action(idx),
+            kinds: EdgeKinds::LOAD,
+            origin: OrderingOrigin::default(),
         });
     }
     for node in &facts.node_order {
@@ -80,43 +84,49 @@ fn load(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
         }
         let idx = stopped(plan, *node);
         for task in [Task::START, Task::MIGRATE_TO] {
-            plan.orders.push(Order {
-                first: Side::action(idx),
-                then: Side::task(rsc, task),
-                kinds: Kinds::LOAD,
-                origin: Origin::default(),
+            plan.orders.push(ActionOrdering {
+                first: OrderingSide::action(idx),
+                then: OrderingSide::task(rsc, task),
+                kinds: EdgeKinds::LOAD,
+                origin: OrderingOrigin::default(),
             });
         }
     }
 }
 
 /// Adds an ordering and its live migration equivalents.
-pub(super) fn add(plan: &mut Plan, facts: &Facts, first: Side, then: Side, kinds: Kinds) {
-    let filled = |side: Side| match side {
-        Side::Action(idx) => {
+pub(super) fn add_ordering(
+    plan: &mut Plan,
+    facts: &Facts,
+    first: OrderingSide,
+    then: OrderingSide,
+    kinds: EdgeKinds,
+) {
+    let filled = |side: OrderingSide| match side {
+        OrderingSide::Action(idx) => {
             let it = plan.get(idx);
             (it.rsc, it.key)
         }
-        Side::Of(rsc, key) => (Some(rsc), key),
+        OrderingSide::Of(rsc, key) => (Some(rsc), key),
     };
     let ((first_rsc, first_key), (then_rsc, then_key)) = (filled(first), filled(then));
-    plan.orders.push(Order {
+    plan.orders.push(ActionOrdering {
         first,
         then,
         kinds,
-        origin: Origin::default(),
+        origin: OrderingOrigin::default(),
     });
-    let (Some(a), Some(b), Key::Op(x, 0), Key::Op(y, 0)) =
+    let (Some(a), Some(b), ActionKey::Op(x, 0), ActionKey::Op(y, 0)) =
         (first_rsc, then_rsc, first_key, then_key)
     else {
         return;
     };
-    if a != b && !related(facts, a, b) && !related(facts, b, a) {
-        migration(plan, facts, (a, x), (b, y));
+    if a != b && !is_ancestor(facts, a, b) && !is_ancestor(facts, b, a) {
+        add_migration_orderings(plan, facts, (a, x), (b, y));
     }
 }
 
-fn related(facts: &Facts, above: RscIdx, mut below: RscIdx) -> bool {
+fn is_ancestor(facts: &Facts, above: RscIdx, mut below: RscIdx) -> bool {
     while let Some(parent) = facts.rscs[below].parent {
         if parent == above {
             return true;
@@ -126,7 +136,12 @@ fn related(facts: &Facts, above: RscIdx, mut below: RscIdx) -> bool {
     false
 }
 
-fn migration(plan: &mut Plan, facts: &Facts, (a, x): (RscIdx, Task), (b, y): (RscIdx, Task)) {
+fn add_migration_orderings(
+    plan: &mut Plan,
+    facts: &Facts,
+    (a, x): (RscIdx, Task),
+    (b, y): (RscIdx, Task),
+) {
     let (a_moves, b_moves) = (
         facts.rscs[a].flags.migratable,
         facts.rscs[b].flags.migratable,
@@ -134,24 +149,24 @@ fn migration(plan: &mut Plan, facts: &Facts, (a, x): (RscIdx, Task), (b, y): (Rs
     if !b_moves {
         return;
     }
-    let mut push = |x: Task, y: Task, kinds: Kinds| {
-        plan.orders.push(Order {
-            first: Side::task(a, x),
-            then: Side::task(b, y),
+    let mut push = |x: Task, y: Task, kinds: EdgeKinds| {
+        plan.orders.push(ActionOrdering {
+            first: OrderingSide::task(a, x),
+            then: OrderingSide::task(b, y),
             kinds,
-            origin: Origin::default(),
+            origin: OrderingOrigin::default(),
         });
     };
     let unmigratable = if a_moves {
-        Kinds::ORD | Kinds::IF_UNMIGRATABLE
+        EdgeKinds::ORD | EdgeKinds::IF_UNMIGRATABLE
     } else {
-        Kinds::ORD
+        EdgeKinds::ORD
     };
     let caught = facts.rscs[b].partial_target.is_some();
     match (x, y) {
         (Task::START, Task::START) => {
             if a_moves {
-                push(Task::MIGRATE_FROM, Task::MIGRATE_TO, Kinds::ORD);
+                push(Task::MIGRATE_FROM, Task::MIGRATE_TO, EdgeKinds::ORD);
             }
             push(Task::START, Task::MIGRATE_TO, unmigratable);
         }
@@ -161,11 +176,11 @@ fn migration(plan: &mut Plan, facts: &Facts, (a, x): (RscIdx, Task), (b, y): (Rs
                 push(Task::STOP, Task::MIGRATE_FROM, unmigratable);
             }
         }
-        (Task::PROMOTE, Task::START) => push(Task::PROMOTE, Task::MIGRATE_TO, Kinds::ORD),
+        (Task::PROMOTE, Task::START) => push(Task::PROMOTE, Task::MIGRATE_TO, EdgeKinds::ORD),
         (Task::DEMOTE, Task::STOP) => {
-            push(Task::DEMOTE, Task::MIGRATE_TO, Kinds::ORD);
+            push(Task::DEMOTE, Task::MIGRATE_TO, EdgeKinds::ORD);
             if caught {
-                push(Task::DEMOTE, Task::MIGRATE_FROM, Kinds::ORD);
+                push(Task::DEMOTE, Task::MIGRATE_FROM, EdgeKinds::ORD);
             }
         }
         _ => {}

@@ -7,12 +7,12 @@
 
 use std::sync::{Arc, LazyLock};
 
-use super::super::assign::state::Now;
-pub use super::super::constraints::Kinds;
-pub use super::super::facts::Needs;
+use super::super::assign::state::WorkingState;
+pub use super::super::constraints::EdgeKinds;
+pub use super::super::facts::OpRequirement;
 use super::super::nvtable::Str;
 pub use super::super::task::Task;
-use super::super::task::Tasks;
+use super::super::task::TaskTable;
 use super::super::{IdxVec, NodeIdx, NvTable, RscIdx};
 use crate::graph::{self, ActionKind};
 use crate::terms::FenceAction;
@@ -50,128 +50,128 @@ impl NotifyPhase {
 
 /// Identifies an action, together with its resource and node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
+pub enum ActionKey {
     /// `RSC_TASK_INTERVAL`, or just the name for an action without a resource.
     Op(Task, u64),
     /// `RSC_PHASE_notify_TASK_0`
     Notify(NotifyPhase, Task),
 }
 
-impl Key {
+impl ActionKey {
     /// Returns the key of a non-recurring task.
     #[must_use]
-    pub fn of(task: Task) -> Key {
-        Key::Op(task, 0)
+    pub fn of(task: Task) -> ActionKey {
+        ActionKey::Op(task, 0)
     }
 
     /// Whether this key is `RSC_TASK_0`.
     #[must_use]
     pub fn is(self, task: Task) -> bool {
-        self == Key::Op(task, 0)
+        self == ActionKey::Op(task, 0)
     }
 }
 
 /// Bit flags of an action. rules/actions §1.3
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Flags(u16);
+pub struct ActionFlags(u16);
 
-impl Flags {
+impl ActionFlags {
     /// The action is not required.
-    pub const OPTIONAL: Flags = Flags(1);
+    pub const OPTIONAL: ActionFlags = ActionFlags(1);
     /// The action can be executed.
-    pub const RUNNABLE: Flags = Flags(2);
+    pub const RUNNABLE: ActionFlags = ActionFlags(2);
     /// A pseudo-action: an ordering point that executes nothing.
-    pub const PSEUDO: Flags = Flags(4);
+    pub const PSEUDO: ActionFlags = ActionFlags(4);
     /// Can be part of a live migration.
-    pub const MIGRATABLE: Flags = Flags(8);
+    pub const MIGRATABLE: ActionFlags = ActionFlags(8);
     /// Included in the graph even when optional.
-    pub const SHOW_ALWAYS: Flags = Flags(16);
+    pub const SHOW_ALWAYS: ActionFlags = ActionFlags(16);
     /// A stop that cleans up a dangling migration.
-    pub const MIGRATION_ABORT: Flags = Flags(32);
+    pub const MIGRATION_ABORT: ActionFlags = ActionFlags(32);
     /// A recurring operation to reschedule even though it is active.
-    pub const RESCHEDULE: Flags = Flags(64);
+    pub const RESCHEDULE: ActionFlags = ActionFlags(64);
     /// Executed by the coordinator, regardless of the node's state.
-    pub const DC_SIDE: Flags = Flags(128);
+    pub const DC_SIDE: ActionFlags = ActionFlags(128);
     /// Already added to the graph.
-    pub const GRAPHED: Flags = Flags(256);
+    pub const GRAPHED: ActionFlags = ActionFlags(256);
     /// Set while the action is being visited, to detect cycles.
-    pub const VISITING: Flags = Flags(512);
+    pub const VISITING: ActionFlags = ActionFlags(512);
     /// The inputs have been merged for output.
-    pub const MERGED: Flags = Flags(1024);
+    pub const MERGED: ActionFlags = ActionFlags(1024);
 
     /// Whether all of `bits` are set.
     #[must_use]
-    pub fn has(self, bits: Flags) -> bool {
+    pub fn has(self, bits: ActionFlags) -> bool {
         self.0 & bits.0 == bits.0
     }
     /// Sets `bits`.
-    pub fn set(&mut self, bits: Flags) {
+    pub fn set(&mut self, bits: ActionFlags) {
         self.0 |= bits.0;
     }
     /// Clears `bits`.
-    pub fn clear(&mut self, bits: Flags) {
+    pub fn clear(&mut self, bits: ActionFlags) {
         self.0 &= !bits.0;
     }
     /// Sets `bits` if `on` is true, otherwise clears them.
-    pub fn put(&mut self, bits: Flags, on: bool) {
+    pub fn put(&mut self, bits: ActionFlags, on: bool) {
         if on { self.set(bits) } else { self.clear(bits) }
     }
     /// Returns the union of both flag sets.
     #[must_use]
-    pub const fn and(self, other: Flags) -> Flags {
-        Flags(self.0 | other.0)
+    pub const fn and(self, other: ActionFlags) -> ActionFlags {
+        ActionFlags(self.0 | other.0)
     }
     /// Returns the intersection with `bits`.
     #[must_use]
-    pub fn only(self, bits: Flags) -> Flags {
-        Flags(self.0 & bits.0)
+    pub fn only(self, bits: ActionFlags) -> ActionFlags {
+        ActionFlags(self.0 & bits.0)
     }
     /// Whether the action is required.
     #[must_use]
     pub fn required(self) -> bool {
-        !self.has(Flags::OPTIONAL)
+        !self.has(ActionFlags::OPTIONAL)
     }
     /// Whether the action is runnable.
     #[must_use]
     pub fn runnable(self) -> bool {
-        self.has(Flags::RUNNABLE)
+        self.has(ActionFlags::RUNNABLE)
     }
 }
 
-impl std::ops::BitOr for Flags {
-    type Output = Flags;
-    fn bitor(self, other: Flags) -> Flags {
+impl std::ops::BitOr for ActionFlags {
+    type Output = ActionFlags;
+    fn bitor(self, other: ActionFlags) -> ActionFlags {
         self.and(other)
     }
 }
 
 /// A relation as stored on its `then` action. `made` holds the kinds it was created with.
 #[derive(Clone, Copy, Debug)]
-pub struct Input {
+pub struct ActionInput {
     /// The preceding action.
     pub first: ActIdx,
     /// The kinds that currently apply.
-    pub kinds: Kinds,
-    made: Kinds,
+    pub kinds: EdgeKinds,
+    made: EdgeKinds,
     /// The constraint that the relation came from.
-    pub origin: Origin,
+    pub origin: OrderingOrigin,
 }
 
 /// The constraint that an ordering came from, as an index into `Plan::origins`; 0 means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Origin(pub u32);
+pub struct OrderingOrigin(pub u32);
 
 /// Records that an action lost a flag because of another action, through an ordering.
 #[derive(Clone, Copy, Debug)]
-pub struct Because {
+pub struct FlagChange {
     /// The action that changed.
     pub action: ActIdx,
     /// The flag it lost.
-    pub lost: Flags,
+    pub lost: ActionFlags,
     /// The action that caused the change.
     pub by: ActIdx,
     /// The constraint that the ordering came from.
-    pub origin: Origin,
+    pub origin: OrderingOrigin,
 }
 
 /// A scheduled action. rules/actions §1.1
@@ -180,7 +180,7 @@ pub struct Action {
     /// The task to perform.
     pub task: Task,
     /// The lookup key.
-    pub key: Key,
+    pub key: ActionKey,
     /// The resource, if any.
     pub rsc: Option<RscIdx>,
     /// The node, if any.
@@ -194,7 +194,7 @@ pub struct Action {
     /// Whether `extra` has been read.
     pub extra_read: bool,
     /// The prerequisite for running the action.
-    pub needs: Needs,
+    pub needs: OpRequirement,
     /// Higher priorities run first.
     pub priority: i32,
     /// The reason shown in the transition summary.
@@ -206,16 +206,16 @@ pub struct Action {
     /// Current number of runnable predecessors.
     pub count_before: u32,
     /// The action's flags.
-    pub flags: Flags,
+    pub flags: ActionFlags,
     /// Incoming relations, oldest first.
-    pub ins: Vec<Input>,
+    pub ins: Vec<ActionInput>,
     /// Outgoing relations, oldest first.
-    pub outs: Vec<(ActIdx, Kinds)>,
+    pub outs: Vec<(ActIdx, EdgeKinds)>,
 }
 
 /// The expected result of a monitor, when it is not plain success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expected {
+pub enum ExpectedResult {
     /// Not running (exit code 7).
     NotRunning,
     /// Promoted (exit code 8).
@@ -231,14 +231,14 @@ impl Action {
     }
 
     /// Sets the expected non-zero exit code of the agent.
-    pub fn expect(&mut self, code: Expected) {
+    pub fn expect(&mut self, code: ExpectedResult) {
         /// The attribute name and its values, shared because there are many probes.
         static WORDS: LazyLock<[Str; 3]> =
             LazyLock::new(|| ["op_target_rc", "7", "8"].map(Str::from));
         let [name, not_running, promoted] = &*WORDS;
         let code = match code {
-            Expected::NotRunning => not_running,
-            Expected::Promoted => promoted,
+            ExpectedResult::NotRunning => not_running,
+            ExpectedResult::Promoted => promoted,
         };
         self.meta.set(Str::clone(name), Str::clone(code));
     }
@@ -255,62 +255,62 @@ impl Action {
     /// Whether this is a pseudo-action.
     #[must_use]
     pub fn pseudo(&self) -> bool {
-        self.flags.has(Flags::PSEUDO)
+        self.flags.has(ActionFlags::PSEUDO)
     }
     /// Whether the action can be part of a live migration.
     #[must_use]
     pub fn migratable(&self) -> bool {
-        self.flags.has(Flags::MIGRATABLE)
+        self.flags.has(ActionFlags::MIGRATABLE)
     }
     /// Returns the interval of a recurring operation, otherwise 0.
     #[must_use]
     pub fn interval_ms(&self) -> u64 {
         match self.key {
-            Key::Op(_, interval) => interval,
-            Key::Notify(..) => 0,
+            ActionKey::Op(_, interval) => interval,
+            ActionKey::Notify(..) => 0,
         }
     }
 }
 
 /// One side of an ordering that is not yet a relation.
 #[derive(Clone, Copy, Debug)]
-pub enum Side {
+pub enum OrderingSide {
     /// One specific action.
     Action(ActIdx),
     /// All of a resource's actions with this key.
-    Of(RscIdx, Key),
+    Of(RscIdx, ActionKey),
 }
 
-impl Side {
+impl OrderingSide {
     /// Returns the side matching all actions of `rsc` for `task`.
     #[must_use]
-    pub fn task(rsc: RscIdx, task: Task) -> Side {
-        Side::Of(rsc, Key::of(task))
+    pub fn task(rsc: RscIdx, task: Task) -> OrderingSide {
+        OrderingSide::Of(rsc, ActionKey::of(task))
     }
     /// Returns the side matching all actions of `rsc` with `key`.
     #[must_use]
-    pub fn key(rsc: RscIdx, key: Key) -> Side {
-        Side::Of(rsc, key)
+    pub fn key(rsc: RscIdx, key: ActionKey) -> OrderingSide {
+        OrderingSide::Of(rsc, key)
     }
     /// Returns the side matching one specific action.
     #[must_use]
-    pub fn action(action: ActIdx) -> Side {
-        Side::Action(action)
+    pub fn action(action: ActIdx) -> OrderingSide {
+        OrderingSide::Action(action)
     }
 }
 
 /// An ordering between the actions of two resources (or two actions); `ordering::expand` turns it
 /// into relations. rules/actions §1.5
 #[derive(Clone, Copy, Debug)]
-pub struct Order {
+pub struct ActionOrdering {
     /// The earlier side.
-    pub first: Side,
+    pub first: OrderingSide,
     /// The later side.
-    pub then: Side,
+    pub then: OrderingSide,
     /// The semantics of the ordering.
-    pub kinds: Kinds,
+    pub kinds: EdgeKinds,
     /// The constraint that the ordering came from.
-    pub origin: Origin,
+    pub origin: OrderingOrigin,
 }
 
 /// All actions and relations, and the resource and node state as updated while they were created.
@@ -318,27 +318,27 @@ pub struct Order {
 pub struct Plan {
     actions: IdxVec<ActIdx, Action>,
     /// A copy of the actions' immutable keys, stored contiguously for fast lookup.
-    keys: IdxVec<ActIdx, Key>,
+    keys: IdxVec<ActIdx, ActionKey>,
     by_rsc: IdxVec<RscIdx, Vec<ActIdx>>,
     loose: Vec<ActIdx>,
-    tasks: Tasks,
+    tasks: TaskTable,
     /// Orderings not yet expanded into relations, in creation order.
-    pub orders: Vec<Order>,
+    pub orders: Vec<ActionOrdering>,
     /// The current state of resources and nodes.
-    pub now: Now,
+    pub now: WorkingState,
     /// The notification pseudo-actions of clones.
-    pub notify: Vec<(RscIdx, super::notify::Points)>,
+    pub notify: Vec<(RscIdx, super::notify::NotifyPseudoActions)>,
     /// Nodes that probe scheduling removed from a clone's allowed nodes.
     pub unlisted: Vec<(RscIdx, NodeIdx)>,
     /// Ids of constraints that orderings came from; the first is empty.
     pub origins: Vec<Str>,
     /// The effects of orderings on actions, in order. Filled only when recording.
-    pub because: Vec<Because>,
+    pub because: Vec<FlagChange>,
     /// The causes that made actions required or unrunnable, in order. Filled only when recording.
-    pub notes: Vec<super::causes::Note>,
+    pub notes: Vec<super::causes::CauseRecord>,
     /// Instances unassigned for lack of a matching instance on their node, with the other resource
     /// and the ordering's origin. Filled only when recording.
-    pub partless: Vec<(RscIdx, RscIdx, Origin)>,
+    pub partless: Vec<(RscIdx, RscIdx, OrderingOrigin)>,
     /// Whether to record causes.
     pub record: bool,
     /// Whether propagation was stopped because of contradictory orderings.
@@ -350,14 +350,14 @@ pub struct Plan {
 
 /// Estimated number of actions per resource, besides one probe per node. Used to preallocate and
 /// avoid repeated copying.
-const ACTIONS_EACH: usize = 5;
+const ACTIONS_PER_RESOURCE: usize = 5;
 
 impl Plan {
     /// Creates an empty plan.
     #[must_use]
-    pub fn new(now: Now, tasks: Tasks) -> Plan {
+    pub fn new(now: WorkingState, tasks: TaskTable) -> Plan {
         let by_rsc = IdxVec::from_fn(now.rscs.len(), |_| Vec::new());
-        let room = (ACTIONS_EACH + now.nodes.len().min(8)) * now.rscs.len();
+        let room = (ACTIONS_PER_RESOURCE + now.nodes.len().min(8)) * now.rscs.len();
         Plan {
             actions: IdxVec::with_capacity(room),
             keys: IdxVec::with_capacity(room),
@@ -410,10 +410,10 @@ impl Plan {
     pub fn new_action(
         &mut self,
         task: Task,
-        key: Key,
+        key: ActionKey,
         rsc: Option<RscIdx>,
         node: Option<NodeIdx>,
-        flags: Flags,
+        flags: ActionFlags,
     ) -> ActIdx {
         let idx = self.actions.push(Action {
             task,
@@ -424,7 +424,7 @@ impl Plan {
             meta: NvTable::new(),
             extra: NvTable::new(),
             extra_read: false,
-            needs: Needs::Nothing,
+            needs: OpRequirement::Nothing,
             priority: 0,
             reason: None,
             cancels: None,
@@ -443,7 +443,7 @@ impl Plan {
     }
 
     /// Returns the keys of all actions, oldest first.
-    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+    pub fn keys(&self) -> impl Iterator<Item = &ActionKey> {
         self.keys.iter()
     }
     /// Returns the action at `idx`.
@@ -491,7 +491,7 @@ impl Plan {
 
     /// Returns all of a resource's actions with this key, oldest first.
     #[must_use]
-    pub fn with_key(&self, rsc: RscIdx, key: Key) -> Vec<ActIdx> {
+    pub fn with_key(&self, rsc: RscIdx, key: ActionKey) -> Vec<ActIdx> {
         let own = self.of(rsc).iter().copied();
         own.filter(|idx| self.keys[*idx] == key).collect()
     }
@@ -499,7 +499,12 @@ impl Plan {
     /// Returns the resource's oldest action with this key at or after position `from`, and the
     /// position after it.
     #[must_use]
-    pub fn next_with_key(&self, rsc: RscIdx, key: Key, from: usize) -> Option<(ActIdx, usize)> {
+    pub fn next_with_key(
+        &self,
+        rsc: RscIdx,
+        key: ActionKey,
+        from: usize,
+    ) -> Option<(ActIdx, usize)> {
         let rest = self.of(rsc).iter().enumerate().skip(from);
         let mut same = rest.filter(|(_, idx)| self.keys[**idx] == key);
         same.next().map(|(at, idx)| (*idx, at + 1))
@@ -507,7 +512,7 @@ impl Plan {
 
     /// Returns all of a resource's actions with this key on `node`. Actions without a node are
     /// assigned to it. rules/actions §3.2
-    pub fn with_key_on(&mut self, rsc: RscIdx, key: Key, node: NodeIdx) -> Vec<ActIdx> {
+    pub fn with_key_on(&mut self, rsc: RscIdx, key: ActionKey, node: NodeIdx) -> Vec<ActIdx> {
         let mut found = Vec::new();
         for at in 0..self.by_rsc[rsc].len() {
             let idx = self.by_rsc[rsc][at];
@@ -527,7 +532,7 @@ impl Plan {
 
     /// Returns the oldest action with this key on `node`, or on any node if `node` is `None`. An
     /// action without a node is assigned to `node`.
-    pub fn oldest(&mut self, rsc: RscIdx, key: Key, node: Option<NodeIdx>) -> Option<ActIdx> {
+    pub fn oldest(&mut self, rsc: RscIdx, key: ActionKey, node: Option<NodeIdx>) -> Option<ActIdx> {
         for at in 0..self.by_rsc[rsc].len() {
             let idx = self.by_rsc[rsc][at];
             if self.keys[idx] != key {
@@ -560,7 +565,7 @@ impl Plan {
 
     /// Returns the resource's newest action with this key.
     #[must_use]
-    pub fn newest_key(&self, rsc: RscIdx, key: Key) -> Option<ActIdx> {
+    pub fn newest_key(&self, rsc: RscIdx, key: ActionKey) -> Option<ActIdx> {
         self.of(rsc)
             .iter()
             .rev()
@@ -579,8 +584,8 @@ impl Plan {
 
     /// Creates a relation unless one with overlapping kinds exists. All relations are created this
     /// way. rules/actions §1.4
-    pub fn relate(&mut self, first: ActIdx, then: ActIdx, kinds: Kinds) -> bool {
-        self.relate_for(first, then, kinds, Origin::default())
+    pub fn relate(&mut self, first: ActIdx, then: ActIdx, kinds: EdgeKinds) -> bool {
+        self.relate_for(first, then, kinds, OrderingOrigin::default())
     }
 
     /// Like `relate`, but records the constraint that the relation comes from.
@@ -588,12 +593,12 @@ impl Plan {
         &mut self,
         first: ActIdx,
         then: ActIdx,
-        kinds: Kinds,
-        origin: Origin,
+        kinds: EdgeKinds,
+        origin: OrderingOrigin,
     ) -> bool {
         // A node that is configured twice has a single fencing action, which must not wait for
         // itself.
-        if kinds == Kinds::NONE || first == then {
+        if kinds == EdgeKinds::NONE || first == then {
             return false;
         }
         let (outs, ins) = (&self.get(first).outs, &self.get(then).ins);
@@ -607,7 +612,7 @@ impl Plan {
             return false;
         }
         self.get_mut(first).outs.push((then, kinds));
-        self.get_mut(then).ins.push(Input {
+        self.get_mut(then).ins.push(ActionInput {
             first,
             kinds,
             made: kinds,
@@ -619,17 +624,17 @@ impl Plan {
     /// Sorts an action's inputs by `first` and merges those with the same `first`.
     /// rules/actions §17.2
     pub fn merge_inputs(&mut self, idx: ActIdx) {
-        if self.get(idx).flags.has(Flags::MERGED) {
+        if self.get(idx).flags.has(ActionFlags::MERGED) {
             return;
         }
         let action = self.get_mut(idx);
-        action.flags.set(Flags::MERGED);
+        action.flags.set(ActionFlags::MERGED);
         action.ins.sort_by_key(|input| input.first);
         action.ins.dedup_by(|later, kept| {
             let same = later.first == kept.first;
             if same {
                 kept.kinds |= later.kinds;
-                if kept.origin == Origin::default() {
+                if kept.origin == OrderingOrigin::default() {
                     kept.origin = later.origin;
                 }
             }
@@ -637,3 +642,25 @@ impl Plan {
         });
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ActionFlags as Flags;
+#[doc(hidden)]
+pub use self::ActionInput as Input;
+#[doc(hidden)]
+pub use self::ActionKey as Key;
+#[doc(hidden)]
+pub use self::ActionOrdering as Order;
+#[doc(hidden)]
+pub use self::EdgeKinds as Kinds;
+#[doc(hidden)]
+pub use self::ExpectedResult as Expected;
+#[doc(hidden)]
+pub use self::FlagChange as Because;
+#[doc(hidden)]
+pub use self::OpRequirement as Needs;
+#[doc(hidden)]
+pub use self::OrderingOrigin as Origin;
+#[doc(hidden)]
+pub use self::OrderingSide as Side;

@@ -4,20 +4,20 @@
 use super::super::causes::Cause;
 use super::super::facts::MultipleActive;
 use super::super::{NodeIdx, RscIdx};
-use super::Make;
-use super::plan::{Flags, Task};
+use super::ActionScheduler;
+use super::plan::{ActionFlags, Task};
 use crate::terms::Role;
 
 /// What a primitive needs in order to reach its target state.
 #[derive(Clone, Copy, Debug, Default)]
-struct Way {
+struct RequiredSteps {
     need_stop: bool,
     need_promote: bool,
     may_migrate: bool,
     moving: bool,
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_primitive(&mut self, rsc: RscIdx) {
         let facts = self.facts;
         let now = &mut self.plan.now.rscs[rsc];
@@ -32,10 +32,13 @@ impl Make<'_> {
         let current = self.plan.now.current(facts, rsc);
         self.why = Some(Cause::Interrupted);
         for source in &facts.rscs[rsc].dangling_sources {
-            let stop = self.stop_on(rsc, *source, false);
-            self.plan.get_mut(stop).flags.set(Flags::MIGRATION_ABORT);
+            let stop = self.schedule_stop_on(rsc, *source, false);
+            self.plan
+                .get_mut(stop)
+                .flags
+                .set(ActionFlags::MIGRATION_ABORT);
         }
-        let mut way = Way::default();
+        let mut way = RequiredSteps::default();
         if let (Some(from), Some(to)) = (current, assigned)
             && from != to
             && next_role >= Role::Started
@@ -49,17 +52,17 @@ impl Make<'_> {
                 to: assigned,
             });
         }
-        self.several(rsc, current, assigned, &mut way);
+        self.handle_multiple_active(rsc, current, assigned, &mut way);
         if self.plan.now.rscs[rsc].start_pending
             && let Some(to) = assigned
         {
-            let start = self.ask(rsc, Task::START, Some(to), true);
-            self.plan.get_mut(start).flags.set(Flags::SHOW_ALWAYS);
+            let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
+            self.plan.get_mut(start).flags.set(ActionFlags::SHOW_ALWAYS);
         }
         if !way.moving {
-            self.in_place(rsc, current, assigned, &mut way);
+            self.check_restart_in_place(rsc, current, assigned, &mut way);
         }
-        self.restart_block(rsc, way.need_stop, way.need_promote);
+        self.schedule_restart(rsc, way.need_stop, way.need_promote);
         let now = &self.plan.now.rscs[rsc];
         let (from, to) = (now.orig_role, now.next_role);
         self.why = Some(
@@ -73,7 +76,7 @@ impl Make<'_> {
                 Cause::Role { rsc, from, to }
             },
         );
-        self.transition_block(rsc);
+        self.schedule_role_transitions(rsc);
         self.why = None;
         self.create_recurring(rsc);
         if way.may_migrate
@@ -84,12 +87,12 @@ impl Make<'_> {
     }
 
     /// Handles partial migrations and multiply active resources. rules/actions §8.3 steps 4, 5
-    fn several(
+    fn handle_multiple_active(
         &mut self,
         rsc: RscIdx,
         current: Option<NodeIdx>,
         assigned: Option<NodeIdx>,
-        way: &mut Way,
+        way: &mut RequiredSteps,
     ) {
         let facts = self.facts;
         let (all, clean) = self.plan.now.active_counts(facts, rsc);
@@ -132,12 +135,12 @@ impl Make<'_> {
     }
 
     /// Decides whether a resource that does not move needs a restart. rules/actions §8.3 step 7
-    fn in_place(
+    fn check_restart_in_place(
         &mut self,
         rsc: RscIdx,
         current: Option<NodeIdx>,
         assigned: Option<NodeIdx>,
-        way: &mut Way,
+        way: &mut RequiredSteps,
     ) {
         let now = &self.plan.now.rscs[rsc];
         if now.failed {
@@ -154,7 +157,7 @@ impl Make<'_> {
             && current.is_some()
             && let Some(to) = assigned
         {
-            let start = self.ask(rsc, Task::START, Some(to), true);
+            let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
             if self.plan.get(start).required() {
                 self.why = Some(Cause::Restart { rsc });
                 way.need_stop = true;
@@ -164,13 +167,13 @@ impl Make<'_> {
 
     /// Creates the actions down to Stopped and back up to the current role; they are optional
     /// unless needed. rules/actions §8.4
-    fn restart_block(&mut self, rsc: RscIdx, need_stop: bool, need_promote: bool) {
+    fn schedule_restart(&mut self, rsc: RscIdx, need_stop: bool, need_promote: bool) {
         self.plan.now.rscs[rsc].restarting = true;
         let orig = self.plan.now.rscs[rsc].orig_role;
         let mut role = orig;
         while role != Role::Stopped {
-            let next = toward(role, Role::Stopped);
-            self.step(rsc, role, next, !need_stop);
+            let next = next_role_toward(role, Role::Stopped);
+            self.schedule_role_step(rsc, role, next, !need_stop);
             role = next;
         }
         loop {
@@ -178,23 +181,23 @@ impl Make<'_> {
             if !(now.orig_role <= now.next_role && role != now.orig_role && !now.blocked) {
                 break;
             }
-            let next = toward(role, now.orig_role);
+            let next = next_role_toward(role, now.orig_role);
             let required = need_stop || (next == Role::Promoted && need_promote);
-            self.step(rsc, role, next, !required);
+            self.schedule_role_step(rsc, role, next, !required);
             role = next;
         }
         self.plan.now.rscs[rsc].restarting = false;
     }
 
-    fn transition_block(&mut self, rsc: RscIdx) {
+    fn schedule_role_transitions(&mut self, rsc: RscIdx) {
         let mut role = self.plan.now.rscs[rsc].orig_role;
         loop {
             let wanted = self.plan.now.rscs[rsc].next_role;
             if role == wanted {
                 break;
             }
-            let next = toward(role, wanted);
-            if !self.step(rsc, role, next, false) {
+            let next = next_role_toward(role, wanted);
+            if !self.schedule_role_step(rsc, role, next, false) {
                 break;
             }
             role = next;
@@ -203,7 +206,7 @@ impl Make<'_> {
 }
 
 /// Returns the next role on the way from `from` to `to`. rules/actions §8.2
-fn toward(from: Role, to: Role) -> Role {
+fn next_role_toward(from: Role, to: Role) -> Role {
     use Role::{Promoted, Started, Stopped, Unknown, Unpromoted};
     match (from, to) {
         (Unknown, _) => Stopped,

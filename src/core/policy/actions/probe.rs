@@ -1,10 +1,10 @@
 //! Probes for resources whose state on a node is not known from history. rules/actions §7.1
 
 use super::super::causes::Cause;
-use super::super::facts::{Facts, Kind, Replica};
+use super::super::facts::{Facts, Replica, ResourceKind};
 use super::super::{Discovery, NodeIdx, NodeSet, RscIdx};
-use super::plan::{ActIdx, Expected, Flags, Key, Kinds, Side, Task};
-use super::{Make, fencing};
+use super::plan::{ActIdx, ActionFlags, ActionKey, EdgeKinds, ExpectedResult, OrderingSide, Task};
+use super::{ActionScheduler, fencing};
 use crate::terms::Role;
 
 /// Whether the state of the resource or any descendant is known on the node.
@@ -15,10 +15,10 @@ fn is_known(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> bool {
 
 /// Returns the nodes on which the resource needs no probe. Computed only for primitives and groups,
 /// where it is cheap.
-fn all_known(facts: &Facts, rsc: RscIdx) -> NodeSet {
+fn nodes_with_known_state(facts: &Facts, rsc: RscIdx) -> NodeSet {
     match facts.rscs[rsc].kind {
-        Kind::Primitive => facts.known[rsc].clone(),
-        Kind::Group(_) => {
+        ResourceKind::Primitive => facts.known[rsc].clone(),
+        ResourceKind::Group(_) => {
             let mut members = facts.rscs[rsc].children.iter();
             let first = members.next().map(|member| facts.known[*member].clone());
             members.fold(first.unwrap_or_default(), |mut all, member| {
@@ -26,22 +26,23 @@ fn all_known(facts: &Facts, rsc: RscIdx) -> NodeSet {
                 all
             })
         }
-        Kind::Clone(_) | Kind::Bundle(_) => NodeSet::default(),
+        ResourceKind::Clone(_) | ResourceKind::Bundle(_) => NodeSet::default(),
     }
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Schedules probes on all nodes or, if startup probes are disabled, only on nodes that
     /// rejoined.
-    pub(super) fn probes(&mut self) {
+    pub(super) fn schedule_probes(&mut self) {
         let facts = self.facts;
         let all = facts.options.enable_startup_probes;
         if !all && !facts.nodes.iter().any(|node| node.probe_all) {
             return;
         }
         let order = self.place.order.iter();
-        let probed: Vec<(RscIdx, NodeSet)> =
-            order.map(|rsc| (*rsc, all_known(facts, *rsc))).collect();
+        let probed: Vec<(RscIdx, NodeSet)> = order
+            .map(|rsc| (*rsc, nodes_with_known_state(facts, *rsc)))
+            .collect();
         for node in &facts.node_order {
             let node = *node;
             if !all && !facts.nodes[node].probe_all {
@@ -53,9 +54,9 @@ impl Make<'_> {
                 if self.is_remote(node)
                     && !facts.nodes[node].fenced
                     && let Some(connection) = facts.nodes[node].connection
-                    && self.connection_state(connection) == super::remote::Connection::Failed
+                    && self.connection_state(connection) == super::remote::ConnectionState::Failed
                 {
-                    fencing::want(
+                    fencing::request_fencing(
                         &mut self.plan,
                         facts,
                         node,
@@ -81,8 +82,8 @@ impl Make<'_> {
     fn probe(&mut self, rsc: RscIdx, node: NodeIdx) -> bool {
         let facts = self.facts;
         match &facts.rscs[rsc].kind {
-            Kind::Primitive => self.probe_primitive(rsc, node).is_some(),
-            Kind::Group(_) => {
+            ResourceKind::Primitive => self.probe_primitive(rsc, node).is_some(),
+            ResourceKind::Group(_) => {
                 let fact = &facts.rscs[rsc];
                 let mut any = false;
                 for member in &fact.children {
@@ -90,8 +91,8 @@ impl Make<'_> {
                 }
                 any
             }
-            Kind::Clone(_) => self.probe_clone(rsc, node),
-            Kind::Bundle(bundle) => {
+            ResourceKind::Clone(_) => self.probe_clone(rsc, node),
+            ResourceKind::Bundle(bundle) => {
                 for replica in &bundle.replicas {
                     self.probe_replica(replica, &bundle.replicas, bundle.per_host, node);
                 }
@@ -147,11 +148,11 @@ impl Make<'_> {
                 .iter()
                 .filter(|other| other.container != replica.container)
             {
-                let first = Side::key(replica.container, Key::of(Task::MONITOR));
+                let first = OrderingSide::key(replica.container, ActionKey::of(Task::MONITOR));
                 self.order(
                     first,
-                    Side::task(other.container, Task::START),
-                    Kinds::ORD | Kinds::SAME_NODE,
+                    OrderingSide::task(other.container, Task::START),
+                    EdgeKinds::ORD | EdgeKinds::SAME_NODE,
                 );
             }
         }
@@ -159,9 +160,9 @@ impl Make<'_> {
             && let Some(probe) = self.probe_primitive(connection, node)
         {
             self.order(
-                Side::task(replica.container, Task::START),
-                Side::action(probe),
-                Kinds::NESTED_PROBE,
+                OrderingSide::task(replica.container, Task::START),
+                OrderingSide::action(probe),
+                EdgeKinds::NESTED_PROBE,
             );
         }
     }
@@ -197,46 +198,50 @@ impl Make<'_> {
         if entry.map_or(facts.nodes[node].discovery, |entry| entry.discovery) == Discovery::Never {
             return None;
         }
-        if guest && self.guest_gone(rsc, node, top) {
+        if guest && self.order_if_guest_down(rsc, node, top) {
             return None;
         }
-        let probe = self.ask(rsc, Task::MONITOR, Some(node), false);
+        let probe = self.find_or_create_action(rsc, Task::MONITOR, Some(node), false);
         // Unmanaged resources are probed too, since a probe changes nothing.
-        self.plan.get_mut(probe).flags.clear(Flags::OPTIONAL);
-        self.plan.required_by(probe, || Cause::Unknown);
-        fencing::after_unfencing(&mut self.plan, facts, rsc, node, probe, Kinds::ORD);
+        self.plan.get_mut(probe).flags.clear(ActionFlags::OPTIONAL);
+        self.plan.record_required(probe, || Cause::Unknown);
+        fencing::order_after_unfencing(&mut self.plan, facts, rsc, node, probe, EdgeKinds::ORD);
         let active = fact.active.contains(&node);
         let expected = if !active {
-            Some(Expected::NotRunning)
+            Some(ExpectedResult::NotRunning)
         } else if self.plan.now.rscs[rsc].orig_role == Role::Promoted {
-            Some(Expected::Promoted)
+            Some(ExpectedResult::Promoted)
         } else {
             None
         };
         if let Some(expected) = expected {
             self.plan.get_mut(probe).expect(expected);
         }
-        let whole = if matches!(facts.rscs[top].kind, Kind::Clone(_)) {
+        let whole = if matches!(facts.rscs[top].kind, ResourceKind::Clone(_)) {
             top
         } else {
             rsc
         };
-        let mut kinds = Kinds::ORD;
+        let mut kinds = EdgeKinds::ORD;
         if !self.plan.get(probe).runnable() && facts.rscs[whole].active.is_empty() {
-            kinds |= Kinds::FIRST_GATES;
+            kinds |= EdgeKinds::FIRST_GATES;
         }
-        self.order(Side::action(probe), Side::task(whole, Task::START), kinds);
         self.order(
-            Side::action(probe),
-            Side::task(whole, Task::RELOAD),
-            Kinds::ORD,
+            OrderingSide::action(probe),
+            OrderingSide::task(whole, Task::START),
+            kinds,
+        );
+        self.order(
+            OrderingSide::action(probe),
+            OrderingSide::task(whole, Task::RELOAD),
+            EdgeKinds::ORD,
         );
         Some(probe)
     }
 
     /// Whether the guest node is down or will stop. It is then not probed; starts are ordered after
     /// its container's actions instead.
-    fn guest_gone(&mut self, _rsc: RscIdx, node: NodeIdx, top: RscIdx) -> bool {
+    fn order_if_guest_down(&mut self, _rsc: RscIdx, node: NodeIdx, top: RscIdx) -> bool {
         let Some(container) = self.facts.host_container(node) else {
             return false;
         };
@@ -247,18 +252,18 @@ impl Make<'_> {
                 .is_some_and(|to| !self.facts.known[container].contains(to))
             {
                 self.order(
-                    Side::task(container, Task::MONITOR),
-                    Side::task(top, Task::START),
-                    Kinds::ORD,
+                    OrderingSide::task(container, Task::MONITOR),
+                    OrderingSide::task(top, Task::START),
+                    EdgeKinds::ORD,
                 );
             }
             return true;
         }
         if self.will_stop(node, container) {
             self.order(
-                Side::task(container, Task::STOP),
-                Side::task(top, Task::START),
-                Kinds::ORD,
+                OrderingSide::task(container, Task::STOP),
+                OrderingSide::task(top, Task::START),
+                EdgeKinds::ORD,
             );
             return true;
         }

@@ -3,15 +3,15 @@
 
 use super::super::RscIdx;
 use super::plan::Task;
-use super::{Make, notify};
+use super::{ActionScheduler, notify};
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_promotable(&mut self, clone: RscIdx) {
         let (mut promotes, mut demotes) = (false, false);
         for instance in self.plan.now.rscs[clone].children.clone() {
             // Creating the actions a second time is harmless, except that it erases reasons, as in
             // the recorded results.
-            self.create(instance);
+            self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {
                     let it = self.plan.get(*idx);
@@ -20,11 +20,11 @@ impl Make<'_> {
                 }
             }
         }
-        let promote = self.point(clone, Task::PROMOTE, !promotes, true);
-        let promoted = self.point(clone, Task::PROMOTED, !promotes, true);
+        let promote = self.collective_pseudo_action(clone, Task::PROMOTE, !promotes, true);
+        let promoted = self.collective_pseudo_action(clone, Task::PROMOTED, !promotes, true);
         let notified = self.facts.rscs[clone].flags.notify;
         if notified {
-            notify::points(
+            notify::create_pseudo_actions(
                 &mut self.plan,
                 self.facts,
                 clone,
@@ -33,10 +33,10 @@ impl Make<'_> {
                 promoted,
             );
         }
-        let demote = self.point(clone, Task::DEMOTE, !demotes, true);
-        let demoted = self.point(clone, Task::DEMOTED, !demotes, true);
+        let demote = self.collective_pseudo_action(clone, Task::DEMOTE, !demotes, true);
+        let demoted = self.collective_pseudo_action(clone, Task::DEMOTED, !demotes, true);
         if notified {
-            notify::points(
+            notify::create_pseudo_actions(
                 &mut self.plan,
                 self.facts,
                 clone,
@@ -44,11 +44,11 @@ impl Make<'_> {
                 demote,
                 demoted,
             );
-            notify::cross(&mut self.plan, clone, Task::STOP, Task::PROMOTE);
-            notify::cross(&mut self.plan, clone, Task::START, Task::PROMOTE);
-            notify::cross(&mut self.plan, clone, Task::DEMOTE, Task::PROMOTE);
-            notify::cross(&mut self.plan, clone, Task::DEMOTE, Task::START);
-            notify::cross(&mut self.plan, clone, Task::DEMOTE, Task::STOP);
+            notify::order_notifications(&mut self.plan, clone, Task::STOP, Task::PROMOTE);
+            notify::order_notifications(&mut self.plan, clone, Task::START, Task::PROMOTE);
+            notify::order_notifications(&mut self.plan, clone, Task::DEMOTE, Task::PROMOTE);
+            notify::order_notifications(&mut self.plan, clone, Task::DEMOTE, Task::START);
+            notify::order_notifications(&mut self.plan, clone, Task::DEMOTE, Task::STOP);
         }
         for done in [promoted, demoted] {
             self.plan.get_mut(done).priority = 1_000_000;

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use super::super::causes::Cause;
-use super::super::facts::digest::Verdict;
+use super::super::facts::digest::DigestComparison;
 use super::super::facts::{HistoryEntry, HistoryOp};
 use super::super::index::ByName;
 use super::super::{IdxVec, NodeIdx, RscIdx};
-use super::plan::{Flags, Key, Kinds, Side, Task};
-use super::{Make, fencing, request};
+use super::plan::{ActionFlags, ActionKey, EdgeKinds, OrderingSide, Task};
+use super::{ActionScheduler, fencing, request};
 use crate::terms::{Score, Verb, span};
 
-const CHANGED: &str = "resource definition change";
+const DEFINITION_CHANGED_REASON: &str = "resource definition change";
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Compares each node's operation history with the current definitions. rules/actions §6.3
-    pub(super) fn definitions(&mut self) {
+    pub(super) fn check_definition_changes(&mut self) {
         let facts = self.facts;
         let mut by_name: ByName<&str, Vec<RscIdx>> = ByName::default();
         for top in &facts.top {
@@ -76,8 +76,8 @@ impl Make<'_> {
             let reason = "Device definition changed";
             fencing::require_unfencing(&mut self.plan, facts, Some(rsc), Some(node), reason);
             if active {
-                let stop = self.ask(rsc, Task::STOP, Some(node), false);
-                self.plan.required_by(stop, || Cause::DefinitionChanged);
+                let stop = self.find_or_create_action(rsc, Task::STOP, Some(node), false);
+                self.plan.record_required(stop, || Cause::DefinitionChanged);
                 self.plan.now.rscs[rsc].start_pending = true;
             }
             self.clean_up(rsc, node);
@@ -128,7 +128,7 @@ impl Make<'_> {
         let entry = self.facts.history.at(entry);
         let rescheduled = entry.rescheduled.contains(&op);
         let (node, op) = (entry.node, &entry.recorded.ops[op]);
-        if self.changed(rsc, node, op, rescheduled, address)
+        if self.handle_definition_change(rsc, node, op, rescheduled, address)
             && self.facts.failures(rsc, node).0 != Score::ZERO
         {
             self.clear_failcount(rsc, node, None, Cause::DefinitionChanged);
@@ -137,17 +137,17 @@ impl Make<'_> {
 
     /// Runs the checks that depend on the placement of a bundle's container, in reverse order.
     /// rules/actions §6.3
-    pub(super) fn deferred_checks(&mut self) {
+    pub(super) fn run_deferred_digest_checks(&mut self) {
         let facts = self.facts;
         for (rsc, entry, op) in std::mem::take(&mut self.deferred).into_iter().rev() {
-            let address = address(&self.plan, facts, rsc);
+            let address = container_host_name(&self.plan, facts, rsc);
             self.compare_and_clear(rsc, entry, op, address);
         }
-        self.deferred_failure_checks();
+        self.run_deferred_failure_checks();
     }
 
     /// Whether the parameters have changed since the failure recorded in this entry.
-    pub(super) fn changed_since(
+    pub(super) fn params_changed_since_failure(
         &self,
         rsc: RscIdx,
         node: NodeIdx,
@@ -158,15 +158,21 @@ impl Make<'_> {
             return true;
         }
         let op = &entry.recorded.ops[op];
-        let verdict =
-            self.facts
-                .compare_digest(rsc, node, op, address(&self.plan, self.facts, rsc));
-        matches!(verdict, Verdict::Mismatch | Verdict::Restart)
+        let verdict = self.facts.compare_digest(
+            rsc,
+            node,
+            op,
+            container_host_name(&self.plan, self.facts, rsc),
+        );
+        matches!(
+            verdict,
+            DigestComparison::Mismatch | DigestComparison::Restart
+        )
     }
 
     /// Schedules the actions that a changed operation definition requires, and returns whether it
     /// changed. rules/actions §6.4
-    fn changed(
+    fn handle_definition_change(
         &mut self,
         rsc: RscIdx,
         node: NodeIdx,
@@ -196,11 +202,11 @@ impl Make<'_> {
         }
         // An expired result must be rescheduled regardless of the parameters. // rules/input §22.4
         let verdict = if rescheduled {
-            Verdict::Restart
+            DigestComparison::Restart
         } else {
             facts.compare_digest(rsc, node, op, address)
         };
-        if verdict == Verdict::Match {
+        if verdict == DigestComparison::Match {
             return false;
         }
         if facts.only_private_changed(rsc, node, op, address) {
@@ -217,23 +223,26 @@ impl Make<'_> {
         let mut unfence = |why: &str| {
             fencing::require_unfencing(&mut self.plan, facts, Some(rsc), Some(node), why);
         };
-        if verdict != Verdict::Restart && recurring {
+        if verdict != DigestComparison::Restart && recurring {
             unfence("Device parameters changed (reschedule)");
-            let key = Key::Op(task, op.interval_ms);
-            let idx = request::action(&mut self.plan, facts, rsc, key, task, Some(node), true);
-            self.plan.get_mut(idx).flags.set(Flags::RESCHEDULE);
-            self.plan.required_by(idx, || Cause::DefinitionChanged);
-        } else if verdict != Verdict::Restart && op.element.get("op-restart-digest").is_some() {
+            let key = ActionKey::Op(task, op.interval_ms);
+            let idx =
+                request::resource_action(&mut self.plan, facts, rsc, key, task, Some(node), true);
+            self.plan.get_mut(idx).flags.set(ActionFlags::RESCHEDULE);
+            self.plan.record_required(idx, || Cause::DefinitionChanged);
+        } else if verdict != DigestComparison::Restart
+            && op.element.get("op-restart-digest").is_some()
+        {
             unfence("Device parameters changed (reload)");
-            self.reload(rsc, node);
+            self.schedule_reload(rsc, node);
         } else {
             let as_start =
                 !recurring && matches!(task, Task::MONITOR | Task::MIGRATE_FROM | Task::PROMOTE);
             let task = if as_start { Task::START } else { task };
-            let key = Key::Op(task, op.interval_ms);
-            let idx = request::action(&mut self.plan, facts, rsc, key, task, None, false);
-            self.plan.get_mut(idx).reason = Some(Arc::from(CHANGED));
-            self.plan.required_by(idx, || Cause::DefinitionChanged);
+            let key = ActionKey::Op(task, op.interval_ms);
+            let idx = request::resource_action(&mut self.plan, facts, rsc, key, task, None, false);
+            self.plan.get_mut(idx).reason = Some(Arc::from(DEFINITION_CHANGED_REASON));
+            self.plan.record_required(idx, || Cause::DefinitionChanged);
             fencing::require_unfencing(
                 &mut self.plan,
                 facts,
@@ -245,28 +254,29 @@ impl Make<'_> {
         true
     }
 
-    fn reload(&mut self, rsc: RscIdx, node: NodeIdx) {
+    fn schedule_reload(&mut self, rsc: RscIdx, node: NodeIdx) {
         let now = &mut self.plan.now.rscs[rsc];
         if !now.managed || now.failed {
             return;
         }
         if now.start_pending {
-            let stop = self.ask(rsc, Task::STOP, Some(node), false);
-            self.plan.required_by(stop, || Cause::DefinitionChanged);
+            let stop = self.find_or_create_action(rsc, Task::STOP, Some(node), false);
+            self.plan.record_required(stop, || Cause::DefinitionChanged);
             return;
         }
         now.reload = true;
-        let reload = self.ask(rsc, Task::RELOAD, Some(node), false);
-        self.plan.required_by(reload, || Cause::DefinitionChanged);
+        let reload = self.find_or_create_action(rsc, Task::RELOAD, Some(node), false);
+        self.plan
+            .record_required(reload, || Cause::DefinitionChanged);
         self.plan
             .get_mut(reload)
             .reason
-            .get_or_insert_with(|| Arc::from(CHANGED));
+            .get_or_insert_with(|| Arc::from(DEFINITION_CHANGED_REASON));
         for task in [Task::STOP, Task::DEMOTE] {
             self.order(
-                Side::action(reload),
-                Side::task(rsc, task),
-                Kinds::ORD | Kinds::THEN_CANCELS,
+                OrderingSide::action(reload),
+                OrderingSide::task(rsc, task),
+                EdgeKinds::ORD | EdgeKinds::THEN_CANCELS,
             );
         }
     }
@@ -274,7 +284,7 @@ impl Make<'_> {
 
 /// Returns the name of the assigned or else current node of a connection's container.
 /// rules/input §15.8
-pub(in super::super) fn address<'a>(
+pub(in super::super) fn container_host_name<'a>(
     plan: &super::plan::Plan,
     facts: &'a super::super::facts::Facts,
     connection: RscIdx,

@@ -4,11 +4,13 @@
 use super::super::causes::Cause;
 use super::super::facts::OpConfig;
 use super::super::{NodeIdx, RscIdx};
-use super::plan::{ActIdx, Expected, Flags, Key, Kinds, Origin, Side, Task};
-use super::{Make, request};
+use super::plan::{
+    ActIdx, ActionFlags, ActionKey, EdgeKinds, ExpectedResult, OrderingOrigin, OrderingSide, Task,
+};
+use super::{ActionScheduler, request};
 use crate::terms::{Role, Verb};
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     pub(super) fn create_recurring(&mut self, rsc: RscIdx) {
         let facts = self.facts;
         let (fact, now) = (&facts.rscs[rsc], &self.plan.now.rscs[rsc]);
@@ -17,25 +19,30 @@ impl Make<'_> {
         }
         let home = now.assigned.filter(|node| !facts.nodes[*node].maintenance);
         let runs = now.next_role != Role::Stopped || !now.managed;
-        let start = home
-            .filter(|_| runs)
-            .map(|node| (self.ask(rsc, Task::START, Some(node), true), node));
+        let start = home.filter(|_| runs).map(|node| {
+            (
+                self.find_or_create_action(rsc, Task::START, Some(node), true),
+                node,
+            )
+        });
         for op in fact.ops.iter() {
-            if !self.counts(rsc, op) {
+            if !self.is_valid_recurring(rsc, op) {
                 continue;
             }
             let stopped = op.role == Some(Role::Stopped);
             match start {
-                Some((start, node)) if !stopped => self.while_active(rsc, op, start, node),
+                Some((start, node)) if !stopped => {
+                    self.create_recurring_for_active(rsc, op, start, node)
+                }
                 _ => {}
             }
             if stopped && fact.flags.unique {
-                self.while_inactive(rsc, op);
+                self.create_recurring_for_inactive(rsc, op);
             }
         }
     }
 
-    fn counts(&self, rsc: RscIdx, op: &OpConfig) -> bool {
+    fn is_valid_recurring(&self, rsc: RscIdx, op: &OpConfig) -> bool {
         let can_recur = match op.name {
             Verb::Start | Verb::Stop | Verb::Promote | Verb::Demote | Verb::ReloadAgent => false,
             Verb::MigrateTo | Verb::MigrateFrom => false,
@@ -51,15 +58,21 @@ impl Make<'_> {
             && ops.iter().filter(same).count() == 1
     }
 
-    fn while_active(&mut self, rsc: RscIdx, op: &OpConfig, start: ActIdx, node: NodeIdx) {
+    fn create_recurring_for_active(
+        &mut self,
+        rsc: RscIdx,
+        op: &OpConfig,
+        start: ActIdx,
+        node: NodeIdx,
+    ) {
         let task = self.plan.task(op.name.as_str());
-        let key = Key::Op(task, op.interval_ms);
+        let key = ActionKey::Op(task, op.interval_ms);
         let existing = self.plan.with_key_on(rsc, key, node);
         let already = !self.plan.get(start).required()
             && !existing.is_empty()
             && existing
                 .iter()
-                .all(|idx| !self.plan.get(*idx).flags.has(Flags::RESCHEDULE));
+                .all(|idx| !self.plan.get(*idx).flags.has(ActionFlags::RESCHEDULE));
         let now = &self.plan.now.rscs[rsc];
         let (orig, next, managed) = (now.orig_role, now.next_role, now.managed);
         let matches = match op.role {
@@ -78,15 +91,15 @@ impl Make<'_> {
                 };
                 if let Some(before) = before {
                     self.order(
-                        Side::action(cancel),
-                        Side::task(rsc, before),
-                        Kinds::FIRST_GATES,
+                        OrderingSide::action(cancel),
+                        OrderingSide::task(rsc, before),
+                        EdgeKinds::FIRST_GATES,
                     );
                 }
             }
             return;
         }
-        let idx = request::action(
+        let idx = request::resource_action(
             &mut self.plan,
             self.facts,
             rsc,
@@ -97,42 +110,54 @@ impl Make<'_> {
         );
         if !already {
             self.plan
-                .required_by(idx, || Cause::Operation { id: op.id.clone() });
+                .record_required(idx, || Cause::Operation { id: op.id.clone() });
         }
         let there = &self.plan.now.nodes[node];
         if !self.plan.get(start).runnable() || !there.online || there.unclean {
-            self.plan.get_mut(idx).flags.clear(Flags::RUNNABLE);
-            self.plan
-                .follows(idx, Flags::RUNNABLE, start, Origin::default());
+            self.plan.get_mut(idx).flags.clear(ActionFlags::RUNNABLE);
+            self.plan.record_consequence(
+                idx,
+                ActionFlags::RUNNABLE,
+                start,
+                OrderingOrigin::default(),
+            );
         }
         if next == Role::Promoted {
-            self.plan.get_mut(idx).expect(Expected::Promoted);
+            self.plan.get_mut(idx).expect(ExpectedResult::Promoted);
         }
         if !managed {
             return;
         }
-        let after = Kinds::FIRST_PULLS | Kinds::FIRST_GATES;
-        self.order(Side::task(rsc, Task::START), Side::action(idx), after);
-        self.order(Side::task(rsc, Task::RELOAD), Side::action(idx), after);
+        let after = EdgeKinds::FIRST_PULLS | EdgeKinds::FIRST_GATES;
+        self.order(
+            OrderingSide::task(rsc, Task::START),
+            OrderingSide::action(idx),
+            after,
+        );
+        self.order(
+            OrderingSide::task(rsc, Task::RELOAD),
+            OrderingSide::action(idx),
+            after,
+        );
         if next == Role::Promoted {
             self.order(
-                Side::task(rsc, Task::PROMOTE),
-                Side::action(idx),
-                Kinds::ORD | Kinds::FIRST_GATES,
+                OrderingSide::task(rsc, Task::PROMOTE),
+                OrderingSide::action(idx),
+                EdgeKinds::ORD | EdgeKinds::FIRST_GATES,
             );
         } else if orig == Role::Promoted {
             self.order(
-                Side::task(rsc, Task::DEMOTE),
-                Side::action(idx),
-                Kinds::ORD | Kinds::FIRST_GATES,
+                OrderingSide::task(rsc, Task::DEMOTE),
+                OrderingSide::action(idx),
+                EdgeKinds::ORD | EdgeKinds::FIRST_GATES,
             );
         }
     }
 
-    fn while_inactive(&mut self, rsc: RscIdx, op: &OpConfig) {
+    fn create_recurring_for_inactive(&mut self, rsc: RscIdx, op: &OpConfig) {
         let facts = self.facts;
         let task = self.plan.task(op.name.as_str());
-        let key = Key::Op(task, op.interval_ms);
+        let key = ActionKey::Op(task, op.interval_ms);
         for node in &facts.node_order {
             let node = *node;
             let exists = !self.plan.with_key_on(rsc, key, node).is_empty();
@@ -144,44 +169,48 @@ impl Make<'_> {
                     let cancel = self.cancel(rsc, node, task, op.interval_ms, None, why);
                     if matches!(next, Role::Started | Role::Unpromoted) {
                         self.order(
-                            Side::action(cancel),
-                            Side::task(rsc, Task::START),
-                            Kinds::FIRST_GATES,
+                            OrderingSide::action(cancel),
+                            OrderingSide::task(rsc, Task::START),
+                            EdgeKinds::FIRST_GATES,
                         );
                     }
                 }
                 continue;
             }
-            let idx = request::action(&mut self.plan, facts, rsc, key, task, Some(node), exists);
-            self.plan.get_mut(idx).expect(Expected::NotRunning);
+            let idx =
+                request::resource_action(&mut self.plan, facts, rsc, key, task, Some(node), exists);
+            self.plan.get_mut(idx).expect(ExpectedResult::NotRunning);
             if !exists {
                 self.plan
-                    .required_by(idx, || Cause::Operation { id: op.id.clone() });
+                    .record_required(idx, || Cause::Operation { id: op.id.clone() });
             }
             if managed {
-                for probe in self.plan.with_key_on(rsc, Key::of(Task::MONITOR), node) {
-                    self.plan.relate(probe, idx, Kinds::FIRST_GATES);
+                for probe in self
+                    .plan
+                    .with_key_on(rsc, ActionKey::of(Task::MONITOR), node)
+                {
+                    self.plan.relate(probe, idx, EdgeKinds::FIRST_GATES);
                 }
             }
-            for stop in self.plan.with_key_on(rsc, Key::of(Task::STOP), node) {
+            for stop in self.plan.with_key_on(rsc, ActionKey::of(Task::STOP), node) {
                 let (required, runnable) = (
                     self.plan.get(stop).required(),
                     self.plan.get(stop).runnable(),
                 );
                 let it = self.plan.get_mut(idx);
                 if required && it.required() && !managed {
-                    it.flags.set(Flags::OPTIONAL);
+                    it.flags.set(ActionFlags::OPTIONAL);
                 }
                 if !runnable {
-                    it.flags.clear(Flags::RUNNABLE);
+                    it.flags.clear(ActionFlags::RUNNABLE);
                 }
                 if managed {
                     self.plan
-                        .relate(stop, idx, Kinds::FIRST_PULLS | Kinds::FIRST_GATES);
+                        .relate(stop, idx, EdgeKinds::FIRST_PULLS | EdgeKinds::FIRST_GATES);
                 }
             }
             if !self.plan.now.clean(node) {
-                self.plan.get_mut(idx).flags.clear(Flags::RUNNABLE);
+                self.plan.get_mut(idx).flags.clear(ActionFlags::RUNNABLE);
             }
         }
     }

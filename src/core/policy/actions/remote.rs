@@ -3,13 +3,13 @@
 
 use super::super::causes::Cause;
 use super::super::{NodeIdx, RscIdx};
-use super::plan::{ActIdx, Key, Kinds, Side, Task};
-use super::{Make, fencing};
+use super::plan::{ActIdx, ActionKey, EdgeKinds, OrderingSide, Task};
+use super::{ActionScheduler, fencing};
 use crate::terms::Role;
 
 /// The state of the connection to a remote node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Connection {
+pub(super) enum ConnectionState {
     Unknown,
     Alive,
     Resting,
@@ -17,18 +17,18 @@ pub(super) enum Connection {
     Stopped,
 }
 
-impl Make<'_> {
+impl ActionScheduler<'_> {
     /// Returns the state of a connection resource. rules/actions §11.1
-    pub(super) fn connection_state(&self, rsc: RscIdx) -> Connection {
+    pub(super) fn connection_state(&self, rsc: RscIdx) -> ConnectionState {
         let facts = self.facts;
         let now = &self.plan.now.rscs[rsc];
         let host = self.plan.now.current(facts, rsc);
         if now.next_role == Role::Stopped || now.assigned.is_none() {
             if host.is_some_and(|host| self.plan.now.nodes[host].unclean) {
-                return Connection::Failed;
+                return ConnectionState::Failed;
             }
             if !now.failed {
-                return Connection::Stopped;
+                return ConnectionState::Stopped;
             }
             let node = facts.node_by_name(facts.rscs[rsc].id.as_str());
             let fenced = node.is_some_and(|node| {
@@ -41,23 +41,23 @@ impl Make<'_> {
             });
             if now.next_role == Role::Stopped && facts.rscs[rsc].reconnect_interval_ms > 0 && fenced
             {
-                return Connection::Unknown;
+                return ConnectionState::Unknown;
             }
-            return Connection::Failed;
+            return ConnectionState::Failed;
         }
         let Some(host) = host else {
-            return Connection::Unknown;
+            return ConnectionState::Unknown;
         };
         if !self.plan.now.clean(host) {
-            return Connection::Resting;
+            return ConnectionState::Resting;
         }
         if facts.rscs[rsc].active.len() > 1
             && now.migration_source.is_some()
             && now.migration_target.is_some()
         {
-            return Connection::Resting;
+            return ConnectionState::Resting;
         }
-        Connection::Alive
+        ConnectionState::Alive
     }
 
     /// Orders all actions on remote and guest nodes relative to their connections.
@@ -71,7 +71,11 @@ impl Make<'_> {
             let it = self.plan.get(idx);
             let Some(rsc) = it.rsc else { continue };
             if facts.rscs[rsc].flags.connection && it.task == Task::CLEAR {
-                self.order(Side::action(idx), Side::task(rsc, Task::START), Kinds::ORD);
+                self.order(
+                    OrderingSide::action(idx),
+                    OrderingSide::task(rsc, Task::START),
+                    EdgeKinds::ORD,
+                );
                 continue;
             }
             let Some(node) = it.node else { continue };
@@ -85,12 +89,12 @@ impl Make<'_> {
                 continue;
             }
             if it.task == Task::START {
-                for stop in self.plan.with_key(rsc, Key::of(Task::STOP)) {
+                for stop in self.plan.with_key(rsc, ActionKey::of(Task::STOP)) {
                     if self.plan.get(stop).node.is_some_and(|from| from != node) {
                         self.order(
-                            Side::task(connection, Task::START),
-                            Side::action(stop),
-                            Kinds::ORD,
+                            OrderingSide::task(connection, Task::START),
+                            OrderingSide::action(stop),
+                            EdgeKinds::ORD,
                         );
                     }
                 }
@@ -102,22 +106,26 @@ impl Make<'_> {
         }
     }
 
-    fn after_start(&mut self, rsc: RscIdx, idx: ActIdx, kinds: Kinds) {
-        let kinds = Kinds::GUEST_OK | Kinds::FIRST_GATES | kinds;
-        self.order(Side::task(rsc, Task::START), Side::action(idx), kinds);
+    fn order_after_start(&mut self, rsc: RscIdx, idx: ActIdx, kinds: EdgeKinds) {
+        let kinds = EdgeKinds::GUEST_OK | EdgeKinds::FIRST_GATES | kinds;
+        self.order(
+            OrderingSide::task(rsc, Task::START),
+            OrderingSide::action(idx),
+            kinds,
+        );
     }
 
-    fn before_stop(&mut self, rsc: RscIdx, idx: ActIdx, kinds: Kinds) {
+    fn order_before_stop(&mut self, rsc: RscIdx, idx: ActIdx, kinds: EdgeKinds) {
         self.order(
-            Side::action(idx),
-            Side::task(rsc, Task::STOP),
-            Kinds::GUEST_OK | kinds,
+            OrderingSide::action(idx),
+            OrderingSide::task(rsc, Task::STOP),
+            EdgeKinds::GUEST_OK | kinds,
         );
     }
 
     /// Returns the task to use for ordering (a migration is treated as a stop) and whether the
     /// action recurs.
-    fn counted_as(&self, idx: ActIdx) -> (Task, bool) {
+    fn ordering_task(&self, idx: ActIdx) -> (Task, bool) {
         let it = self.plan.get(idx);
         let task = match it.task {
             Task::MIGRATE_TO | Task::MIGRATE_FROM => Task::STOP,
@@ -129,47 +137,59 @@ impl Make<'_> {
 
     fn order_on_remote(&mut self, idx: ActIdx, node: NodeIdx, connection: RscIdx) {
         let state = self.connection_state(connection);
-        let (task, recurring) = self.counted_as(idx);
+        let (task, recurring) = self.ordering_task(idx);
         match task {
             Task::START | Task::PROMOTE => {
-                let kinds = if state == Connection::Failed {
-                    Kinds::FIRST_PULLS
+                let kinds = if state == ConnectionState::Failed {
+                    EdgeKinds::FIRST_PULLS
                 } else {
-                    Kinds::NONE
+                    EdgeKinds::NONE
                 };
-                self.after_start(connection, idx, kinds);
+                self.order_after_start(connection, idx, kinds);
             }
             Task::STOP => match state {
-                Connection::Alive => self.before_stop(connection, idx, Kinds::THEN_PULLS),
-                Connection::Failed => {
+                ConnectionState::Alive => {
+                    self.order_before_stop(connection, idx, EdgeKinds::THEN_PULLS)
+                }
+                ConnectionState::Failed => {
                     let reason = "resources are active but connection is unrecoverable";
-                    fencing::want(&mut self.plan, self.facts, node, reason, false, || {
-                        Cause::Recovery { rsc: connection }
-                    });
+                    fencing::request_fencing(
+                        &mut self.plan,
+                        self.facts,
+                        node,
+                        reason,
+                        false,
+                        || Cause::Recovery { rsc: connection },
+                    );
                 }
                 _ if self.plan.now.rscs[connection].next_role == Role::Stopped => {
-                    self.before_stop(connection, idx, Kinds::THEN_PULLS);
+                    self.order_before_stop(connection, idx, EdgeKinds::THEN_PULLS);
                 }
-                _ => self.after_start(connection, idx, Kinds::NONE),
+                _ => self.order_after_start(connection, idx, EdgeKinds::NONE),
             },
             Task::DEMOTE => {
-                if matches!(state, Connection::Resting | Connection::Unknown) {
-                    self.after_start(connection, idx, Kinds::NONE);
+                if matches!(state, ConnectionState::Resting | ConnectionState::Unknown) {
+                    self.order_after_start(connection, idx, EdgeKinds::NONE);
                 }
             }
-            _ if recurring => self.after_start(connection, idx, Kinds::FIRST_PULLS),
+            _ if recurring => self.order_after_start(connection, idx, EdgeKinds::FIRST_PULLS),
             _ => {
-                if task == Task::MONITOR && state == Connection::Failed {
+                if task == Task::MONITOR && state == ConnectionState::Failed {
                     let reason = "resources are in unknown state and connection is unrecoverable";
-                    fencing::want(&mut self.plan, self.facts, node, reason, false, || {
-                        Cause::Recovery { rsc: connection }
-                    });
+                    fencing::request_fencing(
+                        &mut self.plan,
+                        self.facts,
+                        node,
+                        reason,
+                        false,
+                        || Cause::Recovery { rsc: connection },
+                    );
                 }
                 let current = self.plan.now.current(self.facts, connection);
-                if state == Connection::Stopped && current.is_some() {
-                    self.before_stop(connection, idx, Kinds::FIRST_GATES);
+                if state == ConnectionState::Stopped && current.is_some() {
+                    self.order_before_stop(connection, idx, EdgeKinds::FIRST_GATES);
                 } else {
-                    self.after_start(connection, idx, Kinds::NONE);
+                    self.order_after_start(connection, idx, EdgeKinds::NONE);
                 }
             }
         }
@@ -178,7 +198,7 @@ impl Make<'_> {
     fn order_on_guest(&mut self, idx: ActIdx, node: NodeIdx, connection: RscIdx, launcher: RscIdx) {
         let failed = self.plan.now.rscs[launcher].failed;
         if failed {
-            fencing::want(
+            fencing::request_fencing(
                 &mut self.plan,
                 self.facts,
                 node,
@@ -187,23 +207,23 @@ impl Make<'_> {
                 || Cause::Recovery { rsc: launcher },
             );
         }
-        let (task, recurring) = self.counted_as(idx);
+        let (task, recurring) = self.ordering_task(idx);
         match task {
             Task::START | Task::PROMOTE => {
-                self.after_start(launcher, idx, Kinds::FIRST_PULLS);
-                self.after_start(connection, idx, Kinds::NONE);
+                self.order_after_start(launcher, idx, EdgeKinds::FIRST_PULLS);
+                self.order_after_start(connection, idx, EdgeKinds::NONE);
             }
             Task::STOP | Task::DEMOTE => {
                 if !failed {
-                    self.before_stop(connection, idx, Kinds::NONE);
+                    self.order_before_stop(connection, idx, EdgeKinds::NONE);
                 }
             }
             _ if recurring => {
                 if task != Task::CANCEL {
-                    self.after_start(connection, idx, Kinds::FIRST_PULLS);
+                    self.order_after_start(connection, idx, EdgeKinds::FIRST_PULLS);
                 }
             }
-            _ => self.after_start(connection, idx, Kinds::NONE),
+            _ => self.order_after_start(connection, idx, EdgeKinds::NONE),
         }
     }
 }

@@ -3,37 +3,51 @@
 //! rules/placement §10.3, §10.4, §10.6, §13.6, §14.6 to §14.8, §15.6
 
 use super::super::causes::Cause;
-use super::super::facts::Kind;
+use super::super::facts::ResourceKind;
 use super::super::nvtable::Str;
 use super::super::{ColIdx, NodeIdx, RscIdx};
-use super::colocation::{self, Affects, Place, attr};
-use super::{Assign, instance};
+use super::colocation::{self, ColocationEffect, ColocationValue, colocation_value};
+use super::{Assigner, instance};
 use crate::terms::{Role, Score};
 
 /// The nodes of the primary's instances, each with its score in that instance's table. The last
 /// entry for a node wins.
-type Nodes = Vec<(NodeIdx, Score)>;
+type PrimaryNodeScores = Vec<(NodeIdx, Score)>;
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// *apply(d, p, c)*: applies a colocation to the dependent. Returns the amount added to the
     /// dependent's priority. rules/placement §10.3
-    pub(super) fn apply(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
-        if let Kind::Group(group) = &self.facts.rscs[dependent].kind {
+    pub(super) fn apply_colocation(
+        &mut self,
+        dependent: RscIdx,
+        primary: RscIdx,
+        col: ColIdx,
+    ) -> i64 {
+        if let ResourceKind::Group(group) = &self.facts.rscs[dependent].kind {
             return self.apply_to_group(dependent, group.colocated, primary, col);
         }
         let score = self.place.colocations[col].score;
         match &self.facts.rscs[primary].kind {
-            Kind::Primitive => {
-                match colocation::affects(self.facts, &self.place, dependent, primary, col, false) {
-                    Affects::Nothing => 0,
-                    Affects::Role => self.role_effect(dependent, primary, col),
-                    Affects::Location => {
-                        self.location_effect(dependent, primary, col);
+            ResourceKind::Primitive => {
+                match colocation::colocation_effect(
+                    self.facts,
+                    &self.place,
+                    dependent,
+                    primary,
+                    col,
+                    false,
+                ) {
+                    ColocationEffect::Nothing => 0,
+                    ColocationEffect::Role => {
+                        self.apply_to_promotion_priority(dependent, primary, col)
+                    }
+                    ColocationEffect::Location => {
+                        self.apply_to_node_scores(dependent, primary, col);
                         0
                     }
                 }
             }
-            Kind::Group(group) => {
+            ResourceKind::Group(group) => {
                 if self.place.now.rscs[primary].unassigned {
                     return 0;
                 }
@@ -44,18 +58,18 @@ impl Assign<'_> {
                     } else {
                         members.first()
                     };
-                    member.map_or(0, |member| self.apply(dependent, *member, col))
+                    member.map_or(0, |member| self.apply_colocation(dependent, *member, col))
                 } else if score >= Score::INFINITY {
                     0
                 } else {
                     members
                         .iter()
-                        .map(|member| self.apply(dependent, *member, col))
+                        .map(|member| self.apply_colocation(dependent, *member, col))
                         .sum()
                 }
             }
-            Kind::Clone(_) => self.with_clone(dependent, primary, col),
-            Kind::Bundle(_) => self.with_bundle(dependent, primary, col),
+            ResourceKind::Clone(_) => self.colocate_with_clone(dependent, primary, col),
+            ResourceKind::Bundle(_) => self.colocate_with_bundle(dependent, primary, col),
         }
     }
 
@@ -70,13 +84,13 @@ impl Assign<'_> {
         let added: i64 = if colocated {
             members
                 .first()
-                .map_or(0, |member| self.apply(*member, primary, col))
+                .map_or(0, |member| self.apply_colocation(*member, primary, col))
         } else if self.place.colocations[col].score >= Score::INFINITY {
             0
         } else {
             members
                 .iter()
-                .map(|member| self.apply(*member, primary, col))
+                .map(|member| self.apply_colocation(*member, primary, col))
                 .sum()
         };
         let now = &mut self.place.now.rscs[group];
@@ -85,7 +99,7 @@ impl Assign<'_> {
     }
 
     /// Applies a colocation to the dependent's node scores. rules/placement §10.4
-    fn location_effect(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) {
+    fn apply_to_node_scores(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) {
         let colocation = self.place.colocations[col].clone();
         let score = colocation.score;
         let home = self.place.now.rscs[primary].assigned;
@@ -93,15 +107,22 @@ impl Assign<'_> {
             return;
         }
         let now = &self.place.now;
-        let wanted =
-            home.map(|node| attr(self.facts, now, &colocation.node_attribute, node, primary));
+        let wanted = home.map(|node| {
+            colocation_value(self.facts, now, &colocation.node_attribute, node, primary)
+        });
         let mut table = self.place.allowed[dependent].clone();
         for (node, entry) in table.iter_mut() {
             match wanted {
                 None => entry.score = -score + entry.score,
                 Some(wanted) => {
-                    let here = attr(self.facts, now, &colocation.node_attribute, node, dependent);
-                    if here.same(wanted) {
+                    let here = colocation_value(
+                        self.facts,
+                        now,
+                        &colocation.node_attribute,
+                        node,
+                        dependent,
+                    );
+                    if here.matches(wanted) {
                         if score < Score::INFINITY {
                             entry.score = score + entry.score;
                         }
@@ -113,7 +134,7 @@ impl Assign<'_> {
         }
         if score.is_infinite() || score.is_minus_infinite() || self.any_usable(&table) {
             if self.record {
-                self.note_changes(
+                self.record_score_changes(
                     dependent,
                     &table,
                     &Cause::Colocation {
@@ -128,7 +149,7 @@ impl Assign<'_> {
     }
 
     /// Records the score changes that result from replacing the table of `rsc` with `table`.
-    pub(super) fn note_changes(
+    pub(super) fn record_score_changes(
         &mut self,
         rsc: RscIdx,
         table: &super::super::NodeTable,
@@ -147,12 +168,18 @@ impl Assign<'_> {
             }
         }
         for (node, added) in changes {
-            self.note(rsc, Some(node), added, cause);
+            self.record_contribution(rsc, Some(node), added, cause);
         }
     }
 
     /// *intersect(d, nodes)*: restricts the dependent to the primary's nodes. rules/placement §10.6
-    fn intersect(&mut self, dependent: RscIdx, nodes: &Nodes, merge: bool, col: ColIdx) {
+    fn intersect(
+        &mut self,
+        dependent: RscIdx,
+        nodes: &PrimaryNodeScores,
+        merge: bool,
+        col: ColIdx,
+    ) {
         let mut table = self.place.allowed[dependent].clone();
         for (node, entry) in table.iter_mut() {
             match nodes.iter().rev().find(|(at, _)| *at == node) {
@@ -168,36 +195,36 @@ impl Assign<'_> {
                 with: colocation.primary,
                 apart: colocation.score < Score::ZERO,
             };
-            self.note_changes(dependent, &table, &cause);
+            self.record_score_changes(dependent, &table, &cause);
         }
         self.place.allowed[dependent] = table;
     }
 
     /// Applies a colocation whose primary is a clone. rules/placement §13.6
-    fn with_clone(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
+    fn colocate_with_clone(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
         if self.place.now.rscs[clone].unassigned {
             return 0;
         }
         let colocation = self.place.colocations[col].clone();
         if self.facts.rscs[clone].flags.promotable && colocation.primary_role != Role::Unknown {
             if self.place.now.rscs[dependent].unassigned {
-                self.with_role(dependent, clone, col);
+                self.colocate_with_role(dependent, clone, col);
                 return 0;
             }
             if colocation.dependent_role == Role::Promoted {
-                return self.promoted_with(dependent, clone, col);
+                return self.apply_role_to_promotion_priority(dependent, clone, col);
             }
         }
         let per_node = |rsc: RscIdx| match &self.facts.rscs[rsc].kind {
-            Kind::Clone(clone) => Some(clone.node_max),
-            Kind::Bundle(bundle) => Some(bundle.per_host),
+            ResourceKind::Clone(clone) => Some(clone.node_max),
+            ResourceKind::Bundle(bundle) => Some(bundle.per_host),
             _ => None,
         };
         if self.facts.interleave(colocation.dependent)
             && per_node(colocation.dependent).is_some()
             && per_node(colocation.dependent) == per_node(clone)
         {
-            match instance::partner(
+            match instance::find_compatible_instance(
                 self.facts,
                 &self.place,
                 &self.place.now,
@@ -206,9 +233,9 @@ impl Assign<'_> {
                 None,
                 None,
             ) {
-                Some(partner) => return self.apply(dependent, partner, col),
+                Some(partner) => return self.apply_colocation(dependent, partner, col),
                 None if colocation.score >= Score::INFINITY => {
-                    self.settle_on(dependent, None, true, true);
+                    self.assign_to_node(dependent, None, true, true);
                 }
                 None => {}
             }
@@ -216,7 +243,7 @@ impl Assign<'_> {
         }
         let instances = self.place.now.rscs[clone].children.clone();
         if colocation.score >= Score::INFINITY {
-            let mut nodes = Nodes::new();
+            let mut nodes = PrimaryNodeScores::new();
             for instance in instances {
                 if let Some(node) = self.place.now.single_assigned(instance)
                     && !self.place.now.any_blocked(instance)
@@ -229,7 +256,7 @@ impl Assign<'_> {
         }
         instances
             .into_iter()
-            .map(|instance| self.apply(dependent, instance, col))
+            .map(|instance| self.apply_colocation(dependent, instance, col))
             .sum()
     }
 
@@ -246,7 +273,7 @@ impl Assign<'_> {
     }
 
     /// Applies a colocation whose primary is a bundle. rules/placement §15.6
-    fn with_bundle(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
+    fn colocate_with_bundle(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
         if self.place.now.rscs[primary].unassigned {
             return 0;
         }
@@ -256,22 +283,22 @@ impl Assign<'_> {
         let colocation = self.place.colocations[col].clone();
         if matches!(
             self.facts.rscs[colocation.dependent].kind,
-            Kind::Clone(_) | Kind::Bundle(_)
+            ResourceKind::Clone(_) | ResourceKind::Bundle(_)
         ) {
-            match self.container_beside(dependent, primary) {
-                Some(container) => return self.apply(dependent, container, col),
+            match self.compatible_container(dependent, primary) {
+                Some(container) => return self.apply_colocation(dependent, container, col),
                 None if colocation.score >= Score::INFINITY => {
-                    self.settle_on(dependent, None, true, true);
+                    self.assign_to_node(dependent, None, true, true);
                 }
                 None => {}
             }
             return 0;
         }
-        let mut nodes = Nodes::new();
+        let mut nodes = PrimaryNodeScores::new();
         let mut added = 0;
         for replica in &bundle.replicas {
             if colocation.score < Score::INFINITY {
-                added += self.apply(dependent, replica.container, col);
+                added += self.apply_colocation(dependent, replica.container, col);
                 continue;
             }
             let Some(node) = self.place.now.single_assigned(replica.container) else {
@@ -297,11 +324,11 @@ impl Assign<'_> {
 
     /// Returns the bundle's container on the dependent's assigned node or, if it is unassigned, its
     /// best node.
-    fn container_beside(&self, dependent: RscIdx, bundle: RscIdx) -> Option<RscIdx> {
+    fn compatible_container(&self, dependent: RscIdx, bundle: RscIdx) -> Option<RscIdx> {
         let now = &self.place.now;
         let nodes = match now.rscs[dependent].assigned {
             Some(node) => vec![node],
-            None => instance::by_score(
+            None => instance::nodes_by_score(
                 self.facts,
                 now,
                 &self.place.allowed[dependent],
@@ -331,7 +358,12 @@ impl Assign<'_> {
 
     /// Adjusts an instance's promotion priority for a colocation with a primitive.
     /// rules/placement §14.6
-    fn role_effect(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
+    fn apply_to_promotion_priority(
+        &mut self,
+        dependent: RscIdx,
+        primary: RscIdx,
+        col: ColIdx,
+    ) -> i64 {
         let colocation = self.place.colocations[col].clone();
         let now = &self.place.now;
         let Some(node) = now.rscs[dependent].assigned else {
@@ -341,16 +373,16 @@ impl Assign<'_> {
         if home.is_some()
             && colocation.primary_role != Role::Unknown
             && colocation.primary_role
-                != now.rscs[colocation::role_of(self.facts, primary)].next_role
+                != now.rscs[colocation::resource_for_role(self.facts, primary)].next_role
         {
             return 0;
         }
-        let here = attr(self.facts, now, &colocation.node_attribute, node, dependent);
-        let there = home.map_or(Place::Unset, |home| {
-            attr(self.facts, now, &colocation.node_attribute, home, primary)
+        let here = colocation_value(self.facts, now, &colocation.node_attribute, node, dependent);
+        let there = home.map_or(ColocationValue::Unset, |home| {
+            colocation_value(self.facts, now, &colocation.node_attribute, home, primary)
         });
         let score = i64::from(colocation.score.value());
-        let added = if here.same(there) {
+        let added = if here.matches(there) {
             if colocation.dependent_role == Role::Unpromoted {
                 -score
             } else {
@@ -362,29 +394,40 @@ impl Assign<'_> {
         } else {
             return 0;
         };
-        let inner = colocation::role_of(self.facts, dependent);
+        let inner = colocation::resource_for_role(self.facts, dependent);
         let now = &mut self.place.now.rscs[inner];
         now.priority += Score::new(added);
-        self.note_promotion(inner, Score::new(added), &colocation.id, primary);
+        self.record_promotion_effect(inner, Score::new(added), &colocation.id, primary);
         added
     }
 
     /// Records a colocation's effect on an instance's promotion score.
-    fn note_promotion(&mut self, rsc: RscIdx, added: Score, constraint: &Str, with: RscIdx) {
+    fn record_promotion_effect(
+        &mut self,
+        rsc: RscIdx,
+        added: Score,
+        constraint: &Str,
+        with: RscIdx,
+    ) {
         if let Some(node) = self.place.now.single_assigned(rsc) {
             let cause = Cause::PromotedWith {
                 constraint: constraint.clone(),
                 with,
             };
-            self.note(rsc, Some(node), added, &cause);
+            self.record_contribution(rsc, Some(node), added, &cause);
         }
     }
 
     /// Adjusts an instance's promotion priority for a colocation with a role of a promotable clone.
     /// rules/placement §14.7
-    fn promoted_with(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
+    fn apply_role_to_promotion_priority(
+        &mut self,
+        dependent: RscIdx,
+        clone: RscIdx,
+        col: ColIdx,
+    ) -> i64 {
         let colocation = self.place.colocations[col].clone();
-        let partner = instance::partner(
+        let partner = instance::find_compatible_instance(
             self.facts,
             &self.place,
             &self.place.now,
@@ -402,16 +445,16 @@ impl Assign<'_> {
         }
         let added = i64::from(now.priority.value()) - i64::from(was.value());
         if added != 0 {
-            self.note_promotion(dependent, Score::new(added), &colocation.id, clone);
+            self.record_promotion_effect(dependent, Score::new(added), &colocation.id, clone);
         }
         added
     }
 
     /// Colocates the dependent with the instances of a promotable clone that have (or will have)
     /// the given role. rules/placement §14.8
-    fn with_role(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) {
+    fn colocate_with_role(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) {
         let colocation = self.place.colocations[col].clone();
-        let mut nodes = Nodes::new();
+        let mut nodes = PrimaryNodeScores::new();
         for instance in self.place.now.rscs[clone].children.clone() {
             let Some(node) = self.place.now.single_assigned(instance) else {
                 continue;
@@ -421,16 +464,18 @@ impl Assign<'_> {
             }
             if colocation.score < Score::INFINITY {
                 let now = &self.place.now;
-                let there = attr(self.facts, now, &colocation.node_attribute, node, clone);
+                let there =
+                    colocation_value(self.facts, now, &colocation.node_attribute, node, clone);
                 let mut table = self.place.allowed[dependent].clone();
                 for (at, entry) in table.iter_mut() {
-                    if attr(self.facts, now, &colocation.node_attribute, at, dependent).same(there)
+                    if colocation_value(self.facts, now, &colocation.node_attribute, at, dependent)
+                        .matches(there)
                     {
                         entry.score += colocation.score;
                     }
                 }
                 if self.record {
-                    self.note_changes(
+                    self.record_score_changes(
                         dependent,
                         &table,
                         &Cause::Colocation {

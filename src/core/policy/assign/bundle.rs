@@ -4,10 +4,10 @@
 use super::super::causes::Cause;
 use super::super::constraints::Colocation;
 use super::super::{NodeIdx, RscIdx};
-use super::Assign;
+use super::Assigner;
 use crate::terms::{Role, Score};
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Assigns a bundle. Deliberately not guarded against running twice: the recorded results
     /// repeat its score lines in that case. rules/placement §15.5
     pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, last: bool) {
@@ -15,7 +15,7 @@ impl Assign<'_> {
             return;
         };
         self.place.now.rscs[rsc].assigning = true;
-        self.print("pcmk__bundle_assign", rsc);
+        self.print_scores("pcmk__bundle_assign", rsc);
         let mut containers: Vec<RscIdx> = bundle
             .replicas
             .iter()
@@ -29,13 +29,13 @@ impl Assign<'_> {
                 self.assign(ip, prefer, last);
             }
             if let Some(connection) = replica.connection {
-                self.beside_remote_host(connection, replica.container);
+                self.colocate_with_host_connection(connection, replica.container);
                 self.assign(connection, prefer, last);
             }
             if let (Some(child), Some(node), Some(clone)) =
                 (replica.child, replica.node, bundle.clone)
             {
-                self.only_on_own_node(child, node);
+                self.restrict_to_replica_node(child, node);
                 let was = std::mem::replace(&mut self.place.now.rscs[clone].assigning, true);
                 self.assign(child, Some(node), last);
                 self.place.now.rscs[clone].assigning = was;
@@ -57,7 +57,7 @@ impl Assign<'_> {
             }
             for node in banned {
                 let cause = Cause::Implied("it runs in the bundle's containers only");
-                self.note(clone, Some(node), Score::MINUS_INFINITY, &cause);
+                self.record_contribution(clone, Some(node), Score::MINUS_INFINITY, &cause);
             }
             self.assign(clone, prefer, last);
         }
@@ -67,7 +67,7 @@ impl Assign<'_> {
 
     /// Colocates the connection to a container on a remote node with that node's own connection.
     /// rules/placement §15.2 step 3b
-    fn beside_remote_host(&mut self, connection: RscIdx, container: RscIdx) {
+    fn colocate_with_host_connection(&mut self, connection: RscIdx, container: RscIdx) {
         let Some(host) = self.place.now.rscs[container].assigned else {
             return;
         };
@@ -89,7 +89,7 @@ impl Assign<'_> {
         self.place.with_this[primary].insert(0, col);
     }
 
-    fn only_on_own_node(&mut self, child: RscIdx, own: NodeIdx) {
+    fn restrict_to_replica_node(&mut self, child: RscIdx, own: NodeIdx) {
         let too_often = self.threshold_reached(child, own);
         let mut banned = Vec::new();
         for (node, entry) in self.place.allowed[child].iter_mut() {
@@ -101,7 +101,7 @@ impl Assign<'_> {
             }
         }
         for node in banned {
-            self.note(
+            self.record_contribution(
                 child,
                 Some(node),
                 Score::MINUS_INFINITY,

@@ -5,11 +5,11 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::super::causes::{Cause, ScoreLine};
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::nvtable::Str;
 use super::super::{ColIdx, NodeIdx, NvTable, RscIdx};
-use super::colocation::{Affects, affects, this_with, with_this};
-use super::{Assign, Placement};
+use super::colocation::{ColocationEffect, colocation_effect, this_with, with_this};
+use super::{Assigner, Placement};
 use crate::terms::Score;
 
 /// Named utilization amounts; a missing one is 0.
@@ -21,7 +21,7 @@ pub struct Capacity {
 impl Capacity {
     pub(super) fn read(table: &NvTable) -> Capacity {
         let mut it = Capacity::default();
-        it.give(table);
+        it.add_amounts(table);
         it
     }
 
@@ -30,42 +30,43 @@ impl Capacity {
         self.amounts.iter().map(|(name, amount)| (&**name, *amount))
     }
 
-    fn of(&self, name: &str) -> i64 {
+    fn amount(&self, name: &str) -> i64 {
         self.amounts.get(name).copied().unwrap_or(0)
     }
 
-    fn change(&mut self, table: &NvTable, sign: i64) {
+    fn adjust(&mut self, table: &NvTable, sign: i64) {
         for (name, text) in table.iter() {
             let amount = self.amounts.entry(name.into()).or_insert(0);
-            *amount = (*amount + sign * scan(text)).clamp(i64::from(i32::MIN), i64::from(i32::MAX));
+            *amount = (*amount + sign * parse_amount(text))
+                .clamp(i64::from(i32::MIN), i64::from(i32::MAX));
         }
     }
 
-    pub(super) fn take(&mut self, table: &NvTable) {
-        self.change(table, -1);
+    pub(super) fn consume(&mut self, table: &NvTable) {
+        self.adjust(table, -1);
     }
 
-    pub(super) fn give(&mut self, table: &NvTable) {
-        self.change(table, 1);
+    pub(super) fn add_amounts(&mut self, table: &NvTable) {
+        self.adjust(table, 1);
     }
 
     fn covers(&self, need: &Capacity) -> bool {
         need.amounts
             .iter()
-            .all(|(name, amount)| self.of(name) >= *amount)
+            .all(|(name, amount)| self.amount(name) >= *amount)
     }
 
     /// Returns a cause naming the first utilization attribute that is insufficient for `need`.
-    fn lack(&self, need: &Capacity) -> Cause {
+    fn shortfall_cause(&self, need: &Capacity) -> Cause {
         let short = need
             .amounts
             .iter()
-            .find(|(name, amount)| self.of(name) < **amount);
+            .find(|(name, amount)| self.amount(name) < **amount);
         match short {
             Some((what, need)) => Cause::Capacity {
                 what: what.clone(),
                 need: *need,
-                left: self.of(what),
+                left: self.amount(what),
             },
             None => Cause::Option("placement-strategy"),
         }
@@ -81,7 +82,7 @@ impl Capacity {
             .keys()
             .filter(|name| !self.amounts.contains_key(*name));
         for name in self.amounts.keys().chain(extra) {
-            balance += match self.of(name).cmp(&other.of(name)) {
+            balance += match self.amount(name).cmp(&other.amount(name)) {
                 Ordering::Less => 1,
                 Ordering::Equal => 0,
                 Ordering::Greater => -1,
@@ -91,7 +92,7 @@ impl Capacity {
     }
 }
 
-fn scan(text: &str) -> i64 {
+fn parse_amount(text: &str) -> i64 {
     let text = text.trim_start();
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let end = digits
@@ -105,19 +106,19 @@ fn scan(text: &str) -> i64 {
     value.clamp(i64::from(i32::MIN), i64::from(i32::MAX))
 }
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Bans nodes that lack capacity for the resource plus everything colocated with it. If no node
     /// fits the whole set, bans only nodes that cannot fit the resource itself and returns the node
     /// with the most free capacity. rules/placement §16.4
-    pub(super) fn ban_what_is_full(&mut self, rsc: RscIdx) -> Option<NodeIdx> {
+    pub(super) fn ban_insufficient_capacity(&mut self, rsc: RscIdx) -> Option<NodeIdx> {
         let mut set = Vec::new();
-        colocated(self.facts, &self.place, rsc, rsc, &mut set);
+        collect_colocated(self.facts, &self.place, rsc, rsc, &mut set);
         if !set.contains(&rsc) {
             set.push(rsc);
         }
         let mut need = Capacity::default();
         for member in &set {
-            self.need_of(*member, &set, &mut need);
+            self.add_required_capacity(*member, &set, &mut need);
         }
         let table = &self.place.allowed[rsc];
         let in_order = self.facts.node_order.iter().copied();
@@ -125,7 +126,7 @@ impl Assign<'_> {
             .filter(|node| {
                 table
                     .score(*node)
-                    .is_some_and(|score| self.usable(*node, score))
+                    .is_some_and(|score| self.is_usable(*node, score))
             })
             .collect();
         let fits = |node: &NodeIdx| self.place.capacity[*node].covers(&need);
@@ -135,8 +136,8 @@ impl Assign<'_> {
                 .filter(|node| !fits(node))
                 .collect::<Vec<_>>()
             {
-                let cause = self.place.capacity[node].lack(&need);
-                self.add(rsc, node, Score::MINUS_INFINITY, &cause);
+                let cause = self.place.capacity[node].shortfall_cause(&need);
+                self.add_score(rsc, node, Score::MINUS_INFINITY, &cause);
             }
             return None;
         }
@@ -151,22 +152,22 @@ impl Assign<'_> {
         let own = Capacity::read(&self.facts.rscs[rsc].utilization);
         for node in usable {
             if !self.place.capacity[node].covers(&own) {
-                let cause = self.place.capacity[node].lack(&own);
-                self.add(rsc, node, Score::MINUS_INFINITY, &cause);
+                let cause = self.place.capacity[node].shortfall_cause(&own);
+                self.add_score(rsc, node, Score::MINUS_INFINITY, &cause);
             }
         }
         freest
     }
 
-    fn need_of(&self, rsc: RscIdx, set: &[RscIdx], need: &mut Capacity) {
+    fn add_required_capacity(&self, rsc: RscIdx, set: &[RscIdx], need: &mut Capacity) {
         let now = &self.place.now;
         if !now.rscs[rsc].unassigned {
             return;
         }
         let children = &now.rscs[rsc].children;
         match &self.facts.rscs[rsc].kind {
-            Kind::Primitive => need.give(&self.facts.rscs[rsc].utilization),
-            Kind::Group(group) => {
+            ResourceKind::Primitive => need.add_amounts(&self.facts.rscs[rsc].utilization),
+            ResourceKind::Group(group) => {
                 let all = group.colocated || self.facts.rscs[rsc].parent.is_some();
                 let counted = if all {
                     &children[..]
@@ -174,10 +175,10 @@ impl Assign<'_> {
                     &children[..1.min(children.len())]
                 };
                 for member in counted.iter().filter(|member| !set.contains(member)) {
-                    self.need_of(*member, set, need);
+                    self.add_required_capacity(*member, set, need);
                 }
             }
-            Kind::Clone(_) => {
+            ResourceKind::Clone(_) => {
                 let mut found = false;
                 for instance in children {
                     if set.contains(instance) {
@@ -188,16 +189,16 @@ impl Assign<'_> {
                         .any(|member| set.contains(member))
                     {
                         found = true;
-                        self.need_of(*instance, set, need);
+                        self.add_required_capacity(*instance, set, need);
                     }
                 }
                 if !found && let Some(first) = children.first() {
-                    self.need_of(*first, set, need);
+                    self.add_required_capacity(*first, set, need);
                 }
             }
-            Kind::Bundle(bundle) => {
+            ResourceKind::Bundle(bundle) => {
                 if let Some(replica) = bundle.replicas.first() {
-                    self.need_of(replica.container, set, need);
+                    self.add_required_capacity(replica.container, set, need);
                 }
             }
         }
@@ -225,14 +226,20 @@ impl Assign<'_> {
 }
 
 /// Collects all resources that are transitively colocated with `start` by mandatory colocations.
-fn colocated(facts: &Facts, place: &Placement, start: RscIdx, rsc: RscIdx, set: &mut Vec<RscIdx>) {
-    if let Kind::Group(group) = &facts.rscs[rsc].kind
+fn collect_colocated(
+    facts: &Facts,
+    place: &Placement,
+    start: RscIdx,
+    rsc: RscIdx,
+    set: &mut Vec<RscIdx>,
+) {
+    if let ResourceKind::Group(group) = &facts.rscs[rsc].kind
         && (group.colocated || facts.rscs[rsc].parent.is_some())
     {
         if !set.contains(&rsc) {
             set.push(rsc);
             for member in &facts.rscs[rsc].children {
-                colocated(facts, place, start, *member, set);
+                collect_colocated(facts, place, start, *member, set);
             }
         }
         return;
@@ -247,8 +254,11 @@ fn colocated(facts: &Facts, place: &Placement, start: RscIdx, rsc: RscIdx, set: 
         .filter(mandatory)
     {
         let primary = place.colocations[col].primary;
-        if primary != start && affects(facts, place, rsc, primary, col, true) == Affects::Location {
-            colocated(facts, place, start, primary, set);
+        if primary != start
+            && colocation_effect(facts, place, rsc, primary, col, true)
+                == ColocationEffect::Location
+        {
+            collect_colocated(facts, place, start, primary, set);
         }
     }
     for col in with_this(facts, place, &place.now, rsc)
@@ -256,12 +266,13 @@ fn colocated(facts: &Facts, place: &Placement, start: RscIdx, rsc: RscIdx, set: 
         .filter(mandatory)
     {
         let dependent = place.colocations[col].dependent;
-        let clone = |rsc: RscIdx| matches!(facts.rscs[rsc].kind, Kind::Clone(_));
+        let clone = |rsc: RscIdx| matches!(facts.rscs[rsc].kind, ResourceKind::Clone(_));
         if dependent != start
             && (!clone(rsc) || clone(dependent))
-            && affects(facts, place, dependent, rsc, col, true) == Affects::Location
+            && colocation_effect(facts, place, dependent, rsc, col, true)
+                == ColocationEffect::Location
         {
-            colocated(facts, place, start, dependent, set);
+            collect_colocated(facts, place, start, dependent, set);
         }
     }
 }

@@ -1,15 +1,15 @@
 //! Node selection: by highest score, then free capacity or load, then current node, then name.
 //! rules/placement §11.3
 
-use super::super::facts::Kind;
+use super::super::facts::ResourceKind;
 use super::super::{NodeIdx, RscIdx};
-use super::{Assign, instance};
+use super::{Assigner, instance};
 use crate::terms::Score;
 
-impl Assign<'_> {
-    pub(super) fn choose(&mut self, rsc: RscIdx, mut prefer: Option<NodeIdx>, last: bool) {
-        if self.by_capacity() {
-            let most_free = self.ban_what_is_full(rsc);
+impl Assigner<'_> {
+    pub(super) fn choose_node(&mut self, rsc: RscIdx, mut prefer: Option<NodeIdx>, last: bool) {
+        if self.considers_capacity() {
+            let most_free = self.ban_insufficient_capacity(rsc);
             prefer = prefer.or(most_free);
         }
         if !self.place.now.rscs[rsc].unassigned {
@@ -17,7 +17,7 @@ impl Assign<'_> {
         }
         let current = self.place.now.current(self.facts, rsc);
         let table = &self.place.allowed[rsc];
-        let mut sorted = instance::by_score(
+        let mut sorted = instance::nodes_by_score(
             self.facts,
             &self.place.now,
             table,
@@ -25,24 +25,24 @@ impl Assign<'_> {
             current,
         );
         if !self.facts.rscs[rsc].launched.is_empty() {
-            sorted.retain(|node| !self.lives_in(*node, rsc));
+            sorted.retain(|node| !self.is_guest_of(*node, rsc));
         }
         let score = |node: NodeIdx| table.score(node).unwrap_or(Score::MINUS_INFINITY);
         let best = sorted.first().copied();
         let preferred = prefer.filter(|node| {
             sorted.contains(node)
                 && best.is_none_or(|best| score(*node) >= score(best))
-                && self.usable(*node, score(*node))
+                && self.is_usable(*node, score(*node))
         });
-        let chosen =
-            preferred.or_else(|| best.map(|best| self.rather_stay(rsc, best, current, &sorted)));
-        self.settle_on(rsc, chosen, false, last);
+        let chosen = preferred
+            .or_else(|| best.map(|best| self.prefer_current_node(rsc, best, current, &sorted)));
+        self.assign_to_node(rsc, chosen, false, last);
     }
 
     /// Whether the node is the guest node of this container or of another replica of its bundle
     /// (replicas could otherwise be moved into each other). A guest node cannot host its own
     /// container, whatever the constraint scores. (own rule, rules/placement §11.3)
-    fn lives_in(&self, node: NodeIdx, container: RscIdx) -> bool {
+    fn is_guest_of(&self, node: NodeIdx, container: RscIdx) -> bool {
         let facts = self.facts;
         facts.host_container(node).is_some_and(|host| {
             let bundle = facts.bundle_of(host);
@@ -51,7 +51,7 @@ impl Assign<'_> {
     }
 
     /// Among nodes with the same positive score, prefers the current node regardless of load.
-    fn rather_stay(
+    fn prefer_current_node(
         &self,
         rsc: RscIdx,
         best: NodeIdx,
@@ -59,7 +59,7 @@ impl Assign<'_> {
         sorted: &[NodeIdx],
     ) -> NodeIdx {
         let unique_clone = self.facts.rscs[rsc].parent.is_some_and(|parent| {
-            matches!(self.facts.rscs[parent].kind, Kind::Clone(_))
+            matches!(self.facts.rscs[parent].kind, ResourceKind::Clone(_))
                 && self.facts.rscs[parent].flags.unique
         });
         let table = &self.place.allowed[rsc];
@@ -67,7 +67,7 @@ impl Assign<'_> {
         if unique_clone || score <= Score::ZERO || !self.place.now.available(self.facts, best) {
             return best;
         }
-        let stay = current.filter(|node| self.usable(*node, self.facts.nodes[*node].base_score));
+        let stay = current.filter(|node| self.is_usable(*node, self.facts.nodes[*node].base_score));
         let equals = sorted
             .iter()
             .skip(1)

@@ -2,10 +2,10 @@
 //! is then assigned a node. rules/placement §13.1
 
 use super::super::{NodeIdx, RscIdx};
-use super::Assign;
+use super::Assigner;
 use super::colocation::{this_with, with_this};
 
-impl Assign<'_> {
+impl Assigner<'_> {
     pub(super) fn assign_clone(&mut self, clone: RscIdx, prefer: Option<NodeIdx>, last: bool) {
         if !self.place.now.rscs[clone].unassigned || self.place.now.rscs[clone].assigning {
             return;
@@ -25,9 +25,9 @@ impl Assign<'_> {
             }
         }
         for col in with_this(self.facts, &self.place, &self.place.now, clone) {
-            self.hear_dependent(clone, col);
+            self.merge_dependent_preferences(clone, col);
         }
-        self.print("pcmk__clone_assign", clone);
+        self.print_scores("pcmk__clone_assign", clone);
         let mut instances = self.place.now.rscs[clone].children.clone();
         self.sort_instances(clone, &mut instances);
         self.place.now.rscs[clone].children.clone_from(&instances);

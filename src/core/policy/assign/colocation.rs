@@ -3,14 +3,14 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::{ColIdx, NodeIdx, RscIdx};
 use super::Placement;
-use super::state::Now;
+use super::state::WorkingState;
 use crate::terms::{Role, Score};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
+enum ColocationSide {
     Dependent,
     Primary,
 }
@@ -21,10 +21,10 @@ enum Side {
 pub(in super::super) fn this_with(
     facts: &Facts,
     place: &Placement,
-    now: &Now,
+    now: &WorkingState,
     rsc: RscIdx,
 ) -> Vec<ColIdx> {
-    collect(facts, place, now, rsc, Side::Dependent)
+    collect_colocations(facts, place, now, rsc, ColocationSide::Dependent)
 }
 
 /// Returns the colocations in which `rsc` is (or represents) the primary.
@@ -32,14 +32,20 @@ pub(in super::super) fn this_with(
 pub(in super::super) fn with_this(
     facts: &Facts,
     place: &Placement,
-    now: &Now,
+    now: &WorkingState,
     rsc: RscIdx,
 ) -> Vec<ColIdx> {
-    collect(facts, place, now, rsc, Side::Primary)
+    collect_colocations(facts, place, now, rsc, ColocationSide::Primary)
 }
 
-fn collect(facts: &Facts, place: &Placement, now: &Now, rsc: RscIdx, side: Side) -> Vec<ColIdx> {
-    let lists = Lists {
+fn collect_colocations(
+    facts: &Facts,
+    place: &Placement,
+    now: &WorkingState,
+    rsc: RscIdx,
+    side: ColocationSide,
+) -> Vec<ColIdx> {
+    let lists = ColocationCollector {
         facts,
         place,
         now,
@@ -47,30 +53,30 @@ fn collect(facts: &Facts, place: &Placement, now: &Now, rsc: RscIdx, side: Side)
     };
     let mut out = Vec::new();
     match facts.rscs[rsc].kind {
-        Kind::Primitive => {
+        ResourceKind::Primitive => {
             out.extend_from_slice(lists.own(rsc));
             if let Some(parent) = facts.rscs[rsc].parent {
                 lists.contribute(parent, rsc, &mut out);
             }
         }
-        Kind::Bundle(_) => out.extend_from_slice(lists.own(rsc)),
-        Kind::Group(_) | Kind::Clone(_) => lists.contribute(rsc, rsc, &mut out),
+        ResourceKind::Bundle(_) => out.extend_from_slice(lists.own(rsc)),
+        ResourceKind::Group(_) | ResourceKind::Clone(_) => lists.contribute(rsc, rsc, &mut out),
     }
     out
 }
 
-struct Lists<'a> {
+struct ColocationCollector<'a> {
     facts: &'a Facts,
     place: &'a Placement,
-    now: &'a Now,
-    side: Side,
+    now: &'a WorkingState,
+    side: ColocationSide,
 }
 
-impl Lists<'_> {
+impl ColocationCollector<'_> {
     fn own(&self, rsc: RscIdx) -> &[ColIdx] {
         match self.side {
-            Side::Dependent => &self.place.this_with[rsc],
-            Side::Primary => &self.place.with_this[rsc],
+            ColocationSide::Dependent => &self.place.this_with[rsc],
+            ColocationSide::Primary => &self.place.with_this[rsc],
         }
     }
 
@@ -78,18 +84,18 @@ impl Lists<'_> {
     /// collective itself or a descendant.
     fn contribute(&self, from: RscIdx, whom: RscIdx, out: &mut Vec<ColIdx>) {
         match &self.facts.rscs[from].kind {
-            Kind::Primitive => {}
-            Kind::Clone(_) => {
+            ResourceKind::Primitive => {}
+            ResourceKind::Clone(_) => {
                 self.merge_in(self.own(from), out);
                 if let Some(bundle) = self.facts.rscs[from].parent {
                     self.contribute(bundle, whom, out);
                 }
             }
-            Kind::Group(group) => {
+            ResourceKind::Group(group) => {
                 let members = &self.facts.rscs[from].children;
                 let end = match self.side {
-                    Side::Dependent => members.first(),
-                    Side::Primary => members.last(),
+                    ColocationSide::Dependent => members.first(),
+                    ColocationSide::Primary => members.last(),
                 };
                 if whom == from || end == Some(&whom) {
                     self.merge_in(self.own(from), out);
@@ -105,7 +111,7 @@ impl Lists<'_> {
                             }
                         }
                     }
-                } else if self.side == Side::Dependent {
+                } else if self.side == ColocationSide::Dependent {
                     // An earlier unmanaged member does not propagate the group's colocations.
                     let before = members.iter().take_while(|member| **member != whom);
                     if before.clone().any(|member| !self.now.rscs[*member].managed) {
@@ -117,7 +123,7 @@ impl Lists<'_> {
                     }
                 }
             }
-            Kind::Bundle(bundle) => {
+            ResourceKind::Bundle(bundle) => {
                 let container = bundle
                     .replicas
                     .iter()
@@ -157,12 +163,12 @@ impl Lists<'_> {
 
     fn compare(&self, one: ColIdx, two: ColIdx) -> Ordering {
         let other = |col: ColIdx| match self.side {
-            Side::Dependent => self.place.colocations[col].primary,
-            Side::Primary => self.place.colocations[col].dependent,
+            ColocationSide::Dependent => self.place.colocations[col].primary,
+            ColocationSide::Primary => self.place.colocations[col].dependent,
         };
         let key = |rsc: RscIdx| {
             let fact = &self.facts.rscs[rsc];
-            let promotable = matches!(fact.kind, Kind::Clone(_)) && fact.flags.promotable;
+            let promotable = matches!(fact.kind, ResourceKind::Clone(_)) && fact.flags.promotable;
             (
                 Reverse(self.now.rscs[rsc].priority),
                 Reverse(fact.kind.rank()),
@@ -176,7 +182,7 @@ impl Lists<'_> {
 
 /// What a colocation currently affects in its dependent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Affects {
+pub(super) enum ColocationEffect {
     Nothing,
     Role,
     Location,
@@ -184,50 +190,50 @@ pub(super) enum Affects {
 
 /// Returns the resource whose role applies: the bundled instance for a replica's container,
 /// otherwise `rsc`.
-pub(super) fn role_of(facts: &Facts, rsc: RscIdx) -> RscIdx {
+pub(super) fn resource_for_role(facts: &Facts, rsc: RscIdx) -> RscIdx {
     facts.bundled_of(rsc).unwrap_or(rsc)
 }
 
 /// Determines whether a colocation currently affects the dependent's location, its role or neither.
 /// rules/placement §10.2
-pub(super) fn affects(
+pub(super) fn colocation_effect(
     facts: &Facts,
     place: &Placement,
     dependent: RscIdx,
     primary: RscIdx,
     col: ColIdx,
     preview: bool,
-) -> Affects {
+) -> ColocationEffect {
     let col = &place.colocations[col];
     let now = &place.now;
     if !preview && now.rscs[primary].unassigned {
-        return Affects::Nothing;
+        return ColocationEffect::Nothing;
     }
-    let inner = role_of(facts, dependent);
+    let inner = resource_for_role(facts, dependent);
     if col.dependent_role >= Role::Unpromoted
         && facts.rscs[inner]
             .parent
             .is_some_and(|parent| facts.rscs[parent].flags.promotable)
         && !now.rscs[inner].unassigned
     {
-        return Affects::Role;
+        return ColocationEffect::Role;
     }
     if !preview && !now.rscs[dependent].unassigned {
-        return Affects::Nothing;
+        return ColocationEffect::Nothing;
     }
     if col.dependent_role != Role::Unknown && col.dependent_role != now.rscs[inner].next_role {
-        return Affects::Nothing;
+        return ColocationEffect::Nothing;
     }
     if col.primary_role != Role::Unknown
-        && col.primary_role != now.rscs[role_of(facts, primary)].next_role
+        && col.primary_role != now.rscs[resource_for_role(facts, primary)].next_role
     {
-        return Affects::Nothing;
+        return ColocationEffect::Nothing;
     }
-    Affects::Location
+    ColocationEffect::Location
 }
 
 /// Whether the dependent's preferences influence the primary. rules/placement §10.5.2
-pub(super) fn influences(
+pub(super) fn has_influence(
     facts: &Facts,
     place: &Placement,
     col: ColIdx,
@@ -247,31 +253,33 @@ pub(super) fn influences(
 
 /// The value by which a colocation treats two nodes as the same location.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Place<'a> {
+pub(super) enum ColocationValue<'a> {
     Unset,
     Node(NodeIdx),
     Value(&'a str),
 }
 
-impl Place<'_> {
-    pub(super) fn same(self, other: Place<'_>) -> bool {
+impl ColocationValue<'_> {
+    pub(super) fn matches(self, other: ColocationValue<'_>) -> bool {
         match (self, other) {
-            (Place::Value(one), Place::Value(two)) => one.eq_ignore_ascii_case(two),
-            (Place::Unset, Place::Unset) => true,
-            (Place::Node(one), Place::Node(two)) => one == two,
+            (ColocationValue::Value(one), ColocationValue::Value(two)) => {
+                one.eq_ignore_ascii_case(two)
+            }
+            (ColocationValue::Unset, ColocationValue::Unset) => true,
+            (ColocationValue::Node(one), ColocationValue::Node(two)) => one == two,
             _ => false,
         }
     }
 }
 
 /// *attr(n, x)*: returns a node's colocation attribute value for a resource. rules/placement §10.4
-pub(super) fn attr<'a>(
+pub(super) fn colocation_value<'a>(
     facts: &'a Facts,
-    now: &Now,
+    now: &WorkingState,
     attribute: &str,
     mut node: NodeIdx,
     rsc: RscIdx,
-) -> Place<'a> {
+) -> ColocationValue<'a> {
     if facts.is_guest(node) {
         let in_bundle_clone = || {
             facts.bundle_of(rsc).is_some_and(|bundle| {
@@ -291,19 +299,21 @@ pub(super) fn attr<'a>(
                 .and_then(|container| now.rscs[container].assigned)
             {
                 Some(host) => node = host,
-                None => return Place::Unset,
+                None => return ColocationValue::Unset,
             }
         }
     }
     let table = &facts.nodes[node].attributes;
     if attribute == "#uname" {
         return if now.nodes[node].named {
-            Place::Node(node)
+            ColocationValue::Node(node)
         } else {
-            Place::Unset
+            ColocationValue::Unset
         };
     }
-    table.get(attribute).map_or(Place::Unset, Place::Value)
+    table
+        .get(attribute)
+        .map_or(ColocationValue::Unset, ColocationValue::Value)
 }
 
 fn is_bundled_clone(facts: &Facts, bundle: RscIdx, rsc: RscIdx) -> bool {

@@ -5,19 +5,19 @@
 use super::super::causes::Cause;
 use super::super::constraints::ticket::TicketEffectKind;
 use super::super::constraints::{ImplicitBan, RoleFilter};
-use super::super::facts::{Kind, Wish};
-use super::super::{Discovery, Entry, NodeIdx, RscIdx};
-use super::Assign;
+use super::super::facts::{ActionRequest, ResourceKind};
+use super::super::{AllowedNode, Discovery, NodeIdx, RscIdx};
+use super::Assigner;
 use crate::terms::{Role, Score};
 
 const BAN: Score = Score::MINUS_INFINITY;
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Applies all criteria in the required order.
-    pub(super) fn criteria(&mut self) {
-        self.tickets();
+    pub(super) fn apply_criteria(&mut self) {
+        self.apply_tickets();
         for at in 0..self.place.order.len() {
-            self.shutdown_lock(self.place.order[at]);
+            self.apply_shutdown_lock(self.place.order[at]);
         }
         for location in &self.constraints.locations {
             if location.discovery == Discovery::Exclusive {
@@ -25,17 +25,17 @@ impl Assign<'_> {
             }
         }
         for at in (0..self.constraints.locations.len()).rev() {
-            self.location(self.constraints.locations[at].rsc, at);
+            self.apply_location(self.constraints.locations[at].rsc, at);
         }
         for at in 0..self.place.order.len() {
-            self.stickiness(self.place.order[at]);
+            self.apply_stickiness(self.place.order[at]);
         }
-        self.thresholds_and_discovery();
-        self.implicit_bans();
+        self.apply_thresholds_and_discovery();
+        self.apply_implicit_bans();
     }
 
     /// Applies the effects of missing tickets. rules/placement §17
-    fn tickets(&mut self) {
+    fn apply_tickets(&mut self) {
         for effect in &self.constraints.ticket_effects {
             let constraint = &self.constraints.tickets[effect.constraint];
             let cause = Cause::Ticket {
@@ -43,14 +43,14 @@ impl Assign<'_> {
                 constraint: constraint.id.clone(),
             };
             match &effect.kind {
-                TicketEffectKind::Ban => self.add_everywhere(effect.rsc, BAN, &cause),
+                TicketEffectKind::Ban => self.add_score_everywhere(effect.rsc, BAN, &cause),
                 TicketEffectKind::Freeze => {
                     self.place.now.rscs[effect.rsc].managed = false;
                     self.place.now.rscs[effect.rsc].blocked = true;
                 }
                 TicketEffectKind::Fence(nodes) => {
                     for node in nodes {
-                        self.want_fenced(*node, "deadman ticket was lost", &cause);
+                        self.mark_for_fencing(*node, "deadman ticket was lost", &cause);
                     }
                 }
             }
@@ -58,7 +58,7 @@ impl Assign<'_> {
     }
 
     /// Marks a node for fencing, in the same way as when reading the facts. rules/input §27.2
-    fn want_fenced(&mut self, node: NodeIdx, reason: &str, cause: &Cause) {
+    fn mark_for_fencing(&mut self, node: NodeIdx, reason: &str, cause: &Cause) {
         let now = &mut self.place.now;
         if self.facts.is_guest(node) {
             if let Some(host) = self.facts.host_container(node)
@@ -86,19 +86,19 @@ impl Assign<'_> {
     }
 
     /// Applies shutdown locks to a resource. rules/placement §6.1, rules/input §29.2
-    fn shutdown_lock(&mut self, rsc: RscIdx) {
+    fn apply_shutdown_lock(&mut self, rsc: RscIdx) {
         if !self.facts.options.shutdown_lock {
             return;
         }
         match self.facts.rscs[rsc].kind {
-            Kind::Primitive => {}
-            Kind::Group(_) => {
+            ResourceKind::Primitive => {}
+            ResourceKind::Group(_) => {
                 for member in self.facts.rscs[rsc].children.clone() {
-                    self.shutdown_lock(member);
+                    self.apply_shutdown_lock(member);
                 }
                 return;
             }
-            Kind::Clone(_) | Kind::Bundle(_) => return,
+            ResourceKind::Clone(_) | ResourceKind::Bundle(_) => return,
         }
         let fact = &self.facts.rscs[rsc];
         if fact.flags.fence_device || fact.flags.connection {
@@ -133,47 +133,47 @@ impl Assign<'_> {
         let cause = Cause::ShutdownLock { node: locked_to };
         for node in &self.facts.node_order {
             if *node != locked_to {
-                self.add(rsc, *node, BAN, &cause);
+                self.add_score(rsc, *node, BAN, &cause);
             }
         }
     }
 
     /// Applies location constraint `at` to a resource, by its kind. rules/placement §6.3
-    fn location(&mut self, rsc: RscIdx, at: usize) {
+    fn apply_location(&mut self, rsc: RscIdx, at: usize) {
         match &self.facts.rscs[rsc].kind {
-            Kind::Primitive => self.location_plain(rsc, at, false),
-            Kind::Group(group) => {
+            ResourceKind::Primitive => self.apply_location_scores(rsc, at, false),
+            ResourceKind::Group(group) => {
                 let colocated = group.colocated;
-                self.location_plain(rsc, at, false);
+                self.apply_location_scores(rsc, at, false);
                 for (position, member) in self.facts.rscs[rsc].children.iter().enumerate() {
-                    self.location_plain(*member, at, colocated && position > 0);
+                    self.apply_location_scores(*member, at, colocated && position > 0);
                 }
             }
-            Kind::Clone(_) => {
-                self.location_plain(rsc, at, false);
+            ResourceKind::Clone(_) => {
+                self.apply_location_scores(rsc, at, false);
                 for instance in &self.facts.rscs[rsc].children {
-                    self.location(*instance, at);
+                    self.apply_location(*instance, at);
                 }
             }
-            Kind::Bundle(bundle) => {
-                self.location_plain(rsc, at, false);
+            ResourceKind::Bundle(bundle) => {
+                self.apply_location_scores(rsc, at, false);
                 for replica in &bundle.replicas {
-                    self.location(replica.container, at);
+                    self.apply_location(replica.container, at);
                     if let Some(ip) = replica.ip {
-                        self.location(ip, at);
+                        self.apply_location(ip, at);
                     }
                 }
                 if let Some(clone) = bundle.clone
                     && self.constraints.locations[at].role == Some(RoleFilter::Promoted)
                 {
-                    self.location(clone, at);
+                    self.apply_location(clone, at);
                     self.place.locations[clone].insert(0, at);
                 }
             }
         }
     }
 
-    fn location_plain(&mut self, rsc: RscIdx, at: usize, only_mention: bool) {
+    fn apply_location_scores(&mut self, rsc: RscIdx, at: usize, only_mention: bool) {
         let location = &self.constraints.locations[at];
         let wanted = match location.role {
             None => None,
@@ -185,13 +185,13 @@ impl Assign<'_> {
         }
         for (node, score) in &location.nodes {
             let score = if only_mention { Score::ZERO } else { *score };
-            mention(
+            add_location_score(
                 &mut self.place.allowed[rsc],
                 *node,
                 score,
                 location.discovery,
             );
-            self.note(rsc, Some(*node), score, &location.cause);
+            self.record_contribution(rsc, Some(*node), score, &location.cause);
         }
         if location.discovery == Discovery::Exclusive && !location.nodes.is_empty() {
             self.place.now.rscs[rsc].exclusive_discovery = true;
@@ -199,10 +199,10 @@ impl Assign<'_> {
     }
 
     /// Adds stickiness to the score of a resource's current node. rules/placement §6.4
-    fn stickiness(&mut self, rsc: RscIdx) {
+    fn apply_stickiness(&mut self, rsc: RscIdx) {
         if !self.facts.rscs[rsc].is_primitive() {
             for child in &self.facts.rscs[rsc].children {
-                self.stickiness(*child);
+                self.apply_stickiness(*child);
             }
             return;
         }
@@ -212,13 +212,13 @@ impl Assign<'_> {
             return;
         }
         if self.facts.options.symmetric_cluster || self.place.allowed[rsc].contains(node) {
-            self.add(rsc, node, fact.stickiness, &Cause::Stickiness);
+            self.add_score(rsc, node, fact.stickiness, &Cause::Stickiness);
         }
     }
 
     /// Applies migration thresholds and exclusive discovery for each node and resource.
     /// rules/placement §6.5, §6.6
-    fn thresholds_and_discovery(&mut self) {
+    fn apply_thresholds_and_discovery(&mut self) {
         let nodes = &self.facts.node_order;
         for node in nodes {
             let counted = self.facts.nodes[*node]
@@ -230,15 +230,15 @@ impl Assign<'_> {
                 let rsc = self.place.order[at];
                 if counted {
                     for leaf in self.facts.leaves(rsc) {
-                        self.threshold(leaf, *node);
+                        self.apply_migration_threshold(leaf, *node);
                     }
                 }
-                self.exclusive_discovery(rsc, *node);
+                self.apply_exclusive_discovery(rsc, *node);
             }
         }
     }
 
-    fn threshold(&mut self, rsc: RscIdx, node: NodeIdx) {
+    fn apply_migration_threshold(&mut self, rsc: RscIdx, node: NodeIdx) {
         if !self.threshold_reached(rsc, node) {
             return;
         }
@@ -255,26 +255,29 @@ impl Assign<'_> {
         } else {
             self.facts.top_of(rsc)
         };
-        self.add(whom, node, BAN, &cause);
+        self.add_score(whom, node, BAN, &cause);
     }
 
     /// Whether the resource has reached its migration threshold on the node.
     pub(super) fn threshold_reached(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         let fact = &self.facts.rscs[rsc];
-        if fact.threshold == Score::ZERO || fact.flags.failure_ignored || self.clearing(rsc, node) {
+        if fact.threshold == Score::ZERO
+            || fact.flags.failure_ignored
+            || self.is_clearing_failcount(rsc, node)
+        {
             return false;
         }
         let (count, _) = self.facts.failures(rsc, node);
         count > Score::ZERO && fact.threshold.value() <= count.value()
     }
 
-    fn clearing(&self, rsc: RscIdx, node: NodeIdx) -> bool {
+    fn is_clearing_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         self.facts.wishes.iter().any(
-            |wish| matches!(wish, Wish::ClearFailcount { rsc: whose, node: on, .. } if *whose == rsc && *on == node),
+            |wish| matches!(wish, ActionRequest::ClearFailcount { rsc: whose, node: on, .. } if *whose == rsc && *on == node),
         )
     }
 
-    fn exclusive_discovery(&mut self, rsc: RscIdx, node: NodeIdx) {
+    fn apply_exclusive_discovery(&mut self, rsc: RscIdx, node: NodeIdx) {
         let top = self.facts.top_of(rsc);
         if !self.place.now.rscs[rsc].exclusive_discovery
             && !self.place.now.rscs[top].exclusive_discovery
@@ -282,18 +285,18 @@ impl Assign<'_> {
             return;
         }
         for child in &self.facts.rscs[rsc].children {
-            self.exclusive_discovery(*child, node);
+            self.apply_exclusive_discovery(*child, node);
         }
         if let Some(entry) = self.place.allowed[rsc].get_mut(node)
             && entry.discovery != Discovery::Exclusive
         {
             entry.score = BAN;
-            self.note(rsc, Some(node), BAN, &Cause::ExclusiveDiscovery);
+            self.record_contribution(rsc, Some(node), BAN, &Cause::ExclusiveDiscovery);
         }
     }
 
     /// Applies the bans implied by launchers and connections. rules/placement §8
-    fn implicit_bans(&mut self) {
+    fn apply_implicit_bans(&mut self) {
         for ban in &self.constraints.implicit_bans {
             let (rsc, only) = match ban {
                 ImplicitBan::NotOnRemote(rsc) => (*rsc, None),
@@ -312,7 +315,7 @@ impl Assign<'_> {
                 }
             }
             for node in banned {
-                self.note(
+                self.record_contribution(
                     rsc,
                     Some(node),
                     BAN,
@@ -327,7 +330,7 @@ impl Assign<'_> {
 
 /// Applies one (node, score) pair of a location constraint. A new entry starts with exactly that
 /// score. rules/placement §6.3
-pub(super) fn mention(
+pub(super) fn add_location_score(
     table: &mut super::super::NodeTable,
     node: NodeIdx,
     score: Score,
@@ -340,7 +343,7 @@ pub(super) fn mention(
         }
         None => table.insert(
             node,
-            Entry {
+            AllowedNode {
                 score,
                 discovery,
                 count: 0,

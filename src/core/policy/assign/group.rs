@@ -1,11 +1,11 @@
 //! Group assignment: members are assigned in order and kept together by their implicit colocations.
 //! rules/placement §12
 
-use super::super::facts::Kind;
+use super::super::facts::ResourceKind;
 use super::super::{NodeIdx, RscIdx};
-use super::Assign;
+use super::Assigner;
 
-impl Assign<'_> {
+impl Assigner<'_> {
     pub(super) fn assign_group(
         &mut self,
         group: RscIdx,
@@ -24,7 +24,7 @@ impl Assign<'_> {
         if let Some(first) = members.first() {
             self.place.now.rscs[group].orig_role = self.place.now.rscs[*first].orig_role;
         }
-        self.print("pcmk__group_assign", group);
+        self.print_scores("pcmk__group_assign", group);
         let mut home = None;
         for member in &members {
             let node = self.assign_primitive(*member, prefer, last);
@@ -40,7 +40,7 @@ impl Assign<'_> {
         now.assigning = false;
         now.unassigned = false;
         let colocated =
-            matches!(&self.facts.rscs[group].kind, Kind::Group(group) if group.colocated);
+            matches!(&self.facts.rscs[group].kind, ResourceKind::Group(group) if group.colocated);
         home.filter(|_| colocated)
     }
 }

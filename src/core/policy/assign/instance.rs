@@ -5,28 +5,28 @@ use std::cmp::{Ordering, Reverse};
 
 use super::super::causes::Cause;
 use super::super::facts::options::PlacementStrategy;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::{IdxVec, NodeIdx, NodeTable, RscIdx};
 use super::capacity::Capacity;
-use super::colocation::{Place, attr, influences, this_with, with_this};
-use super::merge_preferences::{Merged, Mode, factor};
-use super::state::Now;
-use super::{Assign, Placement};
+use super::colocation::{ColocationValue, colocation_value, has_influence, this_with, with_this};
+use super::merge_preferences::{MergeMode, MergedScores, scaling_factor};
+use super::state::WorkingState;
+use super::{Assigner, Placement};
 use crate::terms::{Role, Score};
 
 /// Returns the nodes of a table, best first, including banned and unavailable ones.
 /// rules/placement §4.2
 #[must_use]
-pub(in super::super) fn by_score(
+pub(in super::super) fn nodes_by_score(
     facts: &Facts,
-    now: &Now,
+    now: &WorkingState,
     table: &NodeTable,
     capacity: &IdxVec<NodeIdx, Capacity>,
     prefer: Option<NodeIdx>,
 ) -> Vec<NodeIdx> {
     let strategy = facts.options.placement_strategy;
-    let mut offers: Vec<Offer> = Vec::with_capacity(facts.nodes.len());
-    offers.extend(table.iter().map(|(node, entry)| Offer {
+    let mut offers: Vec<CandidateNode> = Vec::with_capacity(facts.nodes.len());
+    offers.extend(table.iter().map(|(node, entry)| CandidateNode {
         node,
         score: if now.available(facts, node) {
             entry.score
@@ -53,7 +53,7 @@ pub(in super::super) fn by_score(
 }
 
 /// A candidate node with its precomputed sort keys.
-struct Offer {
+struct CandidateNode {
     node: NodeIdx,
     score: Score,
     load: u32,
@@ -62,9 +62,9 @@ struct Offer {
 }
 
 /// Returns a clone's instances or a bundle's containers.
-fn instances(facts: &Facts, now: &Now, collective: RscIdx) -> Vec<RscIdx> {
+fn instances(facts: &Facts, now: &WorkingState, collective: RscIdx) -> Vec<RscIdx> {
     match &facts.rscs[collective].kind {
-        Kind::Bundle(bundle) => bundle
+        ResourceKind::Bundle(bundle) => bundle
             .replicas
             .iter()
             .map(|replica| replica.container)
@@ -76,9 +76,9 @@ fn instances(facts: &Facts, now: &Now, collective: RscIdx) -> Vec<RscIdx> {
 /// Returns the first unblocked instance on the node (or on a node with the same `attribute` value)
 /// that has `role`, if given.
 #[must_use]
-pub(in super::super) fn on_node(
+pub(in super::super) fn instance_on_node(
     facts: &Facts,
-    now: &Now,
+    now: &WorkingState,
     collective: RscIdx,
     node: NodeIdx,
     role: Option<Role>,
@@ -95,9 +95,13 @@ pub(in super::super) fn on_node(
             };
             let here = at.is_some_and(|at| {
                 at == node
-                    || attribute.is_some_and(|name| match attr(facts, now, name, at, *instance) {
-                        Place::Unset => false,
-                        value => value.same(attr(facts, now, name, node, *instance)),
+                    || attribute.is_some_and(|name| {
+                        match colocation_value(facts, now, name, at, *instance) {
+                            ColocationValue::Unset => false,
+                            value => {
+                                value.matches(colocation_value(facts, now, name, node, *instance))
+                            }
+                        }
                     })
             });
             here && role.is_none_or(|role| {
@@ -109,10 +113,10 @@ pub(in super::super) fn on_node(
 /// *partner(d, P, role)*: returns the instance of `collective` that matches `own`.
 /// rules/placement §13.5
 #[must_use]
-pub(in super::super) fn partner(
+pub(in super::super) fn find_compatible_instance(
     facts: &Facts,
     place: &Placement,
-    now: &Now,
+    now: &WorkingState,
     own: RscIdx,
     collective: RscIdx,
     role: Option<Role>,
@@ -120,33 +124,33 @@ pub(in super::super) fn partner(
 ) -> Option<RscIdx> {
     let nodes = match now.single_assigned(own) {
         Some(node) => vec![node],
-        None => by_score(facts, now, &place.allowed[own], &place.capacity, None),
+        None => nodes_by_score(facts, now, &place.allowed[own], &place.capacity, None),
     };
     nodes
         .into_iter()
-        .find_map(|node| on_node(facts, now, collective, node, role, false, attribute))
+        .find_map(|node| instance_on_node(facts, now, collective, node, role, false, attribute))
 }
 
 /// Returns the instance number: the number after the id's last colon, or else its last hyphen.
-pub(in super::super) fn number(facts: &Facts, rsc: RscIdx) -> u64 {
+pub(in super::super) fn instance_number(facts: &Facts, rsc: RscIdx) -> u64 {
     let id = facts.rscs[rsc].id.as_str();
     let at = id.rfind(':').or_else(|| id.rfind('-'));
     at.and_then(|at| id[at + 1..].parse().ok()).unwrap_or(0)
 }
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Sorts instances for assignment; those that are healthy on a suitable node come first.
     /// rules/placement §13.3
     pub(super) fn sort_instances(&mut self, parent: RscIdx, list: &mut Vec<RscIdx>) {
-        let mut keys: Vec<(RscIdx, Standing)> = list
+        let mut keys: Vec<(RscIdx, InstanceSortKey)> = list
             .iter()
-            .map(|rsc| (*rsc, self.standing(parent, *rsc)))
+            .map(|rsc| (*rsc, self.instance_sort_key(parent, *rsc)))
             .collect();
         keys.sort_by(|(_, one), (_, two)| one.compare(two));
         *list = keys.into_iter().map(|(rsc, _)| rsc).collect();
     }
 
-    pub(super) fn standing(&mut self, parent: RscIdx, rsc: RscIdx) -> Standing {
+    pub(super) fn instance_sort_key(&mut self, parent: RscIdx, rsc: RscIdx) -> InstanceSortKey {
         let active = &self.facts.rscs[rsc].active;
         let current = self.place.now.current(self.facts, rsc);
         let fine = current.is_none_or(|node| {
@@ -157,10 +161,10 @@ impl Assign<'_> {
         let node = current.filter(|_| fine);
         let entry = node.and_then(|node| self.place.allowed[parent].get(node).copied());
         let pull = match node {
-            Some(node) => self.pull(rsc, node),
+            Some(node) => self.colocation_score(rsc, node),
             None => Score::ZERO,
         };
-        Standing {
+        InstanceSortKey {
             active: active.len(),
             fine,
             priority: self.place.now.rscs[rsc].priority,
@@ -169,34 +173,41 @@ impl Assign<'_> {
             count: entry.map(|entry| entry.count),
             failed: self.place.now.any_failed(rsc),
             pull,
-            number: number(self.facts, rsc),
+            number: instance_number(self.facts, rsc),
         }
     }
 
     /// Returns an instance's colocation score on its current node. rules/placement §13.3 step 9
-    fn pull(&mut self, rsc: RscIdx, node: NodeIdx) -> Score {
+    fn colocation_score(&mut self, rsc: RscIdx, node: NodeIdx) -> Score {
         let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
         let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
         let fact = &self.facts.nodes[node];
         let mut table = NodeTable::new();
         table.or_insert(node, fact.base_score, fact.discovery);
-        let mut merged = Merged::of(table);
+        let mut merged = MergedScores::new(table);
         for col in follows {
             let (other, scale) = (
                 self.place.colocations[col].primary,
-                factor(self.place.colocations[col].score),
+                scaling_factor(self.place.colocations[col].score),
             );
-            merged = self.merge(other, rsc, Some(merged), Some(col), scale, Mode::default());
+            merged = self.merge(
+                other,
+                rsc,
+                Some(merged),
+                Some(col),
+                scale,
+                MergeMode::default(),
+            );
         }
         for col in followed {
-            if influences(self.facts, &self.place, col, Some(rsc)) {
+            if has_influence(self.facts, &self.place, col, Some(rsc)) {
                 let (other, scale) = (
                     self.place.colocations[col].dependent,
-                    factor(self.place.colocations[col].score),
+                    scaling_factor(self.place.colocations[col].score),
                 );
-                let mode = Mode {
+                let mode = MergeMode {
                     nonneg: true,
-                    ..Mode::default()
+                    ..MergeMode::default()
                 };
                 merged = self.merge(other, rsc, Some(merged), Some(col), scale, mode);
             }
@@ -226,7 +237,7 @@ impl Assign<'_> {
                 break;
             }
             if self.may_stay(collective, *rsc, optimal)
-                && self.keep(collective, *rsc, max - assigned, per_node)
+                && self.try_keep_on_current_node(collective, *rsc, max - assigned, per_node)
             {
                 assigned += 1;
             }
@@ -236,12 +247,12 @@ impl Assign<'_> {
                 continue;
             }
             if assigned >= max {
-                let name = self.limits(collective).0;
+                let name = self.limit_option_names(collective).0;
                 let cause = Cause::Meta {
                     rsc: collective,
                     name,
                 };
-                self.add_everywhere(*rsc, Score::MINUS_INFINITY, &cause);
+                self.add_score_everywhere(*rsc, Score::MINUS_INFINITY, &cause);
             } else if self
                 .assign_instance(collective, *rsc, None, true, per_node)
                 .is_some()
@@ -252,9 +263,9 @@ impl Assign<'_> {
     }
 
     /// Returns the option names of the total and the per-node instance limit.
-    fn limits(&self, collective: RscIdx) -> (&'static str, &'static str) {
+    fn limit_option_names(&self, collective: RscIdx) -> (&'static str, &'static str) {
         match self.facts.rscs[collective].kind {
-            Kind::Bundle(_) => ("replicas", "replicas-per-host"),
+            ResourceKind::Bundle(_) => ("replicas", "replicas-per-host"),
             _ => ("clone-max", "clone-node-max"),
         }
     }
@@ -270,15 +281,21 @@ impl Assign<'_> {
         let room = self.place.allowed[collective]
             .get(node)
             .is_none_or(|entry| entry.count < optimal);
-        room && self.usable(node, self.facts.nodes[node].base_score)
+        room && self.is_usable(node, self.facts.nodes[node].base_score)
             && self.place.allowed[rsc]
                 .score(node)
-                .is_some_and(|score| self.usable(node, score))
+                .is_some_and(|score| self.is_usable(node, score))
     }
 
     /// Tries to keep an instance on its current node. It stays only if an instance is still left
     /// for that node after one is reserved for each node that it prefers.
-    fn keep(&mut self, collective: RscIdx, rsc: RscIdx, free: u32, per_node: u32) -> bool {
+    fn try_keep_on_current_node(
+        &mut self,
+        collective: RscIdx,
+        rsc: RscIdx,
+        free: u32,
+        per_node: u32,
+    ) -> bool {
         let Some(node) = self.place.now.current(self.facts, rsc) else {
             return false;
         };
@@ -342,9 +359,9 @@ impl Assign<'_> {
                 if full {
                     let cause = Cause::Meta {
                         rsc: collective,
-                        name: self.limits(collective).1,
+                        name: self.limit_option_names(collective).1,
                     };
-                    self.note(rsc, Some(node), Score::MINUS_INFINITY, &cause);
+                    self.record_contribution(rsc, Some(node), Score::MINUS_INFINITY, &cause);
                 }
             }
             for at in std::iter::once(rsc).chain(self.facts.rscs[rsc].children.iter().copied()) {
@@ -365,7 +382,7 @@ impl Assign<'_> {
 
 /// The sort key of an instance.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Standing {
+pub(super) struct InstanceSortKey {
     active: usize,
     fine: bool,
     priority: Score,
@@ -377,8 +394,8 @@ pub(super) struct Standing {
     number: u64,
 }
 
-impl Standing {
-    pub(super) fn compare(&self, other: &Standing) -> Ordering {
+impl InstanceSortKey {
+    pub(super) fn compare(&self, other: &InstanceSortKey) -> Ordering {
         let both = self.active > 0 && other.active > 0;
         let many = if both {
             self.active.cmp(&other.active)

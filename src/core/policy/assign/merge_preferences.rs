@@ -3,15 +3,15 @@
 //! are scaled at each link. rules/placement §10.5
 
 use super::super::causes::Cause;
-use super::super::facts::Kind;
+use super::super::facts::ResourceKind;
 use super::super::{ColIdx, IdxVec, NodeIdx, NodeTable, RscIdx};
-use super::colocation::{Place, attr, influences, this_with, with_this};
-use super::{Assign, criteria};
+use super::colocation::{ColocationValue, colocation_value, has_influence, this_with, with_this};
+use super::{Assigner, criteria};
 use crate::terms::Score;
 
 /// Direction and options for merging preferences.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Mode {
+pub(super) struct MergeMode {
     /// Follow "this with" colocations to primaries; otherwise follow colocations to dependents.
     pub(super) this_with: bool,
     /// A score that would drop a usable node below zero only makes that node a last resort.
@@ -22,14 +22,14 @@ pub(super) struct Mode {
 
 /// A table being merged, and the nodes that have become a last resort.
 #[derive(Clone)]
-pub(super) struct Merged {
+pub(super) struct MergedScores {
     pub(super) table: NodeTable,
     unusable: Vec<NodeIdx>,
 }
 
-impl Merged {
-    pub(super) fn of(table: NodeTable) -> Merged {
-        Merged {
+impl MergedScores {
+    pub(super) fn new(table: NodeTable) -> MergedScores {
+        MergedScores {
             table,
             unusable: Vec::new(),
         }
@@ -37,26 +37,26 @@ impl Merged {
 }
 
 /// The best score in a table for each colocation attribute value.
-struct Offers<'a> {
+struct BestScores<'a> {
     unset: Option<Score>,
     nodes: IdxVec<NodeIdx, Option<Score>>,
     values: Vec<(&'a str, Option<Score>)>,
 }
 
-impl<'a> Offers<'a> {
-    fn none(nodes: usize) -> Self {
-        Offers {
+impl<'a> BestScores<'a> {
+    fn new(nodes: usize) -> Self {
+        BestScores {
             unset: None,
             nodes: IdxVec::from_fn(nodes, |_| None),
             values: Vec::new(),
         }
     }
 
-    fn add(&mut self, place: Place<'a>, score: Score) {
+    fn add(&mut self, place: ColocationValue<'a>, score: Score) {
         let best = match place {
-            Place::Unset => &mut self.unset,
-            Place::Node(node) => &mut self.nodes[node],
-            Place::Value(value) => {
+            ColocationValue::Unset => &mut self.unset,
+            ColocationValue::Node(node) => &mut self.nodes[node],
+            ColocationValue::Value(value) => {
                 let same = |(known, _): &(&str, _)| known.eq_ignore_ascii_case(value);
                 let at = self.values.iter().position(same).unwrap_or_else(|| {
                     self.values.push((value, None));
@@ -68,11 +68,11 @@ impl<'a> Offers<'a> {
         *best = (*best).max(Some(score));
     }
 
-    fn best(&self, place: Place<'_>) -> Option<Score> {
+    fn best(&self, place: ColocationValue<'_>) -> Option<Score> {
         match place {
-            Place::Unset => self.unset,
-            Place::Node(node) => self.nodes[node],
-            Place::Value(value) => {
+            ColocationValue::Unset => self.unset,
+            ColocationValue::Node(node) => self.nodes[node],
+            ColocationValue::Value(value) => {
                 let same = |(known, _): &&(&str, _)| known.eq_ignore_ascii_case(value);
                 self.values.iter().find(same)?.1
             }
@@ -83,28 +83,28 @@ impl<'a> Offers<'a> {
 /// Converts a score to a scaling factor, in single precision to match the recorded results.
 /// rules/placement §21.1
 #[expect(clippy::cast_precision_loss, reason = "scores are below 2^24")]
-pub(super) fn factor(score: Score) -> f32 {
+pub(super) fn scaling_factor(score: Score) -> f32 {
     score.value() as f32 / 1_000_000.0
 }
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// *merge(S, t, T, c, f, mode)*. Starts a new table if `merged` is `None`.
     pub(super) fn merge(
         &mut self,
         from: RscIdx,
         on_behalf: RscIdx,
-        merged: Option<Merged>,
+        merged: Option<MergedScores>,
         col: Option<ColIdx>,
         scale: f32,
-        mode: Mode,
-    ) -> Merged {
-        let none = || Merged::of(NodeTable::new());
+        mode: MergeMode,
+    ) -> MergedScores {
+        let none = || MergedScores::new(NodeTable::new());
         if self.place.now.rscs[from].merging {
             return merged.unwrap_or_else(none);
         }
         self.place.now.rscs[from].merging = true;
         let members = &self.facts.rscs[from].children;
-        let result = if let Kind::Group(_) = self.facts.rscs[from].kind {
+        let result = if let ResourceKind::Group(_) = self.facts.rscs[from].kind {
             let member = if merged.is_some() {
                 members.first()
             } else {
@@ -125,15 +125,15 @@ impl Assign<'_> {
         &mut self,
         from: RscIdx,
         on_behalf: RscIdx,
-        merged: Option<Merged>,
+        merged: Option<MergedScores>,
         col: Option<ColIdx>,
         scale: f32,
-        mode: Mode,
-    ) -> Merged {
+        mode: MergeMode,
+    ) -> MergedScores {
         let (mut result, on_behalf) = match &merged {
-            None => (Merged::of(self.place.allowed[from].clone()), from),
+            None => (MergedScores::new(self.place.allowed[from].clone()), from),
             Some(before) => (
-                self.with_scores_of(from, on_behalf, before.clone(), col, scale, mode),
+                self.add_scaled_scores(from, on_behalf, before.clone(), col, scale, mode),
                 on_behalf,
             ),
         };
@@ -144,7 +144,7 @@ impl Assign<'_> {
                 with_this(self.facts, &self.place, &self.place.now, from)
             };
             for link in next {
-                if !mode.this_with && !influences(self.facts, &self.place, link, None) {
+                if !mode.this_with && !has_influence(self.facts, &self.place, link, None) {
                     continue;
                 }
                 let colocation = &self.place.colocations[link];
@@ -161,7 +161,7 @@ impl Assign<'_> {
                     Some(result),
                     Some(link),
                     further,
-                    Mode {
+                    MergeMode {
                         active: true,
                         ..mode
                     },
@@ -183,19 +183,19 @@ impl Assign<'_> {
     }
 
     /// Adds the scaled node scores of `from` to the merged table. rules/placement §10.5.1
-    fn with_scores_of(
+    fn add_scaled_scores(
         &self,
         from: RscIdx,
         on_behalf: RscIdx,
-        mut merged: Merged,
+        mut merged: MergedScores,
         col: Option<ColIdx>,
         scale: f32,
-        mode: Mode,
-    ) -> Merged {
+        mode: MergeMode,
+    ) -> MergedScores {
         let colocation = col.map(|col| &self.place.colocations[col]);
         let extended = colocation.and_then(|colocation| {
             let group = self.facts.rscs[from].parent?;
-            let later = matches!(self.facts.rscs[group].kind, Kind::Group(_))
+            let later = matches!(self.facts.rscs[group].kind, ResourceKind::Group(_))
                 && self.facts.rscs[group].children.first() != Some(&from);
             (colocation.dependent == from && colocation.explicit && later)
                 .then(|| self.with_group_locations(from, group))
@@ -203,15 +203,15 @@ impl Assign<'_> {
         let source = extended.as_ref().unwrap_or(&self.place.allowed[from]);
         let attribute = colocation.map_or("#uname", |colocation| &*colocation.node_attribute);
         let now = &self.place.now;
-        let mut offers = Offers::none(self.facts.nodes.len());
+        let mut offers = BestScores::new(self.facts.nodes.len());
         for (node, entry) in source.iter() {
             if now.available(self.facts, node) {
-                let there = attr(self.facts, now, attribute, node, from);
+                let there = colocation_value(self.facts, now, attribute, node, from);
                 offers.add(there, entry.score);
             }
         }
         for (node, entry) in merged.table.iter_mut() {
-            let here = attr(self.facts, now, attribute, node, on_behalf);
+            let here = colocation_value(self.facts, now, attribute, node, on_behalf);
             let score = offers.best(here).unwrap_or(Score::MINUS_INFINITY);
             if scale < 0.0 && score < Score::ZERO {
                 // Two negatives yield a positive only if the dependent has no other node.
@@ -220,7 +220,7 @@ impl Assign<'_> {
                         .iter()
                         .filter(|(_, entry)| entry.score >= Score::ZERO);
                     self.facts.rscs[colocation.primary].stickiness < -score
-                        && influences(self.facts, &self.place, col, None)
+                        && has_influence(self.facts, &self.place, col, None)
                         && usable.count() == 1
                 });
                 if !right {
@@ -230,7 +230,7 @@ impl Assign<'_> {
             if merged.unusable.contains(&node) {
                 continue;
             }
-            let added = scaled(scale, score);
+            let added = scale_score(scale, score);
             let sum = added + entry.score;
             if mode.nonneg && sum < Score::ZERO {
                 if entry.score > Score::ZERO {
@@ -255,7 +255,7 @@ impl Assign<'_> {
                 continue;
             }
             for (node, score) in &location.nodes {
-                criteria::mention(&mut table, *node, *score, location.discovery);
+                criteria::add_location_score(&mut table, *node, *score, location.discovery);
             }
         }
         table
@@ -263,16 +263,16 @@ impl Assign<'_> {
 
     /// Merges a dependent's preferences into those of the primary about to be assigned.
     /// rules/placement §10.5.3
-    pub(super) fn hear_dependent(&mut self, primary: RscIdx, col: ColIdx) {
-        if !influences(self.facts, &self.place, col, None) {
+    pub(super) fn merge_dependent_preferences(&mut self, primary: RscIdx, col: ColIdx) {
+        if !has_influence(self.facts, &self.place, col, None) {
             return;
         }
         let colocation = self.place.colocations[col].clone();
         let table = std::mem::take(&mut self.place.allowed[primary]);
         // Colocation loops may read the table during the merge, so it stays in place.
         self.place.allowed[primary] = table.clone();
-        let clone = matches!(self.facts.rscs[primary].kind, Kind::Clone(_));
-        let mode = Mode {
+        let clone = matches!(self.facts.rscs[primary].kind, ResourceKind::Clone(_));
+        let mode = MergeMode {
             this_with: false,
             nonneg: clone,
             active: true,
@@ -280,9 +280,9 @@ impl Assign<'_> {
         let result = self.merge(
             colocation.dependent,
             primary,
-            Some(Merged::of(table)),
+            Some(MergedScores::new(table)),
             Some(col),
-            factor(colocation.score),
+            scaling_factor(colocation.score),
             mode,
         );
         if self.record {
@@ -291,7 +291,7 @@ impl Assign<'_> {
                 with: colocation.dependent,
                 apart: colocation.score < Score::ZERO,
             };
-            self.note_changes(primary, &result.table, &cause);
+            self.record_score_changes(primary, &result.table, &cause);
         }
         self.place.allowed[primary] = result.table;
     }
@@ -304,7 +304,7 @@ impl Assign<'_> {
     clippy::cast_possible_truncation,
     reason = "scores are below 2^24"
 )]
-fn scaled(scale: f32, score: Score) -> Score {
+fn scale_score(scale: f32, score: Score) -> Score {
     let product = f64::from(scale * score.value() as f32);
     let rounded = if product < 0.0 {
         product - 0.5

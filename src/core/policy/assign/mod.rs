@@ -24,18 +24,18 @@ pub(super) mod tree;
 use super::causes::{Cause, Contribution, ScoreLine};
 use super::constraints::{Colocation, Constraints};
 use super::facts::options::PlacementStrategy;
-use super::facts::{Facts, Kind};
+use super::facts::{Facts, ResourceKind};
 use super::nvtable::Str;
 use super::{ColIdx, IdxVec, NodeIdx, NodeTable, RscIdx};
 use capacity::Capacity;
 use promotable::PromotionScores;
-use state::Now;
+use state::WorkingState;
 
 /// Result of step 3: the placement of all resources. Immutable once the next step starts.
 #[derive(Debug)]
 pub struct Placement {
     /// The state of resources and nodes after assignment.
-    pub now: Now,
+    pub now: WorkingState,
     /// The final allowed-node table A(r) of every resource.
     pub allowed: IdxVec<RscIdx, NodeTable>,
     /// The remaining capacity of each node.
@@ -64,7 +64,7 @@ pub struct Placement {
 }
 
 /// State of one assignment run: its inputs and the placement being built.
-pub(super) struct Assign<'a> {
+pub(super) struct Assigner<'a> {
     facts: &'a Facts,
     constraints: &'a Constraints,
     promotion_scores: PromotionScores<'a>,
@@ -75,15 +75,15 @@ pub(super) struct Assign<'a> {
 /// Step 3: assigns resources to nodes. With `record`, the source of each score is recorded.
 #[must_use]
 pub fn assign(facts: &Facts, constraints: &Constraints, record: bool) -> Placement {
-    let mut run = Assign {
+    let mut run = Assigner {
         facts,
         constraints,
         promotion_scores: PromotionScores::read(facts),
         place: Placement::new(facts, constraints),
         record,
     };
-    run.criteria();
-    run.all();
+    run.apply_criteria();
+    run.assign_all();
     run.place
 }
 
@@ -95,7 +95,7 @@ impl Placement {
             locations[location.rsc].push(at);
         }
         Placement {
-            now: Now::new(facts),
+            now: WorkingState::new(facts),
             allowed: IdxVec::from_fn(facts.rscs.len(), |rsc| facts.rscs[rsc].allowed.clone()),
             capacity: IdxVec::from_fn(facts.nodes.len(), |node| {
                 Capacity::read(&facts.nodes[node].utilization)
@@ -120,10 +120,10 @@ impl Placement {
     }
 }
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Assigns all resources. Connections go first, because placing one makes its remote node
     /// available. rules/placement §9
-    fn all(&mut self) {
+    fn assign_all(&mut self) {
         if self.facts.options.placement_strategy != PlacementStrategy::Default {
             self.sort_by_preference();
         }
@@ -148,13 +148,13 @@ impl Assign<'_> {
     /// Assigns a resource of any kind.
     fn assign(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, last: bool) -> Option<NodeIdx> {
         match self.facts.rscs[rsc].kind {
-            Kind::Primitive => self.assign_primitive(rsc, prefer, last),
-            Kind::Group(_) => self.assign_group(rsc, prefer, last),
-            Kind::Clone(_) => {
+            ResourceKind::Primitive => self.assign_primitive(rsc, prefer, last),
+            ResourceKind::Group(_) => self.assign_group(rsc, prefer, last),
+            ResourceKind::Clone(_) => {
                 self.assign_clone(rsc, prefer, last);
                 None
             }
-            Kind::Bundle(_) => {
+            ResourceKind::Bundle(_) => {
                 self.assign_bundle(rsc, prefer, last);
                 None
             }

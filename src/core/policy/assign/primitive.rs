@@ -5,11 +5,11 @@ use super::super::causes::{Cause, NO_PLACE, ScoreLine};
 use super::super::facts::QuorumPolicy;
 use super::super::facts::options::PlacementStrategy;
 use super::super::{ColIdx, NodeIdx, NodeTable, RscIdx};
-use super::Assign;
+use super::Assigner;
 use super::colocation::{this_with, with_this};
 use crate::terms::{Role, Score};
 
-impl Assign<'_> {
+impl Assigner<'_> {
     pub(super) fn assign_primitive(
         &mut self,
         rsc: RscIdx,
@@ -28,9 +28,9 @@ impl Assign<'_> {
             return None;
         }
         self.place.now.rscs[rsc].assigning = true;
-        self.hear_colocations(rsc);
-        self.by_target_role(rsc);
-        self.print("pcmk__primitive_assign", rsc);
+        self.apply_colocations(rsc);
+        self.apply_target_role(rsc);
+        self.print_scores("pcmk__primitive_assign", rsc);
         if self.facts.options.fencing_enabled && !self.facts.fence_device_known {
             self.place.now.rscs[rsc].managed = false;
         }
@@ -38,20 +38,20 @@ impl Assign<'_> {
             let now = &mut self.place.now.rscs[rsc];
             now.next_role = now.orig_role;
             let current = self.place.now.current(self.facts, rsc);
-            self.settle_on(rsc, current, true, last);
+            self.assign_to_node(rsc, current, true, last);
         } else if self.facts.options.stop_all_resources {
-            self.settle_on(rsc, None, true, last);
+            self.assign_to_node(rsc, None, true, last);
         } else {
-            self.choose(rsc, prefer, last);
+            self.choose_node(rsc, prefer, last);
         }
         self.place.now.rscs[rsc].assigning = false;
-        self.node_of_connection(rsc);
+        self.update_remote_node_state(rsc);
         self.place.now.rscs[rsc].assigned
     }
 
     /// Applies colocations: mandatory before optional, and within each, primaries before
     /// dependents.
-    fn hear_colocations(&mut self, rsc: RscIdx) {
+    fn apply_colocations(&mut self, rsc: RscIdx) {
         let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
         let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
         for mandatory in [true, false] {
@@ -65,7 +65,7 @@ impl Assign<'_> {
                 .copied()
                 .collect::<Vec<_>>()
             {
-                self.follow(rsc, col);
+                self.apply_as_dependent(rsc, col);
             }
             for col in followed
                 .iter()
@@ -73,14 +73,14 @@ impl Assign<'_> {
                 .copied()
                 .collect::<Vec<_>>()
             {
-                self.hear_dependent(rsc, col);
+                self.merge_dependent_preferences(rsc, col);
             }
         }
     }
 
     /// Applies a colocation in which `rsc` is the dependent, assigning the primary first if needed.
     /// rules/placement §11.2
-    fn follow(&mut self, rsc: RscIdx, col: ColIdx) {
+    fn apply_as_dependent(&mut self, rsc: RscIdx, col: ColIdx) {
         let colocation = &self.place.colocations[col];
         let primary = colocation.primary;
         let optional_distance =
@@ -91,7 +91,7 @@ impl Assign<'_> {
         if self.place.now.rscs[primary].unassigned {
             self.assign(primary, None, true);
         }
-        self.apply(rsc, primary, col);
+        self.apply_colocation(rsc, primary, col);
         if let Some(kept) = kept
             && !self.any_usable(&self.place.allowed[rsc])
         {
@@ -99,11 +99,11 @@ impl Assign<'_> {
         }
     }
 
-    fn by_target_role(&mut self, rsc: RscIdx) {
+    fn apply_target_role(&mut self, rsc: RscIdx) {
         let now = &self.place.now.rscs[rsc];
         if now.next_role == Role::Stopped {
-            let cause = self.why_stopped(rsc);
-            self.add_everywhere(rsc, Score::MINUS_INFINITY, &cause);
+            let cause = self.stop_cause(rsc);
+            self.add_score_everywhere(rsc, Score::MINUS_INFINITY, &cause);
         } else if now.next_role > now.orig_role
             && !self.facts.quorate
             && self.facts.options.no_quorum_policy == QuorumPolicy::Freeze
@@ -114,7 +114,7 @@ impl Assign<'_> {
 
     /// Returns why the resource is to be stopped: its `target-role`, a failure, or an earlier
     /// assignment that found no node.
-    fn why_stopped(&self, rsc: RscIdx) -> Cause {
+    fn stop_cause(&self, rsc: RscIdx) -> Cause {
         let fact = &self.facts.rscs[rsc];
         let mut failures = self.facts.handled.iter().rev();
         let failure = failures.find(|(whose, ..)| *whose == rsc);
@@ -129,7 +129,7 @@ impl Assign<'_> {
     }
 
     /// Assign(r, n or none). rules/placement §11.4
-    pub(super) fn settle_on(
+    pub(super) fn assign_to_node(
         &mut self,
         rsc: RscIdx,
         node: Option<NodeIdx>,
@@ -139,7 +139,7 @@ impl Assign<'_> {
         let children = self.place.now.rscs[rsc].children.clone();
         if !children.is_empty() {
             for child in children {
-                self.settle_on(child, node, forced, last);
+                self.assign_to_node(child, node, forced, last);
             }
             return;
         }
@@ -152,7 +152,7 @@ impl Assign<'_> {
         };
         if let Some(to) = node
             && !forced
-            && (score < Score::ZERO || (!self.usable(to, score) && !self.facts.is_guest(to)))
+            && (score < Score::ZERO || (!self.is_usable(to, score) && !self.facts.is_guest(to)))
         {
             node = None;
             if last {
@@ -174,7 +174,7 @@ impl Assign<'_> {
         now.dropped = false;
         self.place.now.nodes[to].load += 1;
         let taken = &self.facts.rscs[rsc].utilization;
-        self.place.capacity[to].take(taken);
+        self.place.capacity[to].consume(taken);
         if self.facts.context.scores {
             self.place
                 .lines
@@ -191,13 +191,13 @@ impl Assign<'_> {
         now.unassigned = true;
         if let Some(node) = now.assigned.take() {
             self.place.now.nodes[node].load -= 1;
-            self.place.capacity[node].give(&self.facts.rscs[rsc].utilization);
+            self.place.capacity[node].add_amounts(&self.facts.rscs[rsc].utilization);
         }
     }
 
     /// Brings a remote node online if its connection is assigned; otherwise marks it as shutting
     /// down. rules/placement §18.6
-    pub(super) fn node_of_connection(&mut self, rsc: RscIdx) {
+    pub(super) fn update_remote_node_state(&mut self, rsc: RscIdx) {
         if !self.facts.rscs[rsc].flags.connection {
             return;
         }
@@ -218,7 +218,7 @@ impl Assign<'_> {
     }
 
     /// Whether the placement strategy considers capacity.
-    pub(super) fn by_capacity(&self) -> bool {
+    pub(super) fn considers_capacity(&self) -> bool {
         self.facts.options.placement_strategy != PlacementStrategy::Default
     }
 }

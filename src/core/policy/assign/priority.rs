@@ -4,20 +4,20 @@
 use std::cmp::{Ordering, Reverse};
 
 use super::super::{NodeIdx, RscIdx};
-use super::merge_preferences::{Merged, Mode};
-use super::{Assign, instance};
+use super::merge_preferences::{MergeMode, MergedScores};
+use super::{Assigner, instance};
 use crate::terms::Score;
 
-impl Assign<'_> {
+impl Assigner<'_> {
     pub(super) fn sort_by_preference(&mut self) {
         let nodes = self.nodes_by_base_score();
         let mut keyed = Vec::new();
         for rsc in self.place.order.clone() {
-            let mode = Mode {
+            let mode = MergeMode {
                 this_with: true,
-                ..Mode::default()
+                ..MergeMode::default()
             };
-            let table: Merged = self.merge(rsc, rsc, None, None, 1.0, mode);
+            let table: MergedScores = self.merge(rsc, rsc, None, None, 1.0, mode);
             let score = |node: NodeIdx| table.table.score(node).unwrap_or(Score::MINUS_INFINITY);
             let active = self.place.now.active_anywhere(self.facts, rsc);
             let current = self.place.now.current(self.facts, rsc).filter(|_| active);
@@ -50,7 +50,7 @@ impl Assign<'_> {
                 self.facts.nodes[*node].discovery,
             );
         }
-        instance::by_score(
+        instance::nodes_by_score(
             self.facts,
             &self.place.now,
             &table,

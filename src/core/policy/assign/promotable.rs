@@ -5,16 +5,16 @@ use std::cmp::Reverse;
 
 use super::super::causes::{Cause, ScoreLine};
 use super::super::constraints::RoleFilter;
-use super::super::facts::{Facts, Kind, QuorumPolicy};
+use super::super::facts::{Facts, QuorumPolicy, ResourceKind};
 use super::super::index::ByName;
 use super::super::{NodeIdx, RscIdx};
-use super::Assign;
-use super::colocation::{influences, this_with, with_this};
-use super::merge_preferences::{Merged, Mode, factor};
+use super::Assigner;
+use super::colocation::{has_influence, this_with, with_this};
+use super::merge_preferences::{MergeMode, MergedScores, scaling_factor};
 use crate::terms::{Role, Score};
 
 /// Name prefix of the node attributes that hold promotion scores.
-const PREFIX: &str = "master-";
+const PROMOTION_SCORE_PREFIX: &str = "master-";
 
 /// Promotion scores set by agents, indexed by instance name because they are looked up for every
 /// instance on every node.
@@ -25,8 +25,10 @@ impl<'a> PromotionScores<'a> {
     pub(super) fn read(facts: &'a Facts) -> Self {
         let mut all: ByName<&str, Vec<(NodeIdx, &str)>> = ByName::default();
         for (node, fact) in facts.nodes.enumerate() {
-            for (name, score) in fact.attributes.with_prefix(PREFIX) {
-                let scores = all.entry(&name[PREFIX.len()..]).or_default();
+            for (name, score) in fact.attributes.with_prefix(PROMOTION_SCORE_PREFIX) {
+                let scores = all
+                    .entry(&name[PROMOTION_SCORE_PREFIX.len()..])
+                    .or_default();
                 scores.push((node, score));
             }
         }
@@ -40,7 +42,7 @@ impl<'a> PromotionScores<'a> {
     }
 }
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// Before assignment, adds promotion scores to node scores so that instances prefer nodes where
     /// they would be promoted. rules/placement §14.2
     pub(super) fn add_promotion_scores(&mut self, clone: RscIdx) {
@@ -65,7 +67,7 @@ impl Assign<'_> {
                 if let Some(entry) = self.place.allowed[rsc].get_mut(node) {
                     entry.score += score;
                 }
-                self.note(
+                self.record_contribution(
                     rsc,
                     Some(node),
                     score,
@@ -80,7 +82,7 @@ impl Assign<'_> {
     /// Returns an instance's promotion score on a node; `None` means the default, 0.
     /// rules/placement §14.1
     fn promotion_score(&self, clone: RscIdx, rsc: RscIdx, node: NodeIdx) -> Option<Score> {
-        if let Kind::Group(_) = self.facts.rscs[rsc].kind {
+        if let ResourceKind::Group(_) = self.facts.rscs[rsc].kind {
             let members = &self.facts.rscs[rsc].children;
             let scores: Vec<Score> = members
                 .iter()
@@ -108,7 +110,7 @@ impl Assign<'_> {
                 attribute(fact.xml_id.as_str())
             }
         })?;
-        let counts = self.counts_on(clone, rsc, node);
+        let counts = self.promotion_score_applies(clone, rsc, node);
         counts.then(|| Score::parse(text).unwrap_or(Score::ZERO))
     }
 
@@ -131,7 +133,7 @@ impl Assign<'_> {
         }
     }
 
-    fn counts_on(&self, clone: RscIdx, rsc: RscIdx, node: NodeIdx) -> bool {
+    fn promotion_score_applies(&self, clone: RscIdx, rsc: RscIdx, node: NodeIdx) -> bool {
         let fact = &self.facts.rscs[rsc];
         if !fact.flags.unique {
             let like: Vec<RscIdx> = self
@@ -167,7 +169,7 @@ impl Assign<'_> {
             entry.count = 0;
         }
         for rsc in self.place.now.rscs[clone].children.clone() {
-            self.promotion_priority(clone, rsc);
+            self.set_promotion_priority(clone, rsc);
         }
         if !self.place.now.rscs[clone].roles_sorted {
             self.sort_by_promotion(clone);
@@ -175,7 +177,7 @@ impl Assign<'_> {
         self.choose_roles(clone);
     }
 
-    fn promotion_priority(&mut self, clone: RscIdx, rsc: RscIdx) {
+    fn set_promotion_priority(&mut self, clone: RscIdx, rsc: RscIdx) {
         if self.place.now.state(self.facts, rsc, false) == Role::Started {
             for at in self.facts.descend(rsc) {
                 let now = &mut self.place.now.rscs[at];
@@ -219,7 +221,7 @@ impl Assign<'_> {
         }
         for col in this_with(self.facts, &self.place, &self.place.now, rsc) {
             let primary = self.place.colocations[col].primary;
-            self.apply(rsc, primary, col);
+            self.apply_colocation(rsc, primary, col);
         }
         let now = &mut self.place.now.rscs[rsc];
         now.promotion_priority = if next == Role::Promoted {
@@ -248,21 +250,21 @@ impl Assign<'_> {
         for col in with_this(self.facts, &self.place, &self.place.now, clone) {
             let colocation = self.place.colocations[col].clone();
             if colocation.primary_role != Role::Promoted
-                || !influences(self.facts, &self.place, col, None)
+                || !has_influence(self.facts, &self.place, col, None)
             {
                 continue;
             }
             let table = self.place.allowed[clone].clone();
-            let mode = Mode {
+            let mode = MergeMode {
                 this_with: false,
                 nonneg: true,
                 active: true,
             };
-            let scale = factor(colocation.score);
+            let scale = scaling_factor(colocation.score);
             let merged = self.merge(
                 colocation.dependent,
                 clone,
-                Some(Merged::of(table)),
+                Some(MergedScores::new(table)),
                 Some(col),
                 scale,
                 mode,
@@ -278,7 +280,7 @@ impl Assign<'_> {
                     ticket: ticket.ticket.clone(),
                     constraint: ticket.id.clone(),
                 };
-                self.add_everywhere(clone, Score::MINUS_INFINITY, &cause);
+                self.add_score_everywhere(clone, Score::MINUS_INFINITY, &cause);
             }
         }
         for rsc in &instances {
@@ -304,7 +306,7 @@ impl Assign<'_> {
             .map(|rsc| {
                 let first = Reverse(self.place.now.rscs[*rsc].promotion_priority);
                 let role = Reverse(self.place.now.state(self.facts, *rsc, false));
-                ((first, role), self.standing(clone, *rsc), *rsc)
+                ((first, role), self.instance_sort_key(clone, *rsc), *rsc)
             })
             .collect();
         keyed.sort_by(|(key_a, standing_a, _), (key_b, standing_b, _)| {
@@ -368,7 +370,7 @@ impl Assign<'_> {
 
     fn can_promote(&self, clone: RscIdx, rsc: RscIdx, per_node: u32) -> Option<NodeIdx> {
         let now = &self.place.now;
-        if let Kind::Group(_) = self.facts.rscs[rsc].kind {
+        if let ResourceKind::Group(_) = self.facts.rscs[rsc].kind {
             let members = &now.rscs[rsc].children;
             if !members
                 .iter()

@@ -2,27 +2,27 @@
 
 use super::super::causes::{Cause, Contribution, ScoreLine};
 use super::super::{NodeIdx, NodeTable, RscIdx};
-use super::Assign;
+use super::Assigner;
 use crate::terms::Score;
 
-impl Assign<'_> {
+impl Assigner<'_> {
     /// *add(r, node, s)*: adds to the children first, then to the resource. A new entry starts with
     /// the node's base score. rules/placement §2.4
-    pub(super) fn add(&mut self, rsc: RscIdx, node: NodeIdx, score: Score, cause: &Cause) {
+    pub(super) fn add_score(&mut self, rsc: RscIdx, node: NodeIdx, score: Score, cause: &Cause) {
         for at in 0..self.place.now.rscs[rsc].children.len() {
             let child = self.place.now.rscs[rsc].children[at];
-            self.add(child, node, score, cause);
+            self.add_score(child, node, score, cause);
         }
         let fact = &self.facts.nodes[node];
         let entry = self.place.allowed[rsc].or_insert(node, fact.base_score, fact.discovery);
         entry.score += score;
-        self.note(rsc, Some(node), score, cause);
+        self.record_contribution(rsc, Some(node), score, cause);
     }
 
     /// *add(r, all, s)*: adds the score for every node in the node list. rules/placement §2.4
-    pub(super) fn add_everywhere(&mut self, rsc: RscIdx, score: Score, cause: &Cause) {
-        self.add_all(rsc, score);
-        self.note(rsc, None, score, cause);
+    pub(super) fn add_score_everywhere(&mut self, rsc: RscIdx, score: Score, cause: &Cause) {
+        self.add_score_recursively(rsc, score);
+        self.record_contribution(rsc, None, score, cause);
         if score.is_minus_infinite()
             && self.facts.rscs[rsc].is_primitive()
             && self.place.now.rscs[rsc].assigned.is_some()
@@ -32,10 +32,10 @@ impl Assign<'_> {
         }
     }
 
-    fn add_all(&mut self, rsc: RscIdx, score: Score) {
+    fn add_score_recursively(&mut self, rsc: RscIdx, score: Score) {
         for at in 0..self.place.now.rscs[rsc].children.len() {
             let child = self.place.now.rscs[rsc].children[at];
-            self.add_all(child, score);
+            self.add_score_recursively(child, score);
         }
         let table = &mut self.place.allowed[rsc];
         for node in &self.facts.node_order {
@@ -46,7 +46,13 @@ impl Assign<'_> {
     }
 
     /// Records the source of a score.
-    pub(super) fn note(&mut self, rsc: RscIdx, node: Option<NodeIdx>, score: Score, cause: &Cause) {
+    pub(super) fn record_contribution(
+        &mut self,
+        rsc: RscIdx,
+        node: Option<NodeIdx>,
+        score: Score,
+        cause: &Cause,
+    ) {
         if self.record {
             self.place.contributions.push(Contribution {
                 rsc,
@@ -61,16 +67,16 @@ impl Assign<'_> {
     pub(super) fn any_usable(&self, table: &NodeTable) -> bool {
         table
             .iter()
-            .any(|(node, entry)| self.usable(node, entry.score))
+            .any(|(node, entry)| self.is_usable(node, entry.score))
     }
 
     /// *available0*: whether the node is available and the score is 0 or more. rules/placement §4.1
-    pub(super) fn usable(&self, node: NodeIdx, score: Score) -> bool {
+    pub(super) fn is_usable(&self, node: NodeIdx, score: Score) -> bool {
         score >= Score::ZERO && self.place.now.available(self.facts, node)
     }
 
     /// Adds the score lines of a resource and its descendants. rules/placement §20.1
-    pub(super) fn print(&mut self, stage: &'static str, rsc: RscIdx) {
+    pub(super) fn print_scores(&mut self, stage: &'static str, rsc: RscIdx) {
         if self.facts.rscs[rsc].flags.removed || !self.facts.context.scores {
             return;
         }
@@ -87,7 +93,7 @@ impl Assign<'_> {
         }
         for at in 0..self.place.now.rscs[rsc].children.len() {
             let child = self.place.now.rscs[rsc].children[at];
-            self.print(stage, child);
+            self.print_scores(stage, child);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Mutable resource and node state during scheduling, initialized from `Facts`. `Placement` holds
 //! one and `Plan` starts from a copy of it; each step modifies only its own.
 
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::{IdxVec, NodeIdx, RscIdx};
 use crate::terms::{Role, Score};
 
 /// The mutable state of a resource.
 #[derive(Clone, Debug)]
-pub struct RscNow {
+pub struct WorkingResource {
     /// The current role. Corrected when the roles of promotable instances are chosen.
     pub orig_role: Role,
     /// The next role; unknown until decided.
@@ -63,7 +63,7 @@ pub struct RscNow {
 
 /// The mutable state of a node.
 #[derive(Clone, Debug)]
-pub struct NodeNow {
+pub struct WorkingNode {
     /// Whether the node can run actions.
     pub online: bool,
     /// Whether the node must be fenced before its resources may start elsewhere.
@@ -83,20 +83,20 @@ pub struct NodeNow {
 
 /// The current state of all resources and nodes.
 #[derive(Clone, Debug)]
-pub struct Now {
+pub struct WorkingState {
     /// Resource state, indexed by `RscIdx`.
-    pub rscs: IdxVec<RscIdx, RscNow>,
+    pub rscs: IdxVec<RscIdx, WorkingResource>,
     /// Node state, indexed by `NodeIdx`.
-    pub nodes: IdxVec<NodeIdx, NodeNow>,
+    pub nodes: IdxVec<NodeIdx, WorkingNode>,
 }
 
-impl Now {
+impl WorkingState {
     /// Creates the initial state from the facts.
     #[must_use]
-    pub fn new(facts: &Facts) -> Now {
+    pub fn new(facts: &Facts) -> WorkingState {
         let rscs = IdxVec::from_fn(facts.rscs.len(), |at| {
             let rsc = &facts.rscs[at];
-            RscNow {
+            WorkingResource {
                 orig_role: rsc.role,
                 next_role: rsc.next_role,
                 assigned: None,
@@ -133,7 +133,7 @@ impl Now {
         }
         let nodes = IdxVec::from_fn(facts.nodes.len(), |at| {
             let node = &facts.nodes[at];
-            NodeNow {
+            WorkingNode {
                 online: node.online,
                 unclean: node.unclean,
                 shutdown: node.shutdown,
@@ -143,7 +143,7 @@ impl Now {
                 rank: ranks[at],
             }
         });
-        Now { rscs, nodes }
+        WorkingState { rscs, nodes }
     }
 
     /// Whether resources can run on the node. rules/placement §4.1
@@ -163,7 +163,7 @@ impl Now {
     #[must_use]
     pub fn current(&self, facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
         let fact = &facts.rscs[rsc];
-        if let Kind::Bundle(bundle) = &fact.kind {
+        if let ResourceKind::Bundle(bundle) = &fact.kind {
             let mut nodes = Vec::new();
             let mut containers = 0;
             let mut last = rsc;
@@ -182,13 +182,18 @@ impl Now {
             return match containers {
                 0 => None,
                 1 => self.current(facts, last),
-                _ => self.current_of(rsc, &nodes, fact.needs_fencing()),
+                _ => self.pick_current_node(rsc, &nodes, fact.needs_fencing()),
             };
         }
-        self.current_of(rsc, &fact.active, fact.needs_fencing())
+        self.pick_current_node(rsc, &fact.active, fact.needs_fencing())
     }
 
-    fn current_of(&self, rsc: RscIdx, active: &[NodeIdx], needs_fencing: bool) -> Option<NodeIdx> {
+    fn pick_current_node(
+        &self,
+        rsc: RscIdx,
+        active: &[NodeIdx],
+        needs_fencing: bool,
+    ) -> Option<NodeIdx> {
         if let Some(source) = self.rscs[rsc].migration_source
             && active.contains(&source)
         {
@@ -282,15 +287,15 @@ impl Now {
     pub fn state(&self, facts: &Facts, rsc: RscIdx, next: bool) -> Role {
         let now = &self.rscs[rsc];
         match facts.rscs[rsc].kind {
-            Kind::Primitive => {
+            ResourceKind::Primitive => {
                 if next {
                     now.next_role
                 } else {
                     now.orig_role
                 }
             }
-            Kind::Bundle(_) => Role::Unknown,
-            Kind::Group(_) | Kind::Clone(_) => now
+            ResourceKind::Bundle(_) => Role::Unknown,
+            ResourceKind::Group(_) | ResourceKind::Clone(_) => now
                 .children
                 .iter()
                 .map(|child| self.state(facts, *child, next))
@@ -346,3 +351,11 @@ impl Now {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::WorkingNode as NodeNow;
+#[doc(hidden)]
+pub use self::WorkingResource as RscNow;
+#[doc(hidden)]
+pub use self::WorkingState as Now;

@@ -1,7 +1,7 @@
 //! Resource tree queries used only by this part of the policy engine.
 
 use super::super::facts::failcount::FailQuery;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::{NodeIdx, RscIdx};
 use crate::terms::Score;
 
@@ -25,9 +25,9 @@ impl Facts {
     #[must_use]
     pub fn interleave(&self, rsc: RscIdx) -> bool {
         match &self.rscs[rsc].kind {
-            Kind::Clone(clone) => clone.interleave,
-            Kind::Bundle(_) => self.rscs[rsc].meta.get("interleave").is_some_and(is_true),
-            Kind::Primitive | Kind::Group(_) => false,
+            ResourceKind::Clone(clone) => clone.interleave,
+            ResourceKind::Bundle(_) => self.rscs[rsc].meta.get("interleave").is_some_and(is_true),
+            ResourceKind::Primitive | ResourceKind::Group(_) => false,
         }
     }
 

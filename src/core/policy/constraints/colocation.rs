@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::Reader;
-use super::ordering::Kinds;
-use super::set::{self, Named, Set};
+use super::ConstraintReader;
+use super::ordering::EdgeKinds;
+use super::set::{self, ConstraintTarget, ResourceSet};
 use crate::policy::facts::resource::Rsc;
 use crate::policy::index::{ColIdx, RscIdx};
 use crate::policy::nvtable::Str;
@@ -47,7 +47,7 @@ pub mod internal {
 }
 
 /// Reads one `rsc_colocation`. // rules/placement §7.5
-pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
+pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
     let facts = reader.facts;
     let score = element
         .get("score")
@@ -55,35 +55,38 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
         .unwrap_or(Score::ZERO);
     let sets = set::read_all(facts, element);
     if !sets.is_empty() {
-        from_sets(reader, element, score, &sets);
+        read_sets(reader, element, score, &sets);
         return;
     }
     let (Some(rsc), Some(with)) = (element.get("rsc"), element.get("with-rsc")) else {
         return;
     };
-    let (dependent, primary) = match (set::named(facts, rsc), set::named(facts, with)) {
-        (None, _) => return reader.unknown(element, rsc),
-        (_, None) => return reader.unknown(element, with),
+    let (dependent, primary) = match (
+        set::resolve_target(facts, rsc),
+        set::resolve_target(facts, with),
+    ) {
+        (None, _) => return reader.warn_unknown_resource(element, rsc),
+        (_, None) => return reader.warn_unknown_resource(element, with),
         (Some(dependent), Some(primary)) => (dependent, primary),
     };
     match (dependent, primary) {
-        (Named::Rsc(dependent), Named::Rsc(primary)) => {
-            let Some(pair) = Pair::read(element, score) else {
+        (ConstraintTarget::Rsc(dependent), ConstraintTarget::Rsc(primary)) => {
+            let Some(pair) = ColocationFields::read(element, score) else {
                 return;
             };
             reader.colocate(&pair, dependent, primary);
         }
-        (Named::Tag(_), Named::Tag(_)) => {
+        (ConstraintTarget::Tag(_), ConstraintTarget::Tag(_)) => {
             let id = element.get("id").unwrap_or_default();
             reader.warn(format!(
                 "colocation `{id}`: only one of its two sides may be a tag"
             ));
         }
         (dependent, primary) => {
-            let side = |named: Named, id: &str, role: &str| {
+            let side = |named: ConstraintTarget, id: &str, role: &str| {
                 let mut side = match named {
-                    Named::Tag(refs) => Set::of(id, refs, Some(false)),
-                    Named::Rsc(_) => Set::of(id, vec![id.into()], None),
+                    ConstraintTarget::Tag(refs) => ResourceSet::synthetic(id, refs, Some(false)),
+                    ConstraintTarget::Rsc(_) => ResourceSet::synthetic(id, vec![id.into()], None),
                 };
                 side.role = element.get(role).map(Str::from);
                 side
@@ -92,13 +95,13 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
                 side(dependent, rsc, "rsc-role"),
                 side(primary, with, "with-rsc-role"),
             ];
-            from_sets(reader, element, score, &sets);
+            read_sets(reader, element, score, &sets);
         }
     }
 }
 
 /// The fields shared by all colocations created from one constraint.
-struct Pair {
+struct ColocationFields {
     id: Str,
     score: Score,
     node_attribute: Str,
@@ -106,15 +109,15 @@ struct Pair {
     influence: Option<bool>,
 }
 
-impl Pair {
+impl ColocationFields {
     fn read(element: &Element, score: Score) -> Option<Self> {
         Some(Self {
             id: element.get("id").unwrap_or_default().into(),
             score,
             node_attribute: element.get("node-attribute").unwrap_or("#uname").into(),
             roles: (
-                role(element.get("rsc-role"))?,
-                role(element.get("with-rsc-role"))?,
+                parse_role(element.get("rsc-role"))?,
+                parse_role(element.get("with-rsc-role"))?,
             ),
             influence: element.get("influence").and_then(text::boolean),
         })
@@ -123,7 +126,7 @@ impl Pair {
 
 /// Parses a constraint role. A missing role and Started mean any role. An invalid role returns
 /// `None`, which voids the constraint.
-pub(super) fn role(text: Option<&str>) -> Option<Role> {
+pub(super) fn parse_role(text: Option<&str>) -> Option<Role> {
     match text {
         None => Some(Role::Unknown),
         Some(text) => match Role::parse(text)? {
@@ -133,34 +136,44 @@ pub(super) fn role(text: Option<&str>) -> Option<Role> {
     }
 }
 
-fn from_sets(reader: &mut Reader<'_>, element: &Element, score: Score, sets: &[Set]) {
+fn read_sets(
+    reader: &mut ConstraintReader<'_>,
+    element: &Element,
+    score: Score,
+    sets: &[ResourceSet],
+) {
     let facts = reader.facts;
     let influence = element.get("influence").and_then(text::boolean);
-    let mut previous: Option<&Set> = None;
+    let mut previous: Option<&ResourceSet> = None;
     for set in sets {
         let own = set
             .score
             .as_deref()
             .and_then(|score| facts.score(score))
             .unwrap_or(score);
-        inside(reader, set, own, influence);
+        colocate_within_set(reader, set, own, influence);
         if let Some(previous) = previous {
             let id = element.get("id").unwrap_or_default();
-            between(reader, id, previous, set, score, influence);
+            colocate_between_sets(reader, id, previous, set, score, influence);
         }
         previous = Some(set);
     }
 }
 
-fn inside(reader: &mut Reader<'_>, set: &Set, score: Score, influence: Option<bool>) {
+fn colocate_within_set(
+    reader: &mut ConstraintReader<'_>,
+    set: &ResourceSet,
+    score: Score,
+    influence: Option<bool>,
+) {
     let facts = reader.facts;
-    let Some(role) = role(set.role.as_deref()) else {
+    let Some(role) = parse_role(set.role.as_deref()) else {
         return;
     };
     if score == Score::ZERO || set.sequential == Some(false) {
         return;
     }
-    let pair = Pair {
+    let pair = ColocationFields {
         id: Str::clone(&set.id),
         score,
         node_attribute: "#uname".into(),
@@ -192,31 +205,31 @@ fn inside(reader: &mut Reader<'_>, set: &Set, score: Score, influence: Option<bo
     }
 }
 
-fn between(
-    reader: &mut Reader<'_>,
+fn colocate_between_sets(
+    reader: &mut ConstraintReader<'_>,
     id: &str,
-    dependents: &Set,
-    primaries: &Set,
+    dependents: &ResourceSet,
+    primaries: &ResourceSet,
     score: Score,
     influence: Option<bool>,
 ) {
     let facts = reader.facts;
     let roles = (
-        role(dependents.role.as_deref()),
-        role(primaries.role.as_deref()),
+        parse_role(dependents.role.as_deref()),
+        parse_role(primaries.role.as_deref()),
     );
     let (Some(dependent_role), Some(primary_role)) = roles else {
         return;
     };
-    let pair = Pair {
+    let pair = ColocationFields {
         id: id.into(),
         score,
         node_attribute: "#uname".into(),
         roles: (dependent_role, primary_role),
         influence,
     };
-    let sequential = |set: &Set| set.sequential != Some(false);
-    let all = |set: &Set| -> Vec<RscIdx> {
+    let sequential = |set: &ResourceSet| set.sequential != Some(false);
+    let all = |set: &ResourceSet| -> Vec<RscIdx> {
         set.refs
             .iter()
             .filter_map(|id| facts.rsc_named(id))
@@ -240,8 +253,8 @@ fn between(
     }
 }
 
-impl Reader<'_> {
-    fn colocate(&mut self, pair: &Pair, dependent: RscIdx, primary: RscIdx) {
+impl ConstraintReader<'_> {
+    fn colocate(&mut self, pair: &ColocationFields, dependent: RscIdx, primary: RscIdx) {
         if dependent == primary {
             let id = &pair.id;
             let name = self.facts.rscs[primary].id.clone();
@@ -263,15 +276,23 @@ impl Reader<'_> {
             explicit: true,
         });
         if pair.score.is_minus_infinite() {
-            self.apart((dependent, pair.roles.0), (primary, pair.roles.1), &pair.id);
-            self.apart((primary, pair.roles.1), (dependent, pair.roles.0), &pair.id);
+            self.order_anti_colocation(
+                (dependent, pair.roles.0),
+                (primary, pair.roles.1),
+                &pair.id,
+            );
+            self.order_anti_colocation(
+                (primary, pair.roles.1),
+                (dependent, pair.roles.0),
+                &pair.id,
+            );
         }
     }
 
     /// Adds orderings for a mandatory anti-colocation: one resource leaves a node before the other
     /// arrives. Not covered by the spec; see the cases anti-colocation-order and
     /// anti-colocation-promoted.
-    fn apart(
+    fn order_anti_colocation(
         &mut self,
         (first, first_role): (RscIdx, Role),
         (then, then_role): (RscIdx, Role),
@@ -290,7 +311,7 @@ impl Reader<'_> {
         for leave in leaves {
             for come in comes {
                 let ends = ((first, *leave), (then, *come));
-                self.order(Some(id), ends.0, ends.1, Kinds::REQ_SAME_NODE);
+                self.order(Some(id), ends.0, ends.1, EdgeKinds::REQ_SAME_NODE);
             }
         }
     }

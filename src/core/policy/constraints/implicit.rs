@@ -3,74 +3,74 @@
 //! rules/actions §8.1, §9).
 
 use super::colocation::internal;
-use super::ordering::{Kinds, OrderItem};
-use super::{ImplicitBan, Reader};
+use super::ordering::{EdgeKinds, OrderItem};
+use super::{ConstraintReader, ImplicitBan};
 use crate::policy::facts::options::PlacementStrategy;
-use crate::policy::facts::{Kind, Replica, Requires};
+use crate::policy::facts::{Replica, Requires, ResourceKind};
 use crate::policy::index::RscIdx;
 use crate::policy::task::Task;
 use crate::terms::{Role, Score};
 
-const ORD: Kinds = Kinds::ORD;
-const PULLS: Kinds = Kinds::FIRST_PULLS;
-const GATES: Kinds = Kinds::FIRST_GATES;
-const SHOWS_FIRST: Kinds = Kinds::THEN_SHOWS_FIRST;
-const SHOWS_THEN: Kinds = Kinds::FIRST_SHOWS_THEN;
+const ORD: EdgeKinds = EdgeKinds::ORD;
+const PULLS: EdgeKinds = EdgeKinds::FIRST_PULLS;
+const GATES: EdgeKinds = EdgeKinds::FIRST_GATES;
+const SHOWS_FIRST: EdgeKinds = EdgeKinds::THEN_SHOWS_FIRST;
+const SHOWS_THEN: EdgeKinds = EdgeKinds::FIRST_SHOWS_THEN;
 
 /// Adds all implicit constraints of a resource and its descendants.
-pub(super) fn resource(reader: &mut Reader<'_>, rsc: RscIdx) {
+pub(super) fn add_for_resource(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     match &reader.facts.rscs[rsc].kind {
-        Kind::Primitive => primitive(reader, rsc),
-        Kind::Group(_) => group(reader, rsc),
-        Kind::Clone(_) => clone(reader, rsc),
-        Kind::Bundle(_) => bundle(reader, rsc),
+        ResourceKind::Primitive => add_for_primitive(reader, rsc),
+        ResourceKind::Group(_) => add_for_group(reader, rsc),
+        ResourceKind::Clone(_) => add_for_clone(reader, rsc),
+        ResourceKind::Bundle(_) => add_for_bundle(reader, rsc),
     }
 }
 
-impl Reader<'_> {
-    fn pair(
+impl ConstraintReader<'_> {
+    fn order_pair(
         &mut self,
         first: RscIdx,
         first_task: Task,
         then: RscIdx,
         then_task: Task,
-        kinds: Kinds,
+        kinds: EdgeKinds,
     ) {
         self.order(None, (first, first_task), (then, then_task), kinds);
     }
 }
 
 // rules/actions §8.1, rules/placement §8
-fn primitive(reader: &mut Reader<'_>, rsc: RscIdx) {
+fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let it = &facts.rscs[rsc];
     if !it.flags.managed || reader.frozen.contains(&rsc) {
         return;
     }
-    reader.pair(
+    reader.order_pair(
         rsc,
         Task::STOP,
         rsc,
         Task::START,
-        ORD | PULLS | Kinds::RESTART_STOP,
+        ORD | PULLS | EdgeKinds::RESTART_STOP,
     );
     let top = facts.top_of(rsc);
     if facts.rscs[top].flags.promotable || it.role == Role::Promoted {
-        reader.pair(
+        reader.order_pair(
             rsc,
             Task::DEMOTE,
             rsc,
             Task::STOP,
-            Kinds::PROMOTED_THEN_PULLS,
+            EdgeKinds::PROMOTED_THEN_PULLS,
         );
-        reader.pair(rsc, Task::START, rsc, Task::PROMOTE, GATES);
+        reader.order_pair(rsc, Task::START, rsc, Task::PROMOTE, GATES);
     }
-    reader.pair(
+    reader.order_pair(
         rsc,
         Task::LRM_DELETE,
         rsc,
         Task::MONITOR,
-        Kinds::SAME_NODE | Kinds::THEN_CANCELS,
+        EdgeKinds::SAME_NODE | EdgeKinds::THEN_CANCELS,
     );
     if it.requires == Requires::Unfencing && !it.flags.fence_device && facts.unfencing {
         reader.out.orderings.push(OrderItem::Unfencing(rsc));
@@ -80,7 +80,7 @@ fn primitive(reader: &mut Reader<'_>, rsc: RscIdx) {
         reader.out.orderings.push(OrderItem::Load(rsc));
     }
     if let Some(launcher) = it.launcher {
-        launched(reader, rsc, launcher);
+        add_for_launched(reader, rsc, launcher);
     }
     if it.flags.connection || it.flags.fence_device {
         reader.out.implicit_bans.push(ImplicitBan::NotOnRemote(rsc));
@@ -88,11 +88,11 @@ fn primitive(reader: &mut Reader<'_>, rsc: RscIdx) {
 }
 
 // rules/actions §8.1 rule 6, rules/placement §8 point 1
-fn launched(reader: &mut Reader<'_>, rsc: RscIdx, launcher: RscIdx) {
+fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: RscIdx) {
     let facts = reader.facts;
     let it = &facts.rscs[rsc];
     if it.flags.connection {
-        reader.pair(launcher, Task::MONITOR, rsc, Task::STOP, ORD);
+        reader.order_pair(launcher, Task::MONITOR, rsc, Task::STOP, ORD);
         if !it.flags.nesting_allowed {
             reader
                 .out
@@ -116,8 +116,8 @@ fn launched(reader: &mut Reader<'_>, rsc: RscIdx, launcher: RscIdx) {
             return;
         }
     }
-    reader.pair(launcher, Task::START, rsc, Task::START, PULLS | GATES);
-    reader.pair(rsc, Task::STOP, launcher, Task::STOP, Kinds::THEN_PULLS);
+    reader.order_pair(launcher, Task::START, rsc, Task::START, PULLS | GATES);
+    reader.order_pair(rsc, Task::STOP, launcher, Task::STOP, EdgeKinds::THEN_PULLS);
     let score = if it.flags.nesting_allowed {
         Score::new(10_000)
     } else {
@@ -127,17 +127,17 @@ fn launched(reader: &mut Reader<'_>, rsc: RscIdx, launcher: RscIdx) {
 }
 
 // rules/actions §9.2
-fn group(reader: &mut Reader<'_>, rsc: RscIdx) {
+fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let group = *facts.rscs[rsc].group().expect("called for groups");
     let promotable = facts.rscs[facts.top_of(rsc)].flags.promotable;
-    reader.pair(rsc, Task::STOP, rsc, Task::STOPPED, GATES);
-    reader.pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
-    reader.pair(rsc, Task::START, rsc, Task::RUNNING, GATES);
+    reader.order_pair(rsc, Task::STOP, rsc, Task::STOPPED, GATES);
+    reader.order_pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
+    reader.order_pair(rsc, Task::START, rsc, Task::RUNNING, GATES);
     let mut previous: Option<RscIdx> = None;
     let mut last_active: Option<RscIdx> = None;
     for &member in &facts.rscs[rsc].children {
-        resource(reader, member);
+        add_for_resource(reader, member);
         let it = &facts.rscs[member];
         if let Some(previous) = previous.filter(|_| group.colocated) {
             let (id, critical) = (internal::GROUP_MEMBERS, it.flags.critical);
@@ -150,21 +150,21 @@ fn group(reader: &mut Reader<'_>, rsc: RscIdx) {
             (SHOWS_FIRST, SHOWS_THEN)
         };
         if promotable {
-            reader.pair(rsc, Task::DEMOTE, member, Task::DEMOTE, down);
-            reader.pair(member, Task::DEMOTE, rsc, Task::DEMOTED, post);
-            reader.pair(
+            reader.order_pair(rsc, Task::DEMOTE, member, Task::DEMOTE, down);
+            reader.order_pair(member, Task::DEMOTE, rsc, Task::DEMOTED, post);
+            reader.order_pair(
                 member,
                 Task::PROMOTE,
                 rsc,
                 Task::PROMOTED,
                 GATES | PULLS | SHOWS_THEN,
             );
-            reader.pair(rsc, Task::PROMOTE, member, Task::PROMOTE, SHOWS_FIRST);
+            reader.order_pair(rsc, Task::PROMOTE, member, Task::PROMOTE, SHOWS_FIRST);
         }
-        reader.pair(rsc, Task::STOP, member, Task::STOP, down);
-        reader.pair(member, Task::STOP, rsc, Task::STOPPED, post);
-        reader.pair(rsc, Task::START, member, Task::START, SHOWS_FIRST);
-        reader.pair(
+        reader.order_pair(rsc, Task::STOP, member, Task::STOP, down);
+        reader.order_pair(member, Task::STOP, rsc, Task::STOPPED, post);
+        reader.order_pair(rsc, Task::START, member, Task::START, SHOWS_FIRST);
+        reader.order_pair(
             member,
             Task::START,
             rsc,
@@ -174,39 +174,39 @@ fn group(reader: &mut Reader<'_>, rsc: RscIdx) {
         match previous {
             _ if !group.ordered => {
                 let kinds = PULLS | GATES | SHOWS_FIRST;
-                reader.pair(rsc, Task::START, member, Task::START, kinds);
+                reader.order_pair(rsc, Task::START, member, Task::START, kinds);
                 if promotable {
-                    reader.pair(rsc, Task::PROMOTE, member, Task::PROMOTE, kinds);
+                    reader.order_pair(rsc, Task::PROMOTE, member, Task::PROMOTE, kinds);
                 }
             }
             None => {}
             Some(previous) => {
-                reader.pair(previous, Task::START, member, Task::START, PULLS | GATES);
-                reader.pair(
+                reader.order_pair(previous, Task::START, member, Task::START, PULLS | GATES);
+                reader.order_pair(
                     member,
                     Task::STOP,
                     previous,
                     Task::STOP,
-                    ORD | Kinds::RESTART_STOP,
+                    ORD | EdgeKinds::RESTART_STOP,
                 );
                 if !it.active.is_empty() && facts.rscs[previous].active.is_empty() {
-                    reader.pair(
+                    reader.order_pair(
                         member,
                         Task::STOP,
                         previous,
                         Task::START,
-                        Kinds::THEN_PULLS | GATES,
+                        EdgeKinds::THEN_PULLS | GATES,
                     );
                 }
                 if promotable {
-                    reader.pair(
+                    reader.order_pair(
                         previous,
                         Task::PROMOTE,
                         member,
                         Task::PROMOTE,
                         PULLS | GATES,
                     );
-                    reader.pair(member, Task::DEMOTE, previous, Task::DEMOTE, ORD);
+                    reader.order_pair(member, Task::DEMOTE, previous, Task::DEMOTE, ORD);
                 }
             }
         }
@@ -214,7 +214,7 @@ fn group(reader: &mut Reader<'_>, rsc: RscIdx) {
             if let (true, Some(previous), Some(last)) = (group.ordered, previous, last_active)
                 && facts.rscs[previous].active.is_empty()
             {
-                reader.pair(member, Task::STOP, last, Task::STOP, ORD);
+                reader.order_pair(member, Task::STOP, last, Task::STOP, ORD);
             }
             last_active = Some(member);
         }
@@ -223,47 +223,47 @@ fn group(reader: &mut Reader<'_>, rsc: RscIdx) {
 }
 
 // rules/actions §9.4
-fn clone(reader: &mut Reader<'_>, rsc: RscIdx) {
+fn add_for_clone(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let ordered = facts.rscs[rsc]
         .clone_facts()
         .is_some_and(|clone| clone.ordered);
     let promotable = facts.rscs[rsc].flags.promotable;
-    reader.pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
-    reader.pair(rsc, Task::START, rsc, Task::RUNNING, GATES);
-    reader.pair(rsc, Task::STOP, rsc, Task::STOPPED, GATES);
+    reader.order_pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
+    reader.order_pair(rsc, Task::START, rsc, Task::RUNNING, GATES);
+    reader.order_pair(rsc, Task::STOP, rsc, Task::STOPPED, GATES);
     if promotable {
-        reader.pair(rsc, Task::DEMOTED, rsc, Task::STOP, ORD);
-        reader.pair(rsc, Task::RUNNING, rsc, Task::PROMOTE, GATES);
+        reader.order_pair(rsc, Task::DEMOTED, rsc, Task::STOP, ORD);
+        reader.order_pair(rsc, Task::RUNNING, rsc, Task::PROMOTE, GATES);
     }
     let instances = &facts.rscs[rsc].children;
     for (at, &instance) in instances.iter().enumerate() {
-        resource(reader, instance);
-        reader.pair(rsc, Task::START, instance, Task::START, GATES | SHOWS_FIRST);
-        reader.pair(instance, Task::START, rsc, Task::RUNNING, SHOWS_THEN);
-        reader.pair(rsc, Task::STOP, instance, Task::STOP, SHOWS_FIRST);
-        reader.pair(instance, Task::STOP, rsc, Task::STOPPED, SHOWS_THEN);
+        add_for_resource(reader, instance);
+        reader.order_pair(rsc, Task::START, instance, Task::START, GATES | SHOWS_FIRST);
+        reader.order_pair(instance, Task::START, rsc, Task::RUNNING, SHOWS_THEN);
+        reader.order_pair(rsc, Task::STOP, instance, Task::STOP, SHOWS_FIRST);
+        reader.order_pair(instance, Task::STOP, rsc, Task::STOPPED, SHOWS_THEN);
         if ordered {
             for &later in &instances[at + 1..] {
-                reader.pair(instance, Task::START, later, Task::START, ORD);
-                reader.pair(later, Task::STOP, instance, Task::STOP, ORD);
+                reader.order_pair(instance, Task::START, later, Task::START, ORD);
+                reader.order_pair(later, Task::STOP, instance, Task::STOP, ORD);
             }
         }
     }
     if promotable {
-        promotable_whole(reader, rsc);
+        add_promotion_orderings(reader, rsc);
         let mut last: Option<RscIdx> = None;
         for &instance in instances {
-            reader.pair(instance, Task::DEMOTE, instance, Task::PROMOTE, ORD);
-            reader.pair(rsc, Task::PROMOTE, instance, Task::PROMOTE, ORD);
-            reader.pair(instance, Task::PROMOTE, rsc, Task::PROMOTED, ORD);
+            reader.order_pair(instance, Task::DEMOTE, instance, Task::PROMOTE, ORD);
+            reader.order_pair(rsc, Task::PROMOTE, instance, Task::PROMOTE, ORD);
+            reader.order_pair(instance, Task::PROMOTE, rsc, Task::PROMOTED, ORD);
             if let Some(last) = last.filter(|_| ordered) {
-                reader.pair(last, Task::PROMOTE, instance, Task::PROMOTE, ORD);
+                reader.order_pair(last, Task::PROMOTE, instance, Task::PROMOTE, ORD);
             }
-            reader.pair(rsc, Task::DEMOTE, instance, Task::DEMOTE, SHOWS_FIRST);
-            reader.pair(instance, Task::DEMOTE, rsc, Task::DEMOTED, SHOWS_THEN);
+            reader.order_pair(rsc, Task::DEMOTE, instance, Task::DEMOTE, SHOWS_FIRST);
+            reader.order_pair(instance, Task::DEMOTE, rsc, Task::DEMOTED, SHOWS_THEN);
             if let Some(last) = last.filter(|_| ordered) {
-                reader.pair(instance, Task::DEMOTE, last, Task::DEMOTE, ORD);
+                reader.order_pair(instance, Task::DEMOTE, last, Task::DEMOTE, ORD);
             }
             last = Some(instance);
         }
@@ -271,42 +271,42 @@ fn clone(reader: &mut Reader<'_>, rsc: RscIdx) {
 }
 
 /// Adds the seven orderings common to a promotable clone and its bundle. // rules/actions §9.5
-fn promotable_whole(reader: &mut Reader<'_>, rsc: RscIdx) {
-    reader.pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
-    reader.pair(rsc, Task::STOPPED, rsc, Task::PROMOTE, ORD);
-    reader.pair(rsc, Task::DEMOTED, rsc, Task::STOP, ORD);
-    reader.pair(rsc, Task::DEMOTED, rsc, Task::START, ORD);
-    reader.pair(rsc, Task::DEMOTED, rsc, Task::PROMOTE, ORD);
-    reader.pair(rsc, Task::RUNNING, rsc, Task::PROMOTE, ORD);
-    reader.pair(rsc, Task::DEMOTE, rsc, Task::DEMOTED, ORD);
+fn add_promotion_orderings(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
+    reader.order_pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
+    reader.order_pair(rsc, Task::STOPPED, rsc, Task::PROMOTE, ORD);
+    reader.order_pair(rsc, Task::DEMOTED, rsc, Task::STOP, ORD);
+    reader.order_pair(rsc, Task::DEMOTED, rsc, Task::START, ORD);
+    reader.order_pair(rsc, Task::DEMOTED, rsc, Task::PROMOTE, ORD);
+    reader.order_pair(rsc, Task::RUNNING, rsc, Task::PROMOTE, ORD);
+    reader.order_pair(rsc, Task::DEMOTE, rsc, Task::DEMOTED, ORD);
 }
 
 // rules/actions §9.6
-fn bundle(reader: &mut Reader<'_>, rsc: RscIdx) {
+fn add_for_bundle(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let bundle = facts.rscs[rsc].bundle().expect("called for bundles");
     for made in &bundle.replicas {
-        replica(reader, rsc, made);
+        add_for_replica(reader, rsc, made);
     }
     let Some(inner) = bundle.clone else { return };
-    reader.pair(rsc, Task::START, inner, Task::START, SHOWS_FIRST);
-    reader.pair(inner, Task::RUNNING, rsc, Task::RUNNING, SHOWS_THEN);
-    reader.pair(rsc, Task::STOP, inner, Task::STOP, SHOWS_FIRST);
-    reader.pair(inner, Task::STOPPED, rsc, Task::STOPPED, SHOWS_THEN);
-    clone(reader, inner);
+    reader.order_pair(rsc, Task::START, inner, Task::START, SHOWS_FIRST);
+    reader.order_pair(inner, Task::RUNNING, rsc, Task::RUNNING, SHOWS_THEN);
+    reader.order_pair(rsc, Task::STOP, inner, Task::STOP, SHOWS_FIRST);
+    reader.order_pair(inner, Task::STOPPED, rsc, Task::STOPPED, SHOWS_THEN);
+    add_for_clone(reader, inner);
     if facts.rscs[inner].flags.promotable {
-        promotable_whole(reader, rsc);
-        reader.pair(rsc, Task::DEMOTE, inner, Task::DEMOTE, SHOWS_FIRST);
-        reader.pair(inner, Task::DEMOTED, rsc, Task::DEMOTED, SHOWS_THEN);
-        reader.pair(rsc, Task::PROMOTE, inner, Task::PROMOTE, SHOWS_FIRST);
-        reader.pair(inner, Task::PROMOTED, rsc, Task::PROMOTED, SHOWS_THEN);
+        add_promotion_orderings(reader, rsc);
+        reader.order_pair(rsc, Task::DEMOTE, inner, Task::DEMOTE, SHOWS_FIRST);
+        reader.order_pair(inner, Task::DEMOTED, rsc, Task::DEMOTED, SHOWS_THEN);
+        reader.order_pair(rsc, Task::PROMOTE, inner, Task::PROMOTE, SHOWS_FIRST);
+        reader.order_pair(inner, Task::PROMOTED, rsc, Task::PROMOTED, SHOWS_THEN);
     }
 }
 
-fn replica(reader: &mut Reader<'_>, rsc: RscIdx, made: &Replica) {
+fn add_for_replica(reader: &mut ConstraintReader<'_>, rsc: RscIdx, made: &Replica) {
     let container = made.container;
-    resource(reader, container);
-    reader.pair(
+    add_for_resource(reader, container);
+    reader.order_pair(
         rsc,
         Task::START,
         container,
@@ -314,31 +314,31 @@ fn replica(reader: &mut Reader<'_>, rsc: RscIdx, made: &Replica) {
         GATES | SHOWS_FIRST,
     );
     if let Some(child) = made.child {
-        reader.pair(rsc, Task::STOP, child, Task::STOP, SHOWS_FIRST);
+        reader.order_pair(rsc, Task::STOP, child, Task::STOP, SHOWS_FIRST);
     }
-    reader.pair(rsc, Task::STOP, container, Task::STOP, SHOWS_FIRST);
-    reader.pair(container, Task::START, rsc, Task::RUNNING, SHOWS_THEN);
-    reader.pair(container, Task::STOP, rsc, Task::STOPPED, SHOWS_THEN);
+    reader.order_pair(rsc, Task::STOP, container, Task::STOP, SHOWS_FIRST);
+    reader.order_pair(container, Task::START, rsc, Task::RUNNING, SHOWS_THEN);
+    reader.order_pair(container, Task::STOP, rsc, Task::STOPPED, SHOWS_THEN);
     if let Some(ip) = made.ip {
-        resource(reader, ip);
-        reader.pair(
+        add_for_resource(reader, ip);
+        reader.order_pair(
             ip,
             Task::START,
             container,
             Task::START,
-            GATES | Kinds::GUEST_OK,
+            GATES | EdgeKinds::GUEST_OK,
         );
-        reader.pair(
+        reader.order_pair(
             container,
             Task::STOP,
             ip,
             Task::STOP,
-            Kinds::THEN_PULLS | Kinds::GUEST_OK,
+            EdgeKinds::THEN_PULLS | EdgeKinds::GUEST_OK,
         );
         let (id, score) = (internal::IP_WITH_CONTAINER, Score::INFINITY);
         reader.implied_colocation(id, ip, container, score, true);
     }
     if let Some(connection) = made.connection {
-        resource(reader, connection);
+        add_for_resource(reader, connection);
     }
 }

@@ -2,8 +2,8 @@
 
 use regex::Regex;
 
-use super::Reader;
-use super::set::{self, Named, Set};
+use super::ConstraintReader;
+use super::set::{self, ConstraintTarget, ResourceSet};
 use crate::policy::causes::Cause;
 use crate::policy::facts::Facts;
 use crate::policy::facts::rules::{self, RuleInput};
@@ -41,7 +41,7 @@ pub struct Location {
 
 /// Turns node health into location constraints, ahead of the configured ones.
 /// // rules/placement §6.2
-pub(super) fn health(reader: &mut Reader<'_>) {
+pub(super) fn add_health_locations(reader: &mut ConstraintReader<'_>) {
     let facts = reader.facts;
     let strategy = facts.options.health_strategy.name();
     for &node in &facts.node_order {
@@ -67,14 +67,15 @@ pub(super) fn health(reader: &mut Reader<'_>) {
 }
 
 /// Reads one `rsc_location`. // rules/placement §7.3
-pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
+pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
     let facts = reader.facts;
     let mut sets = set::read_all(facts, element);
     let simple = element.get("rsc");
     if sets.is_empty()
-        && let Some(Named::Tag(refs)) = simple.and_then(|rsc| set::named(facts, rsc))
+        && let Some(ConstraintTarget::Tag(refs)) =
+            simple.and_then(|rsc| set::resolve_target(facts, rsc))
     {
-        let mut tag = Set::of(simple.unwrap_or_default(), refs, Some(false));
+        let mut tag = ResourceSet::synthetic(simple.unwrap_or_default(), refs, Some(false));
         tag.role = element.get("role").map(Str::from);
         sets.push(tag);
     }
@@ -82,31 +83,31 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
         for set in &sets {
             for id in &set.refs {
                 let Some(rsc) = facts.rsc_named(id) else {
-                    reader.unknown(element, id);
+                    reader.warn_unknown_resource(element, id);
                     return;
                 };
-                let given = Given {
+                let given = LocationOverrides {
                     role: set.role.as_deref(),
                     score: set.score.as_deref(),
                     submatches: None,
                 };
-                one(reader, element, rsc, &given);
+                add_location(reader, element, rsc, &given);
             }
         }
         return;
     }
     if let Some(id) = simple {
         match facts.rsc_named(id) {
-            Some(rsc) => one(reader, element, rsc, &Given::default()),
-            None => reader.unknown(element, id),
+            Some(rsc) => add_location(reader, element, rsc, &LocationOverrides::default()),
+            None => reader.warn_unknown_resource(element, id),
         }
     }
     if let Some(pattern) = element.get("rsc-pattern") {
-        by_pattern(reader, element, pattern);
+        read_pattern(reader, element, pattern);
     }
 }
 
-fn by_pattern(reader: &mut Reader<'_>, element: &Element, pattern: &str) {
+fn read_pattern(reader: &mut ConstraintReader<'_>, element: &Element, pattern: &str) {
     let facts = reader.facts;
     let (pattern, inverted) = match pattern.strip_prefix('!') {
         Some(rest) => (rest, true),
@@ -127,13 +128,13 @@ fn by_pattern(reader: &mut Reader<'_>, element: &Element, pattern: &str) {
                     .iter()
                     .map(|part| part.map_or(String::new(), |part| part.as_str().to_owned()))
                     .collect();
-                let given = Given {
+                let given = LocationOverrides {
                     submatches: Some(&texts),
-                    ..Given::default()
+                    ..LocationOverrides::default()
                 };
-                one(reader, element, rsc, &given);
+                add_location(reader, element, rsc, &given);
             }
-            (None, true) => one(reader, element, rsc, &Given::default()),
+            (None, true) => add_location(reader, element, rsc, &LocationOverrides::default()),
             _ => {}
         }
     }
@@ -141,13 +142,18 @@ fn by_pattern(reader: &mut Reader<'_>, element: &Element, pattern: &str) {
 
 /// Values that a resource set or pattern supplies in addition to the element.
 #[derive(Default)]
-struct Given<'a> {
+struct LocationOverrides<'a> {
     role: Option<&'a str>,
     score: Option<&'a str>,
     submatches: Option<&'a [String]>,
 }
 
-fn one(reader: &mut Reader<'_>, element: &Element, rsc: RscIdx, given: &Given<'_>) {
+fn add_location(
+    reader: &mut ConstraintReader<'_>,
+    element: &Element,
+    rsc: RscIdx,
+    given: &LocationOverrides<'_>,
+) {
     let facts = reader.facts;
     let id: Str = element.get("id").unwrap_or_default().into();
     let discovery = match element
@@ -187,7 +193,7 @@ fn one(reader: &mut Reader<'_>, element: &Element, rsc: RscIdx, given: &Given<'_
                 .or_else(|| element.get("role"));
             (
                 role,
-                by_rule(facts, rsc, rule, given.submatches),
+                rule_node_scores(facts, rsc, rule, given.submatches),
                 rule.get("id").map(Str::from),
             )
         }
@@ -216,7 +222,7 @@ fn one(reader: &mut Reader<'_>, element: &Element, rsc: RscIdx, given: &Given<'_
 }
 
 /// Returns the nodes that satisfy a rule, with their scores. // rules/placement §7.4
-fn by_rule(
+fn rule_node_scores(
     facts: &Facts,
     rsc: RscIdx,
     rule: &Element,
@@ -224,7 +230,7 @@ fn by_rule(
 ) -> Vec<(NodeIdx, Score)> {
     let attribute = rule
         .get("score-attribute")
-        .map(|name| rules::expand(name, submatches));
+        .map(|name| rules::expand_submatches(name, submatches));
     let fixed = rule
         .get("score")
         .and_then(|score| facts.score(score))
@@ -241,7 +247,7 @@ fn by_rule(
             submatches,
             ..RuleInput::at(facts.context.now)
         };
-        if !rules::passes(
+        if !rules::evaluate_rule(
             rule,
             &input,
             &facts.context.document,

@@ -15,13 +15,13 @@ use std::collections::BTreeSet;
 
 pub use colocation::Colocation;
 pub use location::{Location, RoleFilter};
-pub use ordering::{Gate, GateIdx, Kinds, OrderEnd, OrderItem, Ordering};
+pub use ordering::{EdgeKinds, Gate, GateIdx, OrderEnd, OrderItem, Ordering};
 pub use ticket::{TicketConstraint, TicketEffect};
 
 use super::causes::Warning;
 use super::facts::Facts;
 use super::index::{ColIdx, IdxVec, RscIdx};
-use super::task::Tasks;
+use super::task::TaskTable;
 use crate::xml::Element;
 
 /// Result of step 2: all constraints. Immutable once the next step starts.
@@ -41,7 +41,7 @@ pub struct Constraints {
     /// order, each followed by its migration equivalents (rules/actions §8.1, §8.7, §9, §10).
     pub orderings: Vec<OrderItem>,
     /// The tasks that the orderings refer to.
-    pub tasks: Tasks,
+    pub tasks: TaskTable,
     /// Pseudo-actions of "one or more" orderings (rules/actions §10.2, §10.3).
     pub gates: IdxVec<GateIdx, Gate>,
     /// Ticket constraints (rules/placement §17).
@@ -71,7 +71,7 @@ pub enum ImplicitBan {
 }
 
 /// Estimated number of orderings per resource. Used to preallocate and avoid repeated copying.
-const ORDERINGS_EACH: usize = 16;
+const ORDERINGS_PER_RESOURCE: usize = 16;
 
 /// Reads the constraints of a CIB. // rules/placement §1.1 points 2, 3 and 5
 #[must_use]
@@ -80,15 +80,15 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
     let out = Constraints {
         this_with: lists(),
         with_this: lists(),
-        orderings: Vec::with_capacity(ORDERINGS_EACH * facts.rscs.len()),
+        orderings: Vec::with_capacity(ORDERINGS_PER_RESOURCE * facts.rscs.len()),
         ..Constraints::default()
     };
-    let mut reader = Reader {
+    let mut reader = ConstraintReader {
         facts,
         out,
         frozen: BTreeSet::new(),
     };
-    location::health(&mut reader);
+    location::add_health_locations(&mut reader);
     let written = cib.descend(&["configuration", "constraints"]);
     for element in written.into_iter().flat_map(|written| written.children()) {
         if element.get("id").is_none() {
@@ -107,13 +107,13 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
         }
     }
     for &rsc in &facts.top {
-        implicit::resource(&mut reader, rsc);
+        implicit::add_for_resource(&mut reader, rsc);
     }
     reader.out
 }
 
 /// State for building `Constraints`.
-struct Reader<'a> {
+struct ConstraintReader<'a> {
     facts: &'a Facts,
     out: Constraints,
     /// Resources made unmanaged by a ticket before the implicit constraints are created
@@ -121,7 +121,7 @@ struct Reader<'a> {
     frozen: BTreeSet<RscIdx>,
 }
 
-impl Reader<'_> {
+impl ConstraintReader<'_> {
     fn warn(&mut self, text: String) {
         self.out.warnings.push(Warning {
             text,
@@ -129,13 +129,17 @@ impl Reader<'_> {
         });
     }
 
-    fn unknown(&mut self, element: &Element, id: &str) {
+    fn warn_unknown_resource(&mut self, element: &Element, id: &str) {
         let (tag, own) = (element.tag(), element.get("id").unwrap_or_default());
         self.warn(format!(
             "{tag} `{own}` names `{id}`, which is not a resource, tag or template"
         ));
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::EdgeKinds as Kinds;
 
 #[cfg(test)]
 mod tests;

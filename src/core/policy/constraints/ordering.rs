@@ -4,8 +4,8 @@
 use std::fmt;
 use std::ops::{BitOr, BitOrAssign};
 
-use super::Reader;
-use super::set::{self, Named, Set};
+use super::ConstraintReader;
+use super::set::{self, ConstraintTarget, ResourceSet};
 use crate::graph::ActionKind;
 use crate::policy::facts::Facts;
 use crate::policy::index::RscIdx;
@@ -22,11 +22,11 @@ typed_index! {
 
 /// A set of edge kinds, each defined in rules/actions §1.4.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Kinds(u32);
+pub struct EdgeKinds(u32);
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident = $bit:expr;)*) => {
-        impl Kinds {
+        impl EdgeKinds {
             $($(#[$doc])* pub const $name: Self = Self(1 << $bit);)*
             const NAMES: &'static [(Self, &'static str)] = &[$((Self::$name, stringify!($name)),)*];
         }
@@ -79,7 +79,7 @@ kinds! {
     REQ_SAME_NODE = 20;
 }
 
-impl Kinds {
+impl EdgeKinds {
     /// The empty set: a disabled edge.
     pub const NONE: Self = Self(0);
 
@@ -114,20 +114,20 @@ impl Kinds {
     }
 }
 
-impl BitOr for Kinds {
+impl BitOr for EdgeKinds {
     type Output = Self;
     fn bitor(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 }
 
-impl BitOrAssign for Kinds {
+impl BitOrAssign for EdgeKinds {
     fn bitor_assign(&mut self, other: Self) {
         self.0 |= other.0;
     }
 }
 
-impl fmt::Debug for Kinds {
+impl fmt::Debug for EdgeKinds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> = Self::NAMES
             .iter()
@@ -158,7 +158,7 @@ pub struct Ordering {
     /// The later end.
     pub then: OrderEnd,
     /// The semantics of the edge.
-    pub kinds: Kinds,
+    pub kinds: EdgeKinds,
 }
 
 /// An entry in the list of orderings. Edges are created in list order.
@@ -184,7 +184,7 @@ pub struct Gate {
 
 /// The `kind` of an ordering constraint. // rules/actions §10.1
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Binding {
+enum OrderKind {
     Mandatory,
     Optional,
     Serialize,
@@ -192,39 +192,39 @@ enum Binding {
 
 /// The direction of an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum OrderDirection {
     Asymmetric,
     Normal,
     Inverse,
 }
 
-fn binding(kind: Option<&str>, facts: &Facts, score: Option<&str>) -> Binding {
+fn parse_order_kind(kind: Option<&str>, facts: &Facts, score: Option<&str>) -> OrderKind {
     match kind {
-        Some("Optional") => Binding::Optional,
-        Some("Serialize") => Binding::Serialize,
-        Some(_) => Binding::Mandatory,
+        Some("Optional") => OrderKind::Optional,
+        Some("Serialize") => OrderKind::Serialize,
+        Some(_) => OrderKind::Mandatory,
         None => match score.and_then(|score| facts.score(score)) {
-            Some(score) if score == Score::ZERO => Binding::Optional,
-            _ => Binding::Mandatory,
+            Some(score) if score == Score::ZERO => OrderKind::Optional,
+            _ => OrderKind::Mandatory,
         },
     }
 }
 
-fn symmetric(given: Option<bool>, inherited: Option<bool>, binding: Binding) -> bool {
-    binding != Binding::Serialize && given.or(inherited).unwrap_or(true)
+fn is_symmetrical(given: Option<bool>, inherited: Option<bool>, binding: OrderKind) -> bool {
+    binding != OrderKind::Serialize && given.or(inherited).unwrap_or(true)
 }
 
-fn edge_kinds(binding: Binding, way: Way, first: Task) -> Kinds {
+fn edge_kinds(binding: OrderKind, way: OrderDirection, first: Task) -> EdgeKinds {
     match (binding, way) {
-        (Binding::Optional, _) => Kinds::ORD,
-        (Binding::Serialize, _) => Kinds::SERIAL,
-        (Binding::Mandatory, Way::Asymmetric) => Kinds::ORD | Kinds::ONE_WAY,
-        (Binding::Mandatory, Way::Inverse) => Kinds::ORD | Kinds::THEN_PULLS,
-        (Binding::Mandatory, Way::Normal) => {
+        (OrderKind::Optional, _) => EdgeKinds::ORD,
+        (OrderKind::Serialize, _) => EdgeKinds::SERIAL,
+        (OrderKind::Mandatory, OrderDirection::Asymmetric) => EdgeKinds::ORD | EdgeKinds::ONE_WAY,
+        (OrderKind::Mandatory, OrderDirection::Inverse) => EdgeKinds::ORD | EdgeKinds::THEN_PULLS,
+        (OrderKind::Mandatory, OrderDirection::Normal) => {
             let gates = matches!(first, Task::START | Task::PROMOTE | Task::MIGRATE_FROM);
-            let plain = Kinds::ORD | Kinds::FIRST_PULLS;
+            let plain = EdgeKinds::ORD | EdgeKinds::FIRST_PULLS;
             if gates {
-                plain | Kinds::FIRST_GATES
+                plain | EdgeKinds::FIRST_GATES
             } else {
                 plain
             }
@@ -233,30 +233,35 @@ fn edge_kinds(binding: Binding, way: Way, first: Task) -> Kinds {
 }
 
 /// Reads one `rsc_order`. // rules/actions §10
-pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
+pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
     let facts = reader.facts;
     let sets = set::read_all(facts, element);
     if !sets.is_empty() {
-        from_sets(reader, element, &sets);
+        read_sets(reader, element, &sets);
         return;
     }
     let (Some(first_id), Some(then_id)) = (element.get("first"), element.get("then")) else {
         return;
     };
-    let (first, then) = match (set::named(facts, first_id), set::named(facts, then_id)) {
-        (None, _) => return reader.unknown(element, first_id),
-        (_, None) => return reader.unknown(element, then_id),
+    let (first, then) = match (
+        set::resolve_target(facts, first_id),
+        set::resolve_target(facts, then_id),
+    ) {
+        (None, _) => return reader.warn_unknown_resource(element, first_id),
+        (_, None) => return reader.warn_unknown_resource(element, then_id),
         (Some(first), Some(then)) => (first, then),
     };
     match (first, then) {
-        (Named::Rsc(first), Named::Rsc(then)) => simple(reader, element, first, then),
+        (ConstraintTarget::Rsc(first), ConstraintTarget::Rsc(then)) => {
+            read_simple(reader, element, first, then)
+        }
         (first, then) => {
-            let side = |named: Named, id: &str, action: &str| {
+            let side = |named: ConstraintTarget, id: &str, action: &str| {
                 let refs = match named {
-                    Named::Tag(refs) => refs,
-                    Named::Rsc(_) => vec![id.into()],
+                    ConstraintTarget::Tag(refs) => refs,
+                    ConstraintTarget::Rsc(_) => vec![id.into()],
                 };
-                let mut side = Set::of(id, refs, Some(false));
+                let mut side = ResourceSet::synthetic(id, refs, Some(false));
                 side.action = element.get(action).map(Str::from);
                 side
             };
@@ -264,29 +269,29 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
                 side(first, first_id, "first-action"),
                 side(then, then_id, "then-action"),
             ];
-            from_sets(reader, element, &sets);
+            read_sets(reader, element, &sets);
         }
     }
 }
 
 // rules/actions §10.2
-fn simple(reader: &mut Reader<'_>, element: &Element, first: RscIdx, then: RscIdx) {
+fn read_simple(reader: &mut ConstraintReader<'_>, element: &Element, first: RscIdx, then: RscIdx) {
     let facts = reader.facts;
     let id: Str = element.get("id").unwrap_or_default().into();
-    let binding = binding(element.get("kind"), facts, element.get("score"));
+    let binding = parse_order_kind(element.get("kind"), facts, element.get("score"));
     let given = element
         .get("symmetrical")
         .map(|value| text::is_true(Some(value)));
-    let symmetric = symmetric(given, None, binding);
+    let symmetric = is_symmetrical(given, None, binding);
     let first_task = reader.task(element.get("first-action"));
     let then_task = match element.get("then-action") {
         None => first_task,
         given => reader.task(given),
     };
     let way = if symmetric {
-        Way::Normal
+        OrderDirection::Normal
     } else {
-        Way::Asymmetric
+        OrderDirection::Asymmetric
     };
     let kinds = edge_kinds(binding, way, first_task);
     let minimum = match facts.rscs[first].clone_facts() {
@@ -296,10 +301,10 @@ fn simple(reader: &mut Reader<'_>, element: &Element, first: RscIdx, then: RscId
         }),
     };
     if minimum > 0 {
-        let gate = reader.gate(format!("clone-one-or-more:{id}"), minimum);
+        let gate = reader.add_gate(format!("clone-one-or-more:{id}"), minimum);
         for &instance in &facts.rscs[first].children {
             let from = OrderEnd::Task(instance, first_task);
-            let kinds = Kinds::MIN_RUN | Kinds::FIRST_SHOWS_THEN;
+            let kinds = EdgeKinds::MIN_RUN | EdgeKinds::FIRST_SHOWS_THEN;
             reader.order_ends(Some(&id), from, OrderEnd::Gate(gate), kinds);
         }
         let to = OrderEnd::Task(then, then_task);
@@ -307,7 +312,7 @@ fn simple(reader: &mut Reader<'_>, element: &Element, first: RscIdx, then: RscId
             Some(&id),
             OrderEnd::Gate(gate),
             to,
-            kinds | Kinds::FIRST_GATES,
+            kinds | EdgeKinds::FIRST_GATES,
         );
     } else {
         reader.order(Some(&id), (first, first_task), (then, then_task), kinds);
@@ -315,45 +320,45 @@ fn simple(reader: &mut Reader<'_>, element: &Element, first: RscIdx, then: RscId
     if symmetric
         && let (Some(first_undo), Some(then_undo)) = (first_task.inverse(), then_task.inverse())
     {
-        let kinds = edge_kinds(binding, Way::Inverse, first_undo);
+        let kinds = edge_kinds(binding, OrderDirection::Inverse, first_undo);
         reader.order(Some(&id), (then, then_undo), (first, first_undo), kinds);
     }
 }
 
 // rules/actions §10.3
-fn from_sets(reader: &mut Reader<'_>, element: &Element, sets: &[Set]) {
+fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[ResourceSet]) {
     let facts = reader.facts;
     let kind = element.get("kind");
     let score = element.get("score");
     let given = element
         .get("symmetrical")
         .map(|value| text::is_true(Some(value)));
-    let whole = binding(kind, facts, score);
-    let whole_symmetric = symmetric(given, None, whole);
-    let mut previous: Option<(&Set, Vec<RscIdx>)> = None;
+    let whole = parse_order_kind(kind, facts, score);
+    let whole_symmetric = is_symmetrical(given, None, whole);
+    let mut previous: Option<(&ResourceSet, Vec<RscIdx>)> = None;
     for set in sets {
         let members = match set.resources(facts) {
             Ok(members) => members,
-            Err(id) => return reader.unknown(element, &id),
+            Err(id) => return reader.warn_unknown_resource(element, &id),
         };
         let own = match set.kind.as_deref() {
             None => whole,
-            given => binding(given, facts, None),
+            given => parse_order_kind(given, facts, None),
         };
-        inside(
+        order_within_set(
             reader,
             set,
             &members,
             own,
-            symmetric(set.symmetrical, given, own),
+            is_symmetrical(set.symmetrical, given, own),
         );
         if let Some((before, before_members)) = &previous {
             let way = if whole_symmetric {
-                Way::Normal
+                OrderDirection::Normal
             } else {
-                Way::Asymmetric
+                OrderDirection::Asymmetric
             };
-            between(
+            order_between_sets(
                 reader,
                 element,
                 (before, before_members),
@@ -362,8 +367,8 @@ fn from_sets(reader: &mut Reader<'_>, element: &Element, sets: &[Set]) {
                 way,
             );
             if whole_symmetric {
-                let inverse = Way::Inverse;
-                between(
+                let inverse = OrderDirection::Inverse;
+                order_between_sets(
                     reader,
                     element,
                     (set, &members),
@@ -377,11 +382,11 @@ fn from_sets(reader: &mut Reader<'_>, element: &Element, sets: &[Set]) {
     }
 }
 
-fn inside(
-    reader: &mut Reader<'_>,
-    set: &Set,
+fn order_within_set(
+    reader: &mut ConstraintReader<'_>,
+    set: &ResourceSet,
     members: &[RscIdx],
-    binding: Binding,
+    binding: OrderKind,
     symmetric: bool,
 ) {
     if members.len() == 1 {
@@ -391,12 +396,12 @@ fn inside(
     let sequential = set.sequential != Some(false);
     let id = Some(&set.id);
     let way = if symmetric {
-        Way::Normal
+        OrderDirection::Normal
     } else {
-        Way::Asymmetric
+        OrderDirection::Asymmetric
     };
     let kinds = edge_kinds(binding, way, task);
-    if binding == Binding::Serialize {
+    if binding == OrderKind::Serialize {
         for (at, &first) in members.iter().enumerate() {
             for &then in &members[at + 1..] {
                 reader.order(id, (first, task), (then, task), kinds);
@@ -408,43 +413,43 @@ fn inside(
         }
     }
     if let Some(undo) = task.inverse().filter(|_| symmetric && sequential) {
-        let kinds = edge_kinds(binding, Way::Inverse, undo);
+        let kinds = edge_kinds(binding, OrderDirection::Inverse, undo);
         for pair in members.windows(2) {
             reader.order(id, (pair[1], undo), (pair[0], undo), kinds);
         }
     }
 }
 
-fn between(
-    reader: &mut Reader<'_>,
+fn order_between_sets(
+    reader: &mut ConstraintReader<'_>,
     element: &Element,
-    (set1, members1): (&Set, &[RscIdx]),
-    (set2, members2): (&Set, &[RscIdx]),
-    binding: Binding,
-    way: Way,
+    (set1, members1): (&ResourceSet, &[RscIdx]),
+    (set2, members2): (&ResourceSet, &[RscIdx]),
+    binding: OrderKind,
+    way: OrderDirection,
 ) {
-    let (Some(first), Some(then)) = (reader.done(set1, way), reader.done(set2, way)) else {
+    let (Some(first), Some(then)) = (reader.set_task(set1, way), reader.set_task(set2, way)) else {
         return;
     };
     let kinds = edge_kinds(binding, way, first);
     let all_required =
         set1.require_all.unwrap_or(true) || matches!(first, Task::STOP | Task::DEMOTE);
     if !all_required {
-        let gate = reader.gate(format!("one-or-more:{}", set1.id), 1);
+        let gate = reader.add_gate(format!("one-or-more:{}", set1.id), 1);
         for &rsc in members1 {
             let from = OrderEnd::Task(rsc, first);
-            let kinds = Kinds::MIN_RUN | Kinds::FIRST_SHOWS_THEN;
+            let kinds = EdgeKinds::MIN_RUN | EdgeKinds::FIRST_SHOWS_THEN;
             reader.order_ends(Some(&set1.id), from, OrderEnd::Gate(gate), kinds);
         }
         for &rsc in members2 {
             let to = OrderEnd::Task(rsc, then);
-            let kinds = kinds | Kinds::FIRST_GATES;
+            let kinds = kinds | EdgeKinds::FIRST_GATES;
             reader.order_ends(Some(&set2.id), OrderEnd::Gate(gate), to, kinds);
         }
         return;
     }
     // Only an explicit `sequential` applies here. For the inverse ordering, the ends are swapped.
-    let end = |set: &Set, members: &[RscIdx], last: bool| -> Vec<RscIdx> {
+    let end = |set: &ResourceSet, members: &[RscIdx], last: bool| -> Vec<RscIdx> {
         if set.sequential == Some(true) {
             let end = if last {
                 members.last()
@@ -456,7 +461,7 @@ fn between(
             members.to_vec()
         }
     };
-    let backwards = way == Way::Inverse;
+    let backwards = way == OrderDirection::Inverse;
     let id: Str = element.get("id").unwrap_or_default().into();
     for &a in &end(set1, members1, !backwards) {
         for &b in &end(set2, members2, backwards) {
@@ -465,7 +470,7 @@ fn between(
     }
 }
 
-impl Reader<'_> {
+impl ConstraintReader<'_> {
     /// Returns the task with this name; defaults to start.
     fn task(&mut self, word: Option<&str>) -> Task {
         word.map_or(Task::START, |word| {
@@ -475,19 +480,19 @@ impl Reader<'_> {
 
     /// Returns the task of a set's members: the configured one or, for the inverse ordering, its
     /// inverse.
-    fn done(&mut self, set: &Set, way: Way) -> Option<Task> {
+    fn set_task(&mut self, set: &ResourceSet, way: OrderDirection) -> Option<Task> {
         let task = self.task(set.action.as_deref());
         match way {
-            Way::Inverse => task.inverse(),
-            Way::Normal | Way::Asymmetric => Some(task),
+            OrderDirection::Inverse => task.inverse(),
+            OrderDirection::Normal | OrderDirection::Asymmetric => Some(task),
         }
     }
 
-    fn gate(&mut self, name: String, min_before: u32) -> GateIdx {
+    fn add_gate(&mut self, name: String, min_before: u32) -> GateIdx {
         self.out.gates.push(Gate { name, min_before })
     }
 
-    fn order_ends(&mut self, id: Option<&Str>, first: OrderEnd, then: OrderEnd, kinds: Kinds) {
+    fn order_ends(&mut self, id: Option<&Str>, first: OrderEnd, then: OrderEnd, kinds: EdgeKinds) {
         let id = id.map(Str::clone);
         self.out.orderings.push(OrderItem::Pair(Ordering {
             id,
@@ -504,7 +509,7 @@ impl Reader<'_> {
         id: Option<&Str>,
         (first, first_task): (RscIdx, Task),
         (then, then_task): (RscIdx, Task),
-        kinds: Kinds,
+        kinds: EdgeKinds,
     ) {
         let equivalents = migration_equivalents(self.facts, (first, first_task), (then, then_task));
         let ends = (
@@ -526,14 +531,14 @@ fn migration_equivalents(
     facts: &Facts,
     (first, first_task): (RscIdx, Task),
     (then, then_task): (RscIdx, Task),
-) -> Vec<(Task, Task, Kinds)> {
+) -> Vec<(Task, Task, EdgeKinds)> {
     let moves = |rsc: RscIdx| facts.rscs[rsc].flags.migratable;
     if !moves(then) || first == then || facts.is_above(first, then) || facts.is_above(then, first) {
         return Vec::new();
     }
-    let plain = Kinds::ORD;
+    let plain = EdgeKinds::ORD;
     let unless_moved = if moves(first) {
-        Kinds::ORD | Kinds::IF_UNMIGRATABLE
+        EdgeKinds::ORD | EdgeKinds::IF_UNMIGRATABLE
     } else {
         plain
     };
@@ -563,3 +568,7 @@ fn migration_equivalents(
     }
     out
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::EdgeKinds as Kinds;

@@ -8,7 +8,7 @@ use crate::xml::Element;
 
 /// One `resource_set`, or one side of a simple constraint that names a tag.
 #[derive(Debug, Clone)]
-pub(super) struct Set {
+pub(super) struct ResourceSet {
     pub(super) id: Str,
     /// The configured resource names, with tags and templates expanded.
     pub(super) refs: Vec<Str>,
@@ -25,9 +25,9 @@ pub(super) struct Set {
     pub(super) ordering: Option<Str>,
 }
 
-impl Set {
+impl ResourceSet {
     /// Creates a synthetic set that is not configured as a `resource_set`.
-    pub(super) fn of(id: &str, refs: Vec<Str>, sequential: Option<bool>) -> Self {
+    pub(super) fn synthetic(id: &str, refs: Vec<Str>, sequential: Option<bool>) -> Self {
         Self {
             id: id.into(),
             refs,
@@ -72,24 +72,24 @@ impl Set {
 }
 
 /// Reads the sets of a constraint in order, with tags expanded. // rules/placement §7.2
-pub(super) fn read_all(facts: &Facts, constraint: &Element) -> Vec<Set> {
+pub(super) fn read_all(facts: &Facts, constraint: &Element) -> Vec<ResourceSet> {
     let document = &facts.context.document;
-    let sets: Vec<Set> = constraint
+    let sets: Vec<ResourceSet> = constraint
         .children_named("resource_set")
         .filter_map(|set| document.resolve(set))
-        .map(Set::read)
+        .map(ResourceSet::read)
         .collect();
-    let known = |id: &Str| facts.rsc_named(id).is_some() || tagged(facts, id).is_some();
+    let known = |id: &Str| facts.rsc_named(id).is_some() || tagged_resources(facts, id).is_some();
     if !sets.iter().flat_map(|set| &set.refs).all(known) {
         return sets;
     }
-    let unfold = |mut set: Set| {
+    let unfold = |mut set: ResourceSet| {
         set.refs = set
             .refs
             .iter()
             .flat_map(|id| match facts.rsc_named(id) {
                 Some(_) => vec![Str::clone(id)],
-                None => tagged(facts, id).unwrap_or_default(),
+                None => tagged_resources(facts, id).unwrap_or_default(),
             })
             .collect();
         set
@@ -99,13 +99,13 @@ pub(super) fn read_all(facts: &Facts, constraint: &Element) -> Vec<Set> {
 
 /// Returns the resources of a template or tag, or `None` if the name is neither or has no
 /// resources. // rules/placement §7.2
-pub(super) fn tagged(facts: &Facts, id: &str) -> Option<Vec<Str>> {
+pub(super) fn tagged_resources(facts: &Facts, id: &str) -> Option<Vec<Str>> {
     let found = facts.templates.get(id).or_else(|| facts.tags.get(id))?;
     (!found.is_empty()).then(|| found.clone())
 }
 
 /// The target of one side of a simple constraint.
-pub(super) enum Named {
+pub(super) enum ConstraintTarget {
     /// A resource.
     Rsc(RscIdx),
     /// A tag or template.
@@ -113,9 +113,9 @@ pub(super) enum Named {
 }
 
 /// Resolves a name in a simple constraint.
-pub(super) fn named(facts: &Facts, id: &str) -> Option<Named> {
+pub(super) fn resolve_target(facts: &Facts, id: &str) -> Option<ConstraintTarget> {
     match facts.rsc_named(id) {
-        Some(rsc) => Some(Named::Rsc(rsc)),
-        None => tagged(facts, id).map(Named::Tag),
+        Some(rsc) => Some(ConstraintTarget::Rsc(rsc)),
+        None => tagged_resources(facts, id).map(ConstraintTarget::Tag),
     }
 }

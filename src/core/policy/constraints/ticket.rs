@@ -1,8 +1,8 @@
 //! Tickets (rules/placement §17).
 
-use super::Reader;
-use super::colocation::role as role_of;
-use super::set::{self, Named, Set};
+use super::ConstraintReader;
+use super::colocation::parse_role as role_of;
+use super::set::{self, ConstraintTarget, ResourceSet};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nvtable::Str;
 use crate::terms::Role;
@@ -64,7 +64,7 @@ pub enum TicketEffectKind {
 }
 
 /// Reads one `rsc_ticket`. // rules/placement §17
-pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
+pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
     let facts = reader.facts;
     let Some(ticket) = element.get("ticket") else {
         return;
@@ -74,12 +74,12 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
         let Some(rsc) = element.get("rsc") else {
             return;
         };
-        let refs = match set::named(facts, rsc) {
-            None => return reader.unknown(element, rsc),
-            Some(Named::Rsc(_)) => vec![rsc.into()],
-            Some(Named::Tag(refs)) => refs,
+        let refs = match set::resolve_target(facts, rsc) {
+            None => return reader.warn_unknown_resource(element, rsc),
+            Some(ConstraintTarget::Rsc(_)) => vec![rsc.into()],
+            Some(ConstraintTarget::Tag(refs)) => refs,
         };
-        let mut set = Set::of(rsc, refs, Some(false));
+        let mut set = ResourceSet::synthetic(rsc, refs, Some(false));
         set.role = element.get("rsc-role").map(Str::from);
         sets.push(set);
     }
@@ -89,14 +89,20 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
         };
         for id in &set.refs {
             let Some(rsc) = facts.rsc_named(id) else {
-                return reader.unknown(element, id);
+                return reader.warn_unknown_resource(element, id);
             };
-            one(reader, element, ticket, rsc, role);
+            add_ticket_constraint(reader, element, ticket, rsc, role);
         }
     }
 }
 
-fn one(reader: &mut Reader<'_>, element: &Element, ticket: &str, rsc: RscIdx, role: Role) {
+fn add_ticket_constraint(
+    reader: &mut ConstraintReader<'_>,
+    element: &Element,
+    ticket: &str,
+    rsc: RscIdx,
+    role: Role,
+) {
     let facts = reader.facts;
     let policy = match element
         .get("loss-policy")
@@ -125,12 +131,12 @@ fn one(reader: &mut Reader<'_>, element: &Element, ticket: &str, rsc: RscIdx, ro
     reader.out.tickets.push(constraint);
     if missing {
         for leaf in facts.leaves(rsc) {
-            apply(reader, at, leaf);
+            apply_loss_policy(reader, at, leaf);
         }
     }
 }
 
-fn apply(reader: &mut Reader<'_>, at: usize, rsc: RscIdx) {
+fn apply_loss_policy(reader: &mut ConstraintReader<'_>, at: usize, rsc: RscIdx) {
     let constraint = &reader.out.tickets[at];
     let it = &reader.facts.rscs[rsc];
     let promoted_only = constraint.role == Role::Promoted;

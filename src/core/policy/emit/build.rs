@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::super::actions::notify;
-use super::super::actions::plan::{ActIdx, Flags, Key, Plan, Task};
+use super::super::actions::plan::{ActIdx, ActionFlags, ActionKey, Plan, Task};
 use super::super::assign::Placement;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::index::IdxVec;
 use super::super::ordering::derived;
 use super::super::{NodeIdx, RscIdx};
-use super::{params, params::Names, prune, safety_orderings};
+use super::{params, params::InternedNames, prune, safety_orderings};
 use crate::graph::{
     Action, ActionId, ActionKind, Delay, Graph, NodeMaintenance, NodeRef, RscRef, Synapse,
 };
@@ -39,13 +39,13 @@ pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
         place,
         plan,
         synapses: Vec::with_capacity(room),
-        names: Names::default(),
+        names: InternedNames::default(),
         rscs: IdxVec::from_fn(facts.rscs.len(), |_| None),
         seen: Seen::default(),
     };
     build.all();
     let mut synapses = build.synapses;
-    safety_orderings::mend(facts, plan, &mut synapses);
+    safety_orderings::add_missing_orderings(facts, plan, &mut synapses);
     let absent = absent(facts, plan, &synapses);
     Graph {
         id: 1,
@@ -70,7 +70,7 @@ struct Build<'a> {
     place: &'a Placement,
     plan: &'a mut Plan,
     synapses: Vec<Synapse>,
-    names: Names,
+    names: InternedNames,
     /// Cache of the resource references used in actions.
     rscs: IdxVec<RscIdx, Option<Arc<RscRef>>>,
     seen: Seen,
@@ -111,23 +111,23 @@ impl Build<'_> {
 
     fn resource(&mut self, rsc: RscIdx) {
         match &self.facts.rscs[rsc].kind {
-            Kind::Primitive | Kind::Group(_) => {
+            ResourceKind::Primitive | ResourceKind::Group(_) => {
                 self.own(rsc);
                 self.children(rsc);
             }
-            Kind::Clone(_) => {
+            ResourceKind::Clone(_) => {
                 for at in 0..self.plan.of(rsc).len() {
                     let idx = self.plan.of(rsc)[at];
-                    derived::of(self.plan, self.facts, idx, None);
+                    derived::effective_flags(self.plan, self.facts, idx, None);
                 }
                 if self.facts.rscs[rsc].flags.notify {
                     let allowed = self.allowed(rsc);
-                    notify::tell_all(self.plan, self.facts, &allowed, rsc);
+                    notify::create_clone_notifications(self.plan, self.facts, &allowed, rsc);
                 }
                 self.children(rsc);
                 self.own(rsc);
             }
-            Kind::Bundle(bundle) => {
+            ResourceKind::Bundle(bundle) => {
                 if let Some(clone) = bundle.clone {
                     self.resource(clone);
                 }
@@ -176,10 +176,13 @@ impl Build<'_> {
             fact.pacemaker_remote && fact.maintenance != fact.maintenance_recorded
         };
         if self.facts.node_order.iter().any(differs) {
-            let flags = Flags::OPTIONAL | Flags::PSEUDO | Flags::RUNNABLE | Flags::SHOW_ALWAYS;
+            let flags = ActionFlags::OPTIONAL
+                | ActionFlags::PSEUDO
+                | ActionFlags::RUNNABLE
+                | ActionFlags::SHOW_ALWAYS;
             self.plan.new_action(
                 Task::MAINTENANCE,
-                Key::of(Task::MAINTENANCE),
+                ActionKey::of(Task::MAINTENANCE),
                 None,
                 None,
                 flags,
@@ -196,14 +199,14 @@ impl Build<'_> {
         while let Some(then) = open.pop() {
             self.plan.merge_inputs(then);
             for at in 0..self.plan.get(then).ins.len() {
-                if !prune::triggers(self.plan, self.facts, then, at) {
+                if !prune::must_wait_for_input(self.plan, self.facts, then, at) {
                     continue;
                 }
                 let first = self.plan.get(then).ins[at].first;
                 if !self.seen.insert(first) {
                     continue;
                 }
-                if prune::passes_on(self.plan, first) {
+                if prune::forwards_inputs(self.plan, first) {
                     open.push(first);
                 } else {
                     inputs.push(id(first));
@@ -215,14 +218,14 @@ impl Build<'_> {
     }
 
     fn action(&mut self, idx: ActIdx) {
-        if self.plan.get(idx).flags.has(Flags::GRAPHED) {
+        if self.plan.get(idx).flags.has(ActionFlags::GRAPHED) {
             return;
         }
         self.plan.merge_inputs(idx);
         if !prune::in_graph(self.plan, self.facts, idx) {
             return;
         }
-        self.plan.get_mut(idx).flags.set(Flags::GRAPHED);
+        self.plan.get_mut(idx).flags.set(ActionFlags::GRAPHED);
         let inputs = self.inputs(idx);
         let it = self.plan.get(idx);
         let of_rsc = it
@@ -255,7 +258,7 @@ impl Build<'_> {
         }
         let at = action.node.as_ref();
         (action.attributes, action.params) =
-            params::attributes(facts, plan, idx, at, &mut self.names);
+            params::action_attributes(facts, plan, idx, at, &mut self.names);
         action.downed = downed(facts, plan, idx);
         if it.task == Task::MAINTENANCE {
             let nodes = facts.node_order.iter().map(|node| &facts.nodes[*node]);
@@ -283,7 +286,12 @@ fn absent(facts: &Facts, plan: &Plan, synapses: &[Synapse]) -> Vec<Action> {
     let mut missing: Vec<ActionId> = synapses
         .iter()
         .flat_map(|synapse| synapse.inputs.iter().copied())
-        .filter(|input| !plan.get(ActIdx(input.0 - 1)).flags.has(Flags::GRAPHED))
+        .filter(|input| {
+            !plan
+                .get(ActIdx(input.0 - 1))
+                .flags
+                .has(ActionFlags::GRAPHED)
+        })
         .collect();
     missing.sort();
     missing.dedup();
@@ -298,19 +306,19 @@ fn id(idx: ActIdx) -> ActionId {
 }
 
 /// Formats an action's key.
-pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: Key) -> String {
+pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: ActionKey) -> String {
     let interval_ms = match key {
-        Key::Op(name, _) if rsc.is_none() => return plan.name(name).to_string(),
-        Key::Op(_, interval_ms) => interval_ms,
-        Key::Notify(..) => 0,
+        ActionKey::Op(name, _) if rsc.is_none() => return plan.name(name).to_string(),
+        ActionKey::Op(_, interval_ms) => interval_ms,
+        ActionKey::Notify(..) => 0,
     };
     let number = match interval_ms {
         0 => "0",
         _ => &interval_ms.to_string(),
     };
     let parts: &[&str] = match key {
-        Key::Op(task, _) => &[plan.name(task), "_", number],
-        Key::Notify(phase, told) => &[phase.text(), "_notify_", plan.name(told), "_", number],
+        ActionKey::Op(task, _) => &[plan.name(task), "_", number],
+        ActionKey::Notify(phase, told) => &[phase.text(), "_notify_", plan.name(told), "_", number],
     };
     let prefix: &[&str] = match rsc {
         Some(rsc) => &[rsc, "_"],
@@ -379,7 +387,7 @@ fn router(facts: &Facts, plan: &Plan, idx: ActIdx, node: NodeIdx) -> Option<Node
     let (Some(began), Some(ended)) = (current, now.assigned) else {
         return current.or(now.assigned);
     };
-    let told = params::told(plan, idx);
+    let told = params::reported_task(plan, idx);
     let leaving = matches!(
         told,
         Task::CANCEL | Task::STOP | Task::DEMOTE | Task::MIGRATE_FROM | Task::MIGRATE_TO

@@ -9,8 +9,8 @@ use super::super::actions::plan::{ActIdx, Plan};
 use crate::graph::{Action, Graph};
 
 /// Returns a warning that describes a dependency cycle, if there is one.
-pub(in super::super) fn circle(plan: &Plan, graph: &Graph) -> Option<String> {
-    let circle = find(graph)?;
+pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<String> {
+    let circle = find_cycle(graph)?;
     let names: Vec<String> = circle
         .iter()
         .map(|action| match &action.node {
@@ -44,7 +44,7 @@ pub(in super::super) fn circle(plan: &Plan, graph: &Graph) -> Option<String> {
 }
 
 /// Returns the actions of one cycle, each followed by one that it waits for.
-fn find(graph: &Graph) -> Option<Vec<&Action>> {
+fn find_cycle(graph: &Graph) -> Option<Vec<&Action>> {
     /// Depth-first search state of an action.
     #[derive(Clone, Copy, PartialEq, Eq)]
     enum Seen {

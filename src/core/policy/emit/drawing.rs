@@ -3,30 +3,30 @@
 
 use std::collections::BTreeSet;
 
-use super::super::actions::plan::{ActIdx, Flags, Kinds, Plan, Task};
+use super::super::actions::plan::{ActIdx, ActionFlags, EdgeKinds, Plan, Task};
 use super::super::facts::Facts;
 use super::build::key_text;
-use crate::graph::{DotEdge, DotNode, Drawing, Graph};
+use crate::graph::{DotEdge, DotGraph, DotNode, Graph};
 
 /// Returns the nodes and edges of a plan whose graph has been built. `all` includes optional
 /// actions; `numbers` appends action ids to the labels.
 #[must_use]
-pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bool) -> Drawing {
+pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bool) -> DotGraph {
     let name = |idx: ActIdx| {
-        let text = name(facts, plan, idx);
+        let text = action_label(facts, plan, idx);
         if numbers {
             format!("{text} ({})", idx.0 + 1)
         } else {
             text
         }
     };
-    let mut drawing = Drawing::default();
+    let mut drawing = DotGraph::default();
     let mut shown = BTreeSet::new();
     for idx in plan.newest_first() {
         let it = plan.get(idx);
         let unmanaged = it.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed);
         let mut font = if it.pseudo() { "orange" } else { "black" };
-        let (style, color, always) = if it.flags.has(Flags::GRAPHED) {
+        let (style, color, always) = if it.flags.has(ActionFlags::GRAPHED) {
             ("bold", "green", true)
         } else if unmanaged {
             font = "purple";
@@ -59,8 +59,9 @@ pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bo
     for idx in plan.newest_first() {
         for input in &plan.get(idx).ins {
             let printed = triggers.contains(&(idx.0 + 1, input.first.0 + 1));
-            let both =
-                shown.contains(&idx) && shown.contains(&input.first) && input.kinds != Kinds::LOAD;
+            let both = shown.contains(&idx)
+                && shown.contains(&input.first)
+                && input.kinds != EdgeKinds::LOAD;
             let style = match () {
                 () if printed => "bold",
                 () if input.kinds.is_none() || !(all || both) => continue,
@@ -74,7 +75,7 @@ pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bo
 }
 
 /// Returns the label of an action. rules/actions §19.1
-fn name(facts: &Facts, plan: &Plan, idx: ActIdx) -> String {
+fn action_label(facts: &Facts, plan: &Plan, idx: ActIdx) -> String {
     let it = plan.get(idx);
     let host = match it.node {
         Some(node) => Some(facts.nodes[node].name.as_str()),

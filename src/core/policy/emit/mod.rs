@@ -13,7 +13,7 @@ pub mod summary;
 mod unreachable;
 
 pub use build::graph;
-pub(super) use cycle::circle;
+pub(super) use cycle::describe_cycle;
 pub use drawing::drawing;
 pub use summary::{SummaryLine, summary};
-pub(super) use unreachable::leave_out;
+pub(super) use unreachable::remove_unreachable;

@@ -4,7 +4,7 @@
 use super::super::actions::plan::{ActIdx, Plan, Task};
 use super::super::actions::reconfigure;
 use super::super::assign::tree::is_true;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::index::ByName;
 use super::super::{NodeIdx, NvTable, RscIdx};
 use crate::graph::NodeRef;
@@ -14,7 +14,7 @@ type Pairs = Vec<(Str, Str)>;
 
 /// Interned attribute names, shared by all actions.
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct InternedNames {
     /// Maps `NAME` to `CRM_meta_NAME`.
     meta: ByName<Str, Str>,
     feature_set: Option<(Str, Str)>,
@@ -22,7 +22,7 @@ pub(super) struct Names {
     room: Pairs,
 }
 
-impl Names {
+impl InternedNames {
     /// Returns the name under which agents receive a meta attribute.
     fn meta(&mut self, name: &str) -> Str {
         if let Some(known) = self.meta.get(name) {
@@ -42,18 +42,18 @@ impl Names {
 /// Returns the attributes of an action on node `at`, sorted by name, and separately the parameters
 /// whose names are not valid XML attribute names. Only the resource itself overrides a name that is
 /// already set.
-pub(super) fn attributes(
+pub(super) fn action_attributes(
     facts: &Facts,
     plan: &Plan,
     idx: ActIdx,
     at: Option<&NodeRef>,
-    names: &mut Names,
+    names: &mut InternedNames,
 ) -> (Pairs, Pairs) {
     let it = plan.get(idx);
     let mut all = std::mem::take(&mut names.room);
     let mut apart = Pairs::new();
     if let Some(rsc) = it.rsc {
-        of_resource(facts, rsc, names, &mut all);
+        add_resource_attributes(facts, rsc, names, &mut all);
         // Enclosing resources take precedence.
         all.reverse();
     }
@@ -70,7 +70,7 @@ pub(super) fn attributes(
         && (it.node.is_some() || facts.rscs[rsc].is_primitive())
     {
         if facts.address_is_deferred(rsc)
-            && let Some(address) = reconfigure::address(plan, facts, rsc)
+            && let Some(address) = reconfigure::container_host_name(plan, facts, rsc)
         {
             let mut own = NvTable::new();
             own.set("addr", address);
@@ -88,10 +88,10 @@ pub(super) fn attributes(
         }
     }
     if let (Some(rsc), Some(node)) = (it.rsc, it.node) {
-        of_guest(facts, plan, idx, rsc, node, names, &mut all);
+        add_guest_attributes(facts, plan, idx, rsc, node, names, &mut all);
     }
-    first_of_each(&mut all);
-    first_of_each(&mut apart);
+    sort_and_dedup(&mut all);
+    sort_and_dedup(&mut apart);
     let mut exact = Pairs::with_capacity(all.len());
     exact.append(&mut all);
     names.room = all;
@@ -99,13 +99,13 @@ pub(super) fn attributes(
 }
 
 /// Sorts by name and keeps the first pair for each name.
-fn first_of_each(pairs: &mut Pairs) {
+fn sort_and_dedup(pairs: &mut Pairs) {
     pairs.sort_by(|(a, _), (b, _)| a.cmp(b));
     pairs.dedup_by(|(later, _), (first, _)| later == first);
 }
 
 /// Returns the action's task or, for a notification, the task it reports.
-pub(super) fn told(plan: &Plan, idx: ActIdx) -> Task {
+pub(super) fn reported_task(plan: &Plan, idx: ActIdx) -> Task {
     let it = plan.get(idx);
     let operation = if it.task == Task::NOTIFY {
         it.meta.get("notify_operation")
@@ -118,13 +118,13 @@ pub(super) fn told(plan: &Plan, idx: ActIdx) -> Task {
 }
 
 /// Adds the attributes of the resource and its ancestors. rules/actions §18.5 step 5
-fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
+fn add_resource_attributes(facts: &Facts, rsc: RscIdx, names: &mut InternedNames, all: &mut Pairs) {
     let mut at = Some(rsc);
     while let Some(here) = at {
         let fact = &facts.rscs[here];
         let mut set = |name: &str, value: &str| all.push((names.meta(name), value.into()));
         match &fact.kind {
-            Kind::Primitive => {
+            ResourceKind::Primitive => {
                 if let Some(number) = fact.instance {
                     set("clone", &number.to_string());
                 }
@@ -135,7 +135,7 @@ fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
                     all.push(("pcmk_external_ip".into(), address.into()));
                 }
             }
-            Kind::Clone(clone) => {
+            ResourceKind::Clone(clone) => {
                 let unique = fact.meta.get("globally-unique").is_some_and(is_true);
                 set("globally_unique", if unique { "true" } else { "false" });
                 set("notify", if fact.flags.notify { "true" } else { "false" });
@@ -150,7 +150,7 @@ fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
                     }
                 }
             }
-            Kind::Group(_) | Kind::Bundle(_) => {}
+            ResourceKind::Group(_) | ResourceKind::Bundle(_) => {}
         }
         if let Some(launcher) = fact.launcher {
             let id = facts.rscs[launcher].id.as_str();
@@ -161,19 +161,19 @@ fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
 }
 
 /// Adds the attributes that identify a guest node's physical host. rules/actions §11.4
-fn of_guest(
+fn add_guest_attributes(
     facts: &Facts,
     plan: &Plan,
     idx: ActIdx,
     rsc: RscIdx,
     node: NodeIdx,
-    names: &mut Names,
+    names: &mut InternedNames,
     all: &mut Pairs,
 ) {
     let Some(container) = facts.host_container(node).filter(|_| facts.is_guest(node)) else {
         return;
     };
-    let host = match told(plan, idx) {
+    let host = match reported_task(plan, idx) {
         Task::STOP | Task::STOPPED | Task::DEMOTE | Task::DEMOTED => {
             plan.now.current(facts, container)
         }

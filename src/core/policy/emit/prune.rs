@@ -1,24 +1,24 @@
 //! Selects what goes into the graph: required, runnable actions and the relations between them that
 //! still apply. rules/actions §17.2
 
-use super::super::actions::plan::{ActIdx, Flags, Kinds, Plan, Task};
-use super::super::facts::{Facts, Kind};
+use super::super::actions::plan::{ActIdx, ActionFlags, EdgeKinds, Plan, Task};
+use super::super::facts::{Facts, ResourceKind};
 
 /// Whether the action belongs in the graph.
 #[must_use]
 pub(in super::super) fn in_graph(plan: &Plan, facts: &Facts, idx: ActIdx) -> bool {
     let it = plan.get(idx);
-    if !it.runnable() || (!it.required() && !it.flags.has(Flags::SHOW_ALWAYS)) {
+    if !it.runnable() || (!it.required() && !it.flags.has(ActionFlags::SHOW_ALWAYS)) {
         return false;
     }
-    if left_alone(plan, idx) {
+    if is_skipped_unmanaged(plan, idx) {
         return false;
     }
     if it.pseudo() || it.task == Task::FENCE || it.task == Task::SHUTDOWN {
         return true;
     }
     let Some(node) = it.node else { return false };
-    if it.flags.has(Flags::DC_SIDE) {
+    if it.flags.has(ActionFlags::DC_SIDE) {
         return true;
     }
     let there = &plan.now.nodes[node];
@@ -29,7 +29,7 @@ pub(in super::super) fn in_graph(plan: &Plan, facts: &Facts, idx: ActIdx) -> boo
 }
 
 /// Whether the action is for an unmanaged resource and is neither a monitor nor recurring.
-fn left_alone(plan: &Plan, idx: ActIdx) -> bool {
+fn is_skipped_unmanaged(plan: &Plan, idx: ActIdx) -> bool {
     let it = plan.get(idx);
     it.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed)
         && it.task != Task::MONITOR
@@ -40,21 +40,26 @@ fn left_alone(plan: &Plan, idx: ActIdx) -> bool {
 /// start of a running unmanaged resource on behalf of another resource. If the graph listed that
 /// start as an input, its dependents would never run.
 #[must_use]
-pub(in super::super) fn passes_on(plan: &Plan, idx: ActIdx) -> bool {
+pub(in super::super) fn forwards_inputs(plan: &Plan, idx: ActIdx) -> bool {
     let it = plan.get(idx);
     let starts = matches!(
         it.task,
         Task::START | Task::RUNNING | Task::PROMOTE | Task::PROMOTED
     );
-    starts && it.runnable() && left_alone(plan, idx)
+    starts && it.runnable() && is_skipped_unmanaged(plan, idx)
 }
 
-const ONLY_ORDER: Kinds = Kinds::ORD
-    .with(Kinds::THEN_SHOWS_FIRST)
-    .with(Kinds::FIRST_SHOWS_THEN);
+const ORDER_ONLY_KINDS: EdgeKinds = EdgeKinds::ORD
+    .with(EdgeKinds::THEN_SHOWS_FIRST)
+    .with(EdgeKinds::FIRST_SHOWS_THEN);
 
 /// Whether `then` must wait for its input `at`. May disable the input permanently.
-pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, at: usize) -> bool {
+pub(in super::super) fn must_wait_for_input(
+    plan: &mut Plan,
+    facts: &Facts,
+    then: ActIdx,
+    at: usize,
+) -> bool {
     let input = plan.get(then).ins[at];
     let kinds = input.kinds;
     let first = plan.get(input.first);
@@ -64,7 +69,8 @@ pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, a
         return false;
     }
     if !first.runnable()
-        && (kinds.without(ONLY_ORDER).is_none() || kinds.any(Kinds::MIN_RUN | Kinds::MIG_CHAIN))
+        && (kinds.without(ORDER_ONLY_KINDS).is_none()
+            || kinds.any(EdgeKinds::MIN_RUN | EdgeKinds::MIG_CHAIN))
     {
         return false;
     }
@@ -73,22 +79,23 @@ pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, a
     if first.runnable() && forgets && !in_graph(plan, facts, input.first) {
         return false;
     }
-    if first.migratable() && (kinds.has(Kinds::IF_UNMIGRATABLE) || (kinds == Kinds::ORD && is_stop))
+    if first.migratable()
+        && (kinds.has(EdgeKinds::IF_UNMIGRATABLE) || (kinds == EdgeKinds::ORD && is_stop))
     {
         return false;
     }
-    if kinds == Kinds::LOAD {
+    if kinds == EdgeKinds::LOAD {
         let useless = if after.task == Task::MIGRATE_TO {
             first.node != after.rsc.and_then(|rsc| plan.now.rscs[rsc].assigned)
         } else {
             first.node != after.node || !first.required()
         };
         if useless {
-            plan.get_mut(then).ins[at].kinds = Kinds::NONE;
+            plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
         }
         return !useless;
     }
-    if kinds == Kinds::REQ_SAME_NODE {
+    if kinds == EdgeKinds::REQ_SAME_NODE {
         let apart = first.node.is_some() && after.node.is_some() && first.node != after.node;
         return !apart && first.required();
     }
@@ -97,9 +104,11 @@ pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, a
         && plan.now.rscs[first_rsc].failed
         && !plan.now.rscs[first_rsc].managed
         && is_stop
-        && matches!(facts.rscs[then_rsc].kind, Kind::Clone(_))
+        && matches!(facts.rscs[then_rsc].kind, ResourceKind::Clone(_))
     {
         return false;
     }
-    first.required() || first.flags.has(Flags::SHOW_ALWAYS) || first.flags.has(Flags::GRAPHED)
+    first.required()
+        || first.flags.has(ActionFlags::SHOW_ALWAYS)
+        || first.flags.has(ActionFlags::GRAPHED)
 }

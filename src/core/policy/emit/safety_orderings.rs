@@ -17,15 +17,15 @@ use super::super::facts::Facts;
 use crate::graph::{ActionId, ActionKind, Synapse};
 
 /// Adds inputs to synapses that lack one of the two orderings.
-pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
+pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
     let mut demotes: BTreeMap<&str, Vec<ActionId>> = BTreeMap::new();
     let mut starts: BTreeMap<RscIdx, Vec<ActionId>> = BTreeMap::new();
-    for synapse in real(synapses) {
-        let it = planned(plan, synapse.action.id);
+    for synapse in resource_synapses(synapses) {
+        let it = planned_action(plan, synapse.action.id);
         let Some(rsc) = it.rsc else { continue };
         match it.task {
             Task::DEMOTE => {
-                let family = demotes.entry(family(facts, rsc)).or_default();
+                let family = demotes.entry(base_id(facts, rsc)).or_default();
                 family.push(synapse.action.id);
             }
             Task::START => starts.entry(rsc).or_default().push(synapse.action.id),
@@ -33,18 +33,20 @@ pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
         }
     }
     let mut wanted: Vec<(ActionId, ActionId)> = Vec::new();
-    for synapse in real(synapses) {
+    for synapse in resource_synapses(synapses) {
         let then = synapse.action.id;
-        let it = planned(plan, then);
+        let it = planned_action(plan, then);
         let Some(rsc) = it.rsc else { continue };
         let firsts = match it.task {
-            Task::PROMOTE => demotes.get(family(facts, rsc)),
+            Task::PROMOTE => demotes.get(base_id(facts, rsc)),
             Task::MONITOR if it.interval_ms() > 0 => starts.get(&rsc),
             _ => None,
         };
         let firsts = firsts.into_iter().flatten().copied();
         let firsts = firsts
-            .filter(|first| it.task == Task::PROMOTE || planned(plan, *first).node == it.node)
+            .filter(|first| {
+                it.task == Task::PROMOTE || planned_action(plan, *first).node == it.node
+            })
             .filter(|first| !synapse.inputs.contains(first));
         wanted.extend(firsts.map(|first| (first, then)));
     }
@@ -60,12 +62,12 @@ pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
     wanted.sort_by_key(|(_, then)| *then);
     for of_one in wanted.chunk_by(|one, two| one.1 == two.1) {
         let then = of_one[0].1;
-        let before = before(synapses, &place, then);
+        let before = transitive_inputs(synapses, &place, then);
         for (first, _) in of_one {
             let is_there = before.contains(first);
             // If the reverse ordering exists, the orderings conflict and adding this one would not
             // help.
-            if is_there || self::before(synapses, &place, *first).contains(&then) {
+            if is_there || self::transitive_inputs(synapses, &place, *first).contains(&then) {
                 continue;
             }
             let inputs = &mut synapses[place[&then]].inputs;
@@ -75,25 +77,25 @@ pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
     }
 }
 
-fn real(synapses: &[Synapse]) -> impl Iterator<Item = &Synapse> {
+fn resource_synapses(synapses: &[Synapse]) -> impl Iterator<Item = &Synapse> {
     synapses
         .iter()
         .filter(|synapse| synapse.action.kind == ActionKind::Resource)
 }
 
-fn planned(plan: &Plan, id: ActionId) -> &Action {
+fn planned_action(plan: &Plan, id: ActionId) -> &Action {
     plan.get(ActIdx(id.0 - 1))
 }
 
 /// Returns the id without its instance number. It is shared by all instances of a resource,
 /// including ones no longer in a clone.
-fn family(facts: &Facts, rsc: RscIdx) -> &str {
+fn base_id(facts: &Facts, rsc: RscIdx) -> &str {
     let id = facts.rscs[rsc].id.as_str();
     id.split_once(':').map_or(id, |(base, _)| base)
 }
 
 /// Returns all direct and transitive inputs of an action.
-fn before(
+fn transitive_inputs(
     synapses: &[Synapse],
     place: &BTreeMap<ActionId, usize>,
     then: ActionId,

@@ -1,9 +1,9 @@
 //! The human-readable transition summary: Start, Stop, Move, Recover, Promote, Fence.
 //! rules/simulation §8, rules/actions §19.3
 
-use super::super::actions::plan::{ActIdx, Key, Plan, Task};
+use super::super::actions::plan::{ActIdx, ActionKey, Plan, Task};
 use super::super::assign::Placement;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::super::nvtable::Str;
 use super::super::{NodeIdx, RscIdx};
 use crate::terms::Role;
@@ -81,7 +81,7 @@ pub fn summary(facts: &Facts, place: &Placement, plan: &mut Plan) -> Vec<Summary
         lines.extend(node_line(facts, plan, *idx));
     }
     for rsc in &place.order {
-        resource(facts, plan, *rsc, &mut lines);
+        summarize_resource(facts, plan, *rsc, &mut lines);
     }
     lines
 }
@@ -111,10 +111,10 @@ fn node_line(facts: &Facts, plan: &Plan, idx: ActIdx) -> Option<SummaryLine> {
     })
 }
 
-fn resource(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<SummaryLine>) {
+fn summarize_resource(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<SummaryLine>) {
     match &facts.rscs[rsc].kind {
-        Kind::Primitive => primitive(facts, plan, rsc, lines),
-        Kind::Bundle(bundle) => {
+        ResourceKind::Primitive => summarize_primitive(facts, plan, rsc, lines),
+        ResourceKind::Bundle(bundle) => {
             for replica in &bundle.replicas {
                 let parts = [
                     replica.ip,
@@ -123,20 +123,20 @@ fn resource(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<Summary
                     replica.child,
                 ];
                 for part in parts.into_iter().flatten() {
-                    resource(facts, plan, part, lines);
+                    summarize_resource(facts, plan, part, lines);
                 }
             }
         }
-        Kind::Group(_) | Kind::Clone(_) => {
+        ResourceKind::Group(_) | ResourceKind::Clone(_) => {
             for child in plan.now.rscs[rsc].children.clone() {
-                resource(facts, plan, child, lines);
+                summarize_resource(facts, plan, child, lines);
             }
         }
     }
 }
 
 /// A summary line before formatting.
-struct Draft {
+struct DraftLine {
     word: &'static str,
     from: Option<NodeIdx>,
     to: Option<NodeIdx>,
@@ -145,7 +145,7 @@ struct Draft {
 }
 
 /// A primitive's current and next node, and its relevant actions.
-struct Found {
+struct PrimitiveActions {
     current: Option<NodeIdx>,
     next: Option<NodeIdx>,
     start: Option<ActIdx>,
@@ -154,7 +154,7 @@ struct Found {
     demote: Option<ActIdx>,
 }
 
-fn primitive(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<SummaryLine>) {
+fn summarize_primitive(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<SummaryLine>) {
     let fact = &facts.rscs[rsc];
     let next = plan.now.rscs[rsc].assigned;
     let current = plan.now.current(facts, rsc);
@@ -165,15 +165,15 @@ fn primitive(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<Summar
     if nowhere || !plan.now.rscs[rsc].managed {
         return;
     }
-    let start = plan.oldest(rsc, Key::of(Task::START), next);
+    let start = plan.oldest(rsc, ActionKey::of(Task::START), next);
     let runs = start.is_some_and(|start| plan.get(start).runnable());
-    let mut stop = plan.oldest(rsc, Key::of(Task::STOP), current.filter(|_| runs));
+    let mut stop = plan.oldest(rsc, ActionKey::of(Task::STOP), current.filter(|_| runs));
     if stop.is_none() && plan.now.rscs[rsc].stop_unexpected {
-        stop = plan.oldest(rsc, Key::of(Task::STOP), None);
+        stop = plan.oldest(rsc, ActionKey::of(Task::STOP), None);
     }
-    let promote = plan.oldest(rsc, Key::of(Task::PROMOTE), next);
-    let demote = plan.oldest(rsc, Key::of(Task::DEMOTE), next);
-    let found = Found {
+    let promote = plan.oldest(rsc, ActionKey::of(Task::PROMOTE), next);
+    let demote = plan.oldest(rsc, ActionKey::of(Task::DEMOTE), next);
+    let found = PrimitiveActions {
         current,
         next,
         start,
@@ -183,12 +183,12 @@ fn primitive(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<Summar
     };
     let now = &plan.now.rscs[rsc];
     let drafts = if now.orig_role == now.next_role {
-        same_role(plan, rsc, &found).into_iter().collect()
+        draft_same_role(plan, rsc, &found).into_iter().collect()
     } else {
-        other_role(facts, plan, rsc, &found)
+        draft_role_change(facts, plan, rsc, &found)
     };
     for draft in drafts {
-        lines.push(worded(facts, plan, rsc, &draft));
+        lines.push(format_line(facts, plan, rsc, &draft));
     }
 }
 
@@ -197,11 +197,11 @@ fn has_reason(plan: &Plan, idx: Option<ActIdx>) -> bool {
 }
 
 /// Drafts the line for a resource whose role does not change. rules/simulation §8.3 A
-fn same_role(plan: &mut Plan, rsc: RscIdx, found: &Found) -> Option<Draft> {
+fn draft_same_role(plan: &mut Plan, rsc: RscIdx, found: &PrimitiveActions) -> Option<DraftLine> {
     let next = found.next?;
     let (current, start, stop) = (found.current, found.start, found.stop);
     let draft = |word, to: Option<NodeIdx>, action: Option<ActIdx>, source: Option<ActIdx>| {
-        Some(Draft {
+        Some(DraftLine {
             word,
             from: current,
             to,
@@ -209,7 +209,7 @@ fn same_role(plan: &mut Plan, rsc: RscIdx, found: &Found) -> Option<Draft> {
             source: source.or(action),
         })
     };
-    let arrives = plan.oldest(rsc, Key::of(Task::MIGRATE_FROM), Some(next));
+    let arrives = plan.oldest(rsc, ActionKey::of(Task::MIGRATE_FROM), Some(next));
     if current.is_some() && arrives.is_some_and(|idx| plan.get(idx).runnable()) {
         return draft("Migrate", Some(next), start, None);
     }
@@ -243,11 +243,16 @@ fn same_role(plan: &mut Plan, rsc: RscIdx, found: &Found) -> Option<Draft> {
 }
 
 /// Drafts the lines for a resource whose role changes. rules/simulation §8.3 B
-fn other_role(facts: &Facts, plan: &mut Plan, rsc: RscIdx, found: &Found) -> Vec<Draft> {
+fn draft_role_change(
+    facts: &Facts,
+    plan: &mut Plan,
+    rsc: RscIdx,
+    found: &PrimitiveActions,
+) -> Vec<DraftLine> {
     let (current, next, start, stop) = (found.current, found.next, found.start, found.stop);
     let now = plan.now.rscs[rsc].clone();
     let one = |word, action: Option<ActIdx>, source: Option<ActIdx>| {
-        vec![Draft {
+        vec![DraftLine {
             word,
             from: current,
             to: next,
@@ -259,13 +264,13 @@ fn other_role(facts: &Facts, plan: &mut Plan, rsc: RscIdx, found: &Found) -> Vec
     if stop.is_some() && (now.next_role == Role::Stopped || start_blocked) {
         let mut drafts = Vec::new();
         for node in &facts.rscs[rsc].active {
-            let there = plan.oldest(rsc, Key::of(Task::STOP), Some(*node));
+            let there = plan.oldest(rsc, ActionKey::of(Task::STOP), Some(*node));
             let source = if has_reason(plan, there) {
                 there
             } else {
                 start
             };
-            drafts.push(Draft {
+            drafts.push(DraftLine {
                 word: "Stop",
                 from: Some(*node),
                 to: None,
@@ -302,7 +307,7 @@ fn other_role(facts: &Facts, plan: &mut Plan, rsc: RscIdx, found: &Found) -> Vec
 }
 
 /// Formats a draft as a summary line. rules/simulation §8.4
-fn worded(facts: &Facts, plan: &Plan, rsc: RscIdx, draft: &Draft) -> SummaryLine {
+fn format_line(facts: &Facts, plan: &Plan, rsc: RscIdx, draft: &DraftLine) -> SummaryLine {
     let now = &plan.now.rscs[rsc];
     let need_role = now.orig_role > Role::Started || now.next_role > Role::Unpromoted;
     let same_role = now.orig_role == now.next_role;

@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::actions::plan::{ActIdx, Flags, Plan};
+use super::super::actions::plan::{ActIdx, ActionFlags, Plan};
 use super::super::facts::Facts;
 use crate::graph::{ActionId, Graph};
 
 /// Removes the unreachable actions from the graph. Returns a warning if there were any.
-pub(in super::super) fn leave_out(
+pub(in super::super) fn remove_unreachable(
     facts: &Facts,
     plan: &mut Plan,
     graph: &mut Graph,
@@ -32,21 +32,21 @@ pub(in super::super) fn leave_out(
         let followers = followers.get(&first).into_iter().flatten();
         open.extend(followers.copied().filter(|then| out.insert(*then)));
     }
-    let text = told(facts, plan, graph, out.len());
+    let text = format_warning(facts, plan, graph, out.len());
     graph
         .synapses
         .retain(|synapse| !out.contains(&synapse.action.id));
     for action in out {
         plan.get_mut(ActIdx(action.0 - 1))
             .flags
-            .clear(Flags::GRAPHED);
+            .clear(ActionFlags::GRAPHED);
     }
     graph.absent.clear();
     text
 }
 
 /// Formats the warning: the first affected action and the number of others.
-fn told(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Option<String> {
+fn format_warning(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Option<String> {
     let waits = |first: ActionId| {
         let mut synapses = graph.synapses.iter();
         synapses.find(|synapse| synapse.inputs.contains(&first))

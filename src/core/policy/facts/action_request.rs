@@ -7,7 +7,7 @@ use crate::terms::Verb;
 
 /// An action requested because of history or node state, before assignment.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Wish {
+pub enum ActionRequest {
     /// An optional action for a recurring operation that is already active on the node
     /// (rules/input §23.1 step 4).
     Recurring {
@@ -87,3 +87,7 @@ pub enum Wish {
         entry: (usize, usize),
     },
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ActionRequest as Wish;

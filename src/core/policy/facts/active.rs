@@ -1,14 +1,14 @@
 //! Tracks where resources are active and handles multiply active resources (rules/input §26).
 
 use super::Facts;
-use super::resource::{Kind, MultipleActive};
+use super::resource::{MultipleActive, ResourceKind};
 use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, Score};
 
 impl Facts {
     /// Marks the resource as active on the node. // rules/input §26
-    pub(super) fn becomes_active(&mut self, rsc: RscIdx, node: NodeIdx, failed: bool) {
+    pub(super) fn mark_active(&mut self, rsc: RscIdx, node: NodeIdx, failed: bool) {
         if self.rscs[rsc].active.contains(&node) {
             return;
         }
@@ -37,7 +37,7 @@ impl Facts {
         }
         self.check_multiply_active(rsc);
         if let Some(parent) = self.rscs[rsc].parent {
-            self.becomes_active(parent, node, false);
+            self.mark_active(parent, node, false);
         }
     }
 
@@ -76,7 +76,10 @@ impl Facts {
             MultipleActive::Block => {
                 let mut blocked = vec![rsc];
                 if let Some(parent) = it.parent.map(|parent| &self.rscs[parent])
-                    && matches!(parent.kind, Kind::Group(_) | Kind::Bundle(_))
+                    && matches!(
+                        parent.kind,
+                        ResourceKind::Group(_) | ResourceKind::Bundle(_)
+                    )
                     && parent.multiple_active == MultipleActive::Block
                 {
                     blocked.extend(&parent.children);

@@ -5,26 +5,26 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use super::node::Node;
-use super::resource::{Bundle, Kind, Replica};
-use super::spec::{self, Invalid};
+use super::resource::{BundleSettings, Replica, ResourceKind};
+use super::spec::{self, InvalidResource};
 use super::{Facts, clone, unpack};
 use crate::policy::index::{NodeIdx, RscIdx};
-use crate::policy::nodetable::{Discovery, Entry, NodeTable};
+use crate::policy::nodetable::{AllowedNode, Discovery, NodeTable};
 use crate::policy::nvtable::Str;
 use crate::terms::{NodeName, Score, text};
 use crate::xml::Element;
 
 // These paths are part of the recorded digests of running containers and must not change.
 // // rules/input §15.2
-const REMOTED: &str = "/usr/sbin/pacemaker-remoted";
+const REMOTED_PATH: &str = "/usr/sbin/pacemaker-remoted";
 /// Path of the key with which a container and the cluster authenticate each other, on the host and
 /// in the container.
 pub const AUTHKEY: &str = "/etc/pacemaker/authkey";
-const BUNDLE_LOGS: &str = "/var/log/pacemaker/bundles";
+const BUNDLE_LOG_DIR: &str = "/var/log/pacemaker/bundles";
 const REMOTE_PORT: &str = "3121";
 
 /// The parsed `bundle` element. // rules/input §15.1
-struct Wanted {
+struct BundleConfig {
     id: Str,
     kind: &'static str,
     promoted_max: u32,
@@ -52,12 +52,12 @@ struct Mount {
 }
 
 /// Creates all resources and nodes that a bundle implies. // rules/input §15.2 - §15.7
-pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
+pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> {
     let element = facts.rscs[at].element.clone();
-    let mut wanted = read(&element)?;
+    let mut wanted = parse_bundle(&element)?;
     let (id, per_host) = (wanted.id.clone(), wanted.per_host);
-    wanted.replicas = clone::bounded(facts, &id, "replicas", wanted.replicas, per_host);
-    facts.rscs[at].kind = Kind::Bundle(Bundle {
+    wanted.replicas = clone::cap_instances(facts, &id, "replicas", wanted.replicas, per_host);
+    facts.rscs[at].kind = ResourceKind::Bundle(BundleSettings {
         replicas: Vec::new(),
         per_host: wanted.per_host,
         promoted_max: wanted.promoted_max,
@@ -81,8 +81,8 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
                 }
                 wanted.per_host = 1;
             }
-            imply_plumbing(&mut wanted);
-            Some(imply_clone(facts, at, &wanted, &primitive)?)
+            add_implicit_mappings(&mut wanted);
+            Some(create_implicit_clone(facts, at, &wanted, &primitive)?)
         }
     };
     let children: Vec<Option<RscIdx>> = match clone {
@@ -94,7 +94,7 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
             .collect(),
         None => vec![None; wanted.replicas as usize],
     };
-    let addresses = allocate(&wanted, children.len());
+    let addresses = allocate_addresses(&wanted, children.len());
     let mut hosts = String::new();
     for (offset, address) in addresses.iter().enumerate() {
         if let Some(ip) = address {
@@ -112,10 +112,10 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
         let replica = make_replica(facts, at, &wanted, clone, offset, child, ip, &hosts)?;
         replicas.push(replica);
     }
-    finish(facts, at, clone, &replicas);
+    finish_bundle(facts, at, clone, &replicas);
     let rsc = &mut facts.rscs[at];
     rsc.children.extend(clone);
-    if let Kind::Bundle(bundle) = &mut rsc.kind {
+    if let ResourceKind::Bundle(bundle) = &mut rsc.kind {
         bundle.replicas = replicas;
         bundle.clone = clone;
         bundle.per_host = wanted.per_host;
@@ -123,7 +123,7 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
     Ok(())
 }
 
-fn read(element: &Element) -> Result<Wanted, Invalid> {
+fn parse_bundle(element: &Element) -> Result<BundleConfig, InvalidResource> {
     let id = element.get("id").unwrap_or_default();
     let (kind, container) = [("docker", "docker"), ("podman", "podman")]
         .into_iter()
@@ -175,7 +175,7 @@ fn read(element: &Element) -> Result<Wanted, Invalid> {
             });
         }
     }
-    Ok(Wanted {
+    Ok(BundleConfig {
         id: id.into(),
         kind,
         promoted_max,
@@ -200,7 +200,7 @@ fn read(element: &Element) -> Result<Wanted, Invalid> {
 }
 
 // Adds the mounts and the port that the executor in the container needs. // rules/input §15.2
-fn imply_plumbing(wanted: &mut Wanted) {
+fn add_implicit_mappings(wanted: &mut BundleConfig) {
     let logs_configured = wanted.mounts.iter().any(|mount| mount.target == "/var/log");
     wanted.mounts.push(Mount {
         source: AUTHKEY.into(),
@@ -210,7 +210,7 @@ fn imply_plumbing(wanted: &mut Wanted) {
     });
     if !logs_configured {
         wanted.mounts.push(Mount {
-            source: BUNDLE_LOGS.into(),
+            source: BUNDLE_LOG_DIR.into(),
             target: "/var/log".into(),
             options: None,
             per_replica: true,
@@ -223,12 +223,12 @@ fn imply_plumbing(wanted: &mut Wanted) {
     wanted.ports.push((port.clone(), port));
 }
 
-fn imply_clone(
+fn create_implicit_clone(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &Wanted,
+    wanted: &BundleConfig,
     primitive: &Element,
-) -> Result<RscIdx, Invalid> {
+) -> Result<RscIdx, InvalidResource> {
     let suffix = if wanted.promoted_max > 0 {
         "master"
     } else {
@@ -253,14 +253,14 @@ fn imply_clone(
         .collect();
     let element = Element::new("clone")
         .with("id", &id)
-        .with_child(set("meta_attributes", &block, &pairs))
+        .with_child(nvpair_block("meta_attributes", &block, &pairs))
         .with_child(primitive.clone());
     let spec = spec::read(facts, &element)?;
-    unpack::resource(facts, &spec, Some(bundle), None)
+    unpack::create_resource(facts, &spec, Some(bundle), None)
 }
 
 /// Builds a block of nvpairs.
-pub(super) fn set(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Element {
+pub(super) fn nvpair_block(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Element {
     let pairs = pairs.iter().map(|(name, value)| {
         Element::new("nvpair")
             .with("id", format!("{id}-{name}"))
@@ -271,17 +271,17 @@ pub(super) fn set(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Element {
 }
 
 /// Allocates consecutive replica addresses, starting at the configured one. // rules/input §15.3
-fn allocate(wanted: &Wanted, count: usize) -> Vec<Option<String>> {
+fn allocate_addresses(wanted: &BundleConfig, count: usize) -> Vec<Option<String>> {
     let mut next = wanted.ip_start.clone();
     let mut out = Vec::with_capacity(count);
     for _ in 0..count {
         out.push(next.clone());
-        next = next.and_then(|ip| following(&ip));
+        next = next.and_then(|ip| next_ip(&ip));
     }
     out
 }
 
-fn following(ip: &str) -> Option<String> {
+fn next_ip(ip: &str) -> Option<String> {
     let [a, b, c, d] = ip.parse::<Ipv4Addr>().ok()?.octets();
     match (c, d) {
         (_, d) if d <= 253 => Some(format!("{a}.{b}.{c}.{}", d + 1)),
@@ -297,31 +297,35 @@ fn following(ip: &str) -> Option<String> {
 fn make_replica(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &Wanted,
+    wanted: &BundleConfig,
     clone: Option<RscIdx>,
     offset: u32,
     child: Option<RscIdx>,
     ip_address: Option<String>,
     hosts: &str,
-) -> Result<Replica, Invalid> {
+) -> Result<Replica, InvalidResource> {
     if let Some(child) = child {
         facts.rscs[child].flags.exclusive_discovery = true;
         if let Some(clone) = clone.filter(|_| facts.rscs[child].flags.notify) {
             facts.rscs[clone].flags.notify = true;
         }
     }
-    let element = container(
+    let element = container_element(
         wanted,
         offset,
         child.is_some(),
         ip_address.as_deref(),
         hosts,
     );
-    let container = add(facts, bundle, &element)?;
+    let container = add_child_resource(facts, bundle, &element)?;
     facts.rscs[container].flags.replica_container = true;
     let ip = match &ip_address {
         None => None,
-        Some(address) => Some(add(facts, bundle, &ip_resource(wanted, address))?),
+        Some(address) => Some(add_child_resource(
+            facts,
+            bundle,
+            &ip_element(wanted, address),
+        )?),
     };
     let mut replica = Replica {
         offset,
@@ -333,7 +337,7 @@ fn make_replica(
         child,
     };
     if let Some(child) = child {
-        let (connection, node) = connect(
+        let (connection, node) = create_connection(
             facts, bundle, wanted, clone, offset, child, container, &replica,
         )?;
         replica.connection = Some(connection);
@@ -346,17 +350,21 @@ fn make_replica(
     Ok(replica)
 }
 
-fn add(facts: &mut Facts, bundle: RscIdx, element: &Element) -> Result<RscIdx, Invalid> {
+fn add_child_resource(
+    facts: &mut Facts,
+    bundle: RscIdx,
+    element: &Element,
+) -> Result<RscIdx, InvalidResource> {
     let spec = spec::read(facts, element)?;
-    let made = unpack::resource(facts, &spec, Some(bundle), None)?;
+    let made = unpack::create_resource(facts, &spec, Some(bundle), None)?;
     facts.rscs[bundle].children.push(made);
     Ok(made)
 }
 
 /// Builds the container resource of one replica. Whitespace is significant, since it enters the
 /// digest. // rules/input §15.4
-fn container(
-    wanted: &Wanted,
+fn container_element(
+    wanted: &BundleConfig,
     offset: u32,
     has_child: bool,
     ip: Option<&str>,
@@ -408,7 +416,7 @@ fn container(
     let directories = directories.join(",");
     let run_command = match (&wanted.run_command, has_child) {
         (Some(command), _) => Some(command.as_str()),
-        (None, true) => Some(REMOTED),
+        (None, true) => Some(REMOTED_PATH),
         (None, false) => None,
     };
     let mut pairs = vec![
@@ -421,11 +429,11 @@ fn container(
     ];
     pairs.extend(run_command.map(|command| ("run_cmd", command)));
     pairs.push(("monitor_cmd", "/bin/true"));
-    primitive(&id, "heartbeat", wanted.kind, &pairs, "60s", None)
+    primitive_element(&id, "heartbeat", wanted.kind, &pairs, "60s", None)
 }
 
 // rules/input §15.6
-fn ip_resource(wanted: &Wanted, address: &str) -> Element {
+fn ip_element(wanted: &BundleConfig, address: &str) -> Element {
     let raw = format!("{}-ip-{address}", wanted.id);
     let id: String = raw
         .chars()
@@ -441,10 +449,10 @@ fn ip_resource(wanted: &Wanted, address: &str) -> Element {
     let mut pairs = vec![("ip", address)];
     pairs.extend(wanted.interface.as_deref().map(|nic| ("nic", nic)));
     pairs.push(("cidr_netmask", wanted.netmask.as_deref().unwrap_or("32")));
-    primitive(&id, "heartbeat", "IPaddr2", &pairs, "60s", None)
+    primitive_element(&id, "heartbeat", "IPaddr2", &pairs, "60s", None)
 }
 
-fn primitive(
+fn primitive_element(
     id: &str,
     provider: &str,
     kind: &str,
@@ -464,7 +472,7 @@ fn primitive(
     if let Some(meta) = meta {
         out = out.with_child(meta);
     }
-    out.with_child(set(
+    out.with_child(nvpair_block(
         "instance_attributes",
         &format!("{id}-attributes-{id}"),
         params,
@@ -477,16 +485,16 @@ fn primitive(
     clippy::too_many_arguments,
     reason = "one call; a struct would only repeat the names"
 )]
-fn connect(
+fn create_connection(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &Wanted,
+    wanted: &BundleConfig,
     clone: Option<RscIdx>,
     offset: u32,
     child: RscIdx,
     container: RscIdx,
     replica: &Replica,
-) -> Result<(RscIdx, NodeIdx), Invalid> {
+) -> Result<(RscIdx, NodeIdx), InvalidResource> {
     let mut id = format!("{}-{offset}", wanted.id);
     if facts.rsc_by_id(&id).is_some() {
         id = format!("pcmk-internal-{}-remote-{offset}", facts.rscs[child].id);
@@ -495,7 +503,7 @@ fn connect(
     let element = super::remote::implied_connection(
         &id,
         container_id.as_str(),
-        &super::remote::Implied {
+        &super::remote::RemoteMeta {
             address: Some(replica.ip_address.as_deref().unwrap_or("#uname").to_owned()),
             port: Some(
                 wanted
@@ -503,7 +511,7 @@ fn connect(
                     .clone()
                     .unwrap_or_else(|| REMOTE_PORT.into()),
             ),
-            ..super::remote::Implied::default()
+            ..super::remote::RemoteMeta::default()
         },
     );
     let node = match facts.node_by_name(&id) {
@@ -528,7 +536,7 @@ fn connect(
     let discovery = Discovery::Exclusive;
     only.insert(
         node,
-        Entry {
+        AllowedNode {
             score: Score::new(500),
             discovery,
             count: 0,
@@ -536,14 +544,14 @@ fn connect(
     );
     facts.rscs[child].allowed = only;
     if let Some(clone) = clone {
-        let entry = Entry {
+        let entry = AllowedNode {
             score: Score::MINUS_INFINITY,
             discovery,
             count: 0,
         };
         facts.rscs[clone].allowed.insert(node, entry);
     }
-    let connection = add(facts, bundle, &element)?;
+    let connection = add_child_resource(facts, bundle, &element)?;
     let remote: Vec<bool> = facts
         .nodes
         .iter()
@@ -563,7 +571,7 @@ fn connect(
 }
 
 // rules/input §15.7
-fn finish(facts: &mut Facts, bundle: RscIdx, clone: Option<RscIdx>, replicas: &[Replica]) {
+fn finish_bundle(facts: &mut Facts, bundle: RscIdx, clone: Option<RscIdx>, replicas: &[Replica]) {
     let last = replicas.iter().rev().find_map(|replica| replica.child);
     let target = last.and_then(|child| {
         facts.rscs[child]

@@ -3,7 +3,7 @@
 //! invalidation is needed, and the cache cannot be stale.
 //!
 //! Three things are cached. A parsed history entry depends only on its element. A resource
-//! definition depends on its element and on settings common to all resources (`Basis`). The facts
+//! definition depends on its element and on settings common to all resources (`DefinitionInputs`). The facts
 //! before the status section is read depend only on the configuration, provided that no rule in it
 //! uses the time.
 
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Facts;
-use super::history::Recorded;
-use super::spec::{Spec, Tag};
+use super::history::ParsedEntry;
+use super::spec::{ResourceSpec, ResourceTag};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::input::Input;
 use crate::policy::nvtable::Str;
@@ -22,29 +22,29 @@ use crate::xml::Element;
 /// Cache for scheduler runs on CIBs that share most of their elements. Results are identical with
 /// and without it.
 #[derive(Debug, Default)]
-pub struct Kept {
+pub struct SchedulerCache {
     /// History by node id.
-    history: BTreeMap<Str, Written>,
-    basis: Basis,
-    specs: BTreeMap<Str, Arc<Spec>>,
-    configured: Option<Configured>,
+    history: BTreeMap<Str, ParsedNodeHistory>,
+    basis: DefinitionInputs,
+    specs: BTreeMap<Str, Arc<ResourceSpec>>,
+    configured: Option<ConfiguredFacts>,
 }
 
 /// The inputs that all resource definitions depend on.
 #[derive(Debug, Default, Clone)]
-struct Basis {
+struct DefinitionInputs {
     op_defaults: Option<Element>,
     health: HealthScores,
     feature_set: Str,
     sanitized: bool,
 }
 
-impl Basis {
-    fn same(&self, other: &Self) -> bool {
+impl DefinitionInputs {
+    fn matches(&self, other: &Self) -> bool {
         let same_defaults = match (&self.op_defaults, &other.op_defaults) {
             (None, None) => true,
             // Elements that the defaults refer to may have changed.
-            (Some(a), Some(b)) => a.ptr_eq(b) && stands_alone(a),
+            (Some(a), Some(b)) => a.ptr_eq(b) && is_self_contained(a),
             _ => false,
         };
         same_defaults
@@ -56,19 +56,19 @@ impl Basis {
 
 /// The facts before the status section is read.
 #[derive(Debug)]
-struct Configured {
+struct ConfiguredFacts {
     root: Element,
     input: Input,
     facts: Facts,
 }
 
-impl Kept {
+impl SchedulerCache {
     /// Returns the cached facts from before the status section, if they are still valid.
-    pub(super) fn configured(&mut self, cib: &Element, input: &Input) -> Option<Facts> {
+    pub(super) fn configured_facts(&mut self, cib: &Element, input: &Input) -> Option<Facts> {
         let known = self.configured.as_ref()?;
         let configuration = |root: &Element| root.child("configuration").cloned();
         let same = configuration(&known.root)?.ptr_eq(&configuration(cib)?)
-            && same_root(&known.root, cib)
+            && same_root_attributes(&known.root, cib)
             && known.input.quorum == input.quorum
             && known.input.sanitized == input.sanitized
             && known.input.causes == input.causes
@@ -81,7 +81,7 @@ impl Kept {
         facts.now_s = input.now_s;
         facts.context.now = DateTime::from_epoch(input.now_s).at_offset(input.utc_offset_s);
         facts.context.status = cib.child("status").cloned();
-        facts.context.recorded = Recordings {
+        facts.context.recorded = HistoryCache {
             nodes: std::mem::take(&mut self.history),
             same_configuration: true,
         };
@@ -89,33 +89,34 @@ impl Kept {
     }
 
     /// Moves the cached definitions and history into facts that are about to be read.
-    pub(super) fn lend(&mut self, facts: &mut Facts, op_defaults: Option<&Element>) {
-        let basis = Basis {
+    pub(super) fn move_into(&mut self, facts: &mut Facts, op_defaults: Option<&Element>) {
+        let basis = DefinitionInputs {
             op_defaults: op_defaults.cloned(),
             health: facts.options.health,
             feature_set: Arc::clone(&facts.feature_set),
             sanitized: facts.sanitized,
         };
-        if !self.basis.same(&basis) {
+        if !self.basis.matches(&basis) {
             self.specs.clear();
         }
         self.basis = basis;
         facts.context.specs = Some(std::mem::take(&mut self.specs));
-        facts.context.recorded = Recordings {
+        facts.context.recorded = HistoryCache {
             nodes: std::mem::take(&mut self.history),
             same_configuration: false,
         };
     }
 
     /// Caches the definitions and the facts from before the status section.
-    pub(super) fn take_configured(&mut self, facts: &mut Facts, cib: &Element, input: &Input) {
+    pub(super) fn store_configured(&mut self, facts: &mut Facts, cib: &Element, input: &Input) {
         let specs = facts.rscs.iter().filter(|rsc| rsc.parent.is_none());
-        let lasting = specs.filter(|rsc| stands_alone(&rsc.spec.element) && is_whole(&rsc.spec));
+        let lasting =
+            specs.filter(|rsc| is_self_contained(&rsc.spec.element) && is_fully_parsed(&rsc.spec));
         self.specs = lasting
             .map(|rsc| (Arc::clone(&rsc.spec.id), Arc::clone(&rsc.spec)))
             .collect();
         facts.context.specs = None;
-        self.configured = is_timeless(cib).then(|| Configured {
+        self.configured = is_time_independent(cib).then(|| ConfiguredFacts {
             root: without_status(cib),
             input: input.clone(),
             facts: facts.clone(),
@@ -123,8 +124,8 @@ impl Kept {
     }
 
     /// Caches the history that was read.
-    pub(super) fn take_history(&mut self, facts: &Facts) {
-        for (node, written) in facts.history.written() {
+    pub(super) fn store_history(&mut self, facts: &Facts) {
+        for (node, written) in facts.history.parsed_nodes() {
             let node = Arc::clone(&facts.nodes[node].id);
             self.history.insert(node, written.clone());
         }
@@ -140,7 +141,7 @@ fn without_status(cib: &Element) -> Element {
 }
 
 /// Whether the element (a definition or defaults) has no references outside itself.
-fn stands_alone(element: &Element) -> bool {
+fn is_self_contained(element: &Element) -> bool {
     !element
         .descendants()
         .any(|at| at.has("id-ref") || at.has("template"))
@@ -148,14 +149,14 @@ fn stands_alone(element: &Element) -> bool {
 
 /// Whether the definition was read without skipping anything. Skipped parts must cause a warning on
 /// every run.
-fn is_whole(spec: &Spec) -> bool {
+fn is_fully_parsed(spec: &ResourceSpec) -> bool {
     let members = || spec.element.children_named("primitive").count();
-    (spec.tag != Tag::Group || spec.children.len() == members())
-        && spec.children.iter().all(|child| is_whole(child))
+    (spec.tag != ResourceTag::Group || spec.children.len() == members())
+        && spec.children.iter().all(|child| is_fully_parsed(child))
 }
 
 /// Whether nothing that is read before the status section depends on the time.
-fn is_timeless(cib: &Element) -> bool {
+fn is_time_independent(cib: &Element) -> bool {
     const READ: [&str; 5] = [
         "crm_config",
         "rsc_defaults",
@@ -176,7 +177,7 @@ fn is_timeless(cib: &Element) -> bool {
 }
 
 /// Whether two CIBs have the same root attributes, ignoring version and last-writer attributes.
-fn same_root(a: &Element, b: &Element) -> bool {
+fn same_root_attributes(a: &Element, b: &Element) -> bool {
     const OF_THE_VERSION: [&str; 7] = [
         "admin_epoch",
         "epoch",
@@ -202,15 +203,15 @@ fn same_root(a: &Element, b: &Element) -> bool {
 /// The parsed history of one node. A parsed entry depends on its element; its resource mapping
 /// depends on the configuration.
 #[derive(Debug, Clone)]
-pub(super) struct Written {
+pub(super) struct ParsedNodeHistory {
     resources: Element,
-    pub(super) entries: Arc<[Known]>,
+    pub(super) entries: Arc<[CachedEntry]>,
 }
 
 /// The part of an `lrm_resource` that is the same in all runs on one configuration.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
-    pub(super) recorded: Arc<Recorded>,
+pub(super) struct CachedEntry {
+    pub(super) recorded: Arc<ParsedEntry>,
     /// A second reference to the element, for locality: it is compared for every entry of a large
     /// history.
     element: Element,
@@ -221,9 +222,9 @@ pub(super) struct Known {
     pub(super) idle: bool,
 }
 
-impl Known {
-    fn of(facts: &Facts, recorded: Arc<Recorded>) -> Self {
-        let plain = facts.plain_in_history(recorded.id());
+impl CachedEntry {
+    fn new(facts: &Facts, recorded: Arc<ParsedEntry>) -> Self {
+        let plain = facts.plain_rsc_in_history(recorded.id());
         let idle = plain.is_some_and(|rsc| recorded.absent && recorded.is_of(&facts.rscs[rsc]));
         Self {
             element: recorded.element.clone(),
@@ -236,15 +237,19 @@ impl Known {
 
 /// The history as parsed in the previous run.
 #[derive(Debug, Default)]
-pub(super) struct Recordings {
+pub(super) struct HistoryCache {
     /// History by node id.
-    nodes: BTreeMap<Str, Written>,
+    nodes: BTreeMap<Str, ParsedNodeHistory>,
     /// Whether the previous run had the same configuration.
     same_configuration: bool,
 }
 
 /// Parses a node's `lrm_resources`, reusing cached entries that are unchanged.
-pub(super) fn written(facts: &mut Facts, node: NodeIdx, resources: &Element) -> Written {
+pub(super) fn parse_node_history(
+    facts: &mut Facts,
+    node: NodeIdx,
+    resources: &Element,
+) -> ParsedNodeHistory {
     let known = facts.context.recorded.nodes.remove(&facts.nodes[node].id);
     let valid = facts.context.recorded.same_configuration;
     if let Some(known) = &known
@@ -253,35 +258,35 @@ pub(super) fn written(facts: &mut Facts, node: NodeIdx, resources: &Element) -> 
     {
         return known.clone();
     }
-    let mut before = Before {
+    let mut before = HistoryCursor {
         entries: known.map(|known| known.entries).unwrap_or_default(),
         at: 0,
     };
     let elements = resources.children_named("lrm_resource");
     let read = |element| match before.find(element) {
         Some(known) if valid => known.clone(),
-        Some(known) => Known::of(facts, Arc::clone(&known.recorded)),
-        None => Known::of(facts, Arc::new(Recorded::read(element))),
+        Some(known) => CachedEntry::new(facts, Arc::clone(&known.recorded)),
+        None => CachedEntry::new(facts, Arc::new(ParsedEntry::read(element))),
     };
-    Written {
+    ParsedNodeHistory {
         resources: resources.clone(),
         entries: elements.map(read).collect(),
     }
 }
 
 /// A cursor over a node's cached history, advanced in step with its current history.
-struct Before {
-    entries: Arc<[Known]>,
+struct HistoryCursor {
+    entries: Arc<[CachedEntry]>,
     at: usize,
 }
 
-impl Before {
+impl HistoryCursor {
     /// Maximum lookahead when searching for an entry after some were removed.
-    const AHEAD: usize = 16;
+    const MAX_LOOKAHEAD: usize = 16;
 
     /// Returns the cached entry for this element.
-    fn find(&mut self, element: &Element) -> Option<&Known> {
-        let ahead = self.entries.iter().skip(self.at).take(Self::AHEAD);
+    fn find(&mut self, element: &Element) -> Option<&CachedEntry> {
+        let ahead = self.entries.iter().skip(self.at).take(Self::MAX_LOOKAHEAD);
         let found = ahead
             .enumerate()
             .find(|(_, known)| known.element.ptr_eq(element));

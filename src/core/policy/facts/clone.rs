@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use super::resource::{Clone, Kind};
-use super::spec::{Invalid, Spec};
+use super::resource::{CloneSettings, ResourceKind};
+use super::spec::{InvalidResource, ResourceSpec};
 use super::{Facts, unpack};
 use crate::policy::index::RscIdx;
 use crate::terms::{RscId, text};
 
 /// Maximum number of instances to create, unless the nodes can run more.
-const MANY: u32 = 1_000;
+const SOFT_MAX_INSTANCES: u32 = 1_000;
 /// Absolute maximum number of instances to create.
-const MOST: u32 = 10_000;
+const HARD_MAX_INSTANCES: u32 = 10_000;
 
 /// Caps the number of instances, so that one mistyped number cannot exhaust the memory of the
 /// coordinator and then of its successor. (own rule, rules/input §13.1)
-pub(super) fn bounded(
+pub(super) fn cap_instances(
     facts: &mut Facts,
     id: &str,
     option: &str,
@@ -23,7 +23,9 @@ pub(super) fn bounded(
     per_node: u32,
 ) -> u32 {
     let nodes = u32::try_from(facts.nodes.len()).unwrap_or(u32::MAX);
-    let most = nodes.saturating_mul(per_node).clamp(MANY, MOST);
+    let most = nodes
+        .saturating_mul(per_node)
+        .clamp(SOFT_MAX_INSTANCES, HARD_MAX_INSTANCES);
     if wanted > most {
         facts.warn(format!(
             "`{id}` has {option}={wanted}, but only {most} instances are created: set {option} to \
@@ -34,7 +36,11 @@ pub(super) fn bounded(
 }
 
 /// Reads the clone's options and creates its instances. // rules/input §13.1
-pub(super) fn unpack(facts: &mut Facts, at: RscIdx, spec: &Arc<Spec>) -> Result<(), Invalid> {
+pub(super) fn unpack(
+    facts: &mut Facts,
+    at: RscIdx,
+    spec: &Arc<ResourceSpec>,
+) -> Result<(), InvalidResource> {
     let nodes = u32::try_from(facts.nodes.len()).unwrap_or(u32::MAX);
     let rsc = &facts.rscs[at];
     let unique = rsc.flags.unique;
@@ -46,7 +52,7 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx, spec: &Arc<Spec>) -> Result<
             .and_then(|value| u32::try_from(value).ok())
             .unwrap_or(0),
     };
-    let mut clone = Clone {
+    let mut clone = CloneSettings {
         max: number(&["clone-max"], nodes.max(1)),
         node_max: number(&["clone-node-max"], 1),
         promoted_max: 0,
@@ -63,35 +69,35 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx, spec: &Arc<Spec>) -> Result<
         clone.node_max = 1;
     }
     let id = facts.rscs[at].id.clone();
-    clone.max = bounded(facts, id.as_str(), "clone-max", clone.max, clone.node_max);
+    clone.max = cap_instances(facts, id.as_str(), "clone-max", clone.max, clone.node_max);
     let rsc = &mut facts.rscs[at];
-    rsc.kind = Kind::Clone(clone);
+    rsc.kind = ResourceKind::Clone(clone);
     // rules/input §11.2
     rsc.meta.add("resource-stickiness", "1");
     rsc.meta
         .set("globally-unique", if unique { "true" } else { "false" });
     if clone.max == 0 {
-        instance(facts, at, spec)?;
+        create_instance(facts, at, spec)?;
         return Ok(());
     }
     // Creating the first instance may lower the maximum.
     while facts.rscs[at].children.len() < facts.clone_max(at) as usize {
-        instance(facts, at, spec)?;
+        create_instance(facts, at, spec)?;
     }
     Ok(())
 }
 
 /// Creates the next instance. One beyond `clone-max` is marked as removed immediately.
 /// // rules/input §13.3
-pub(super) fn instance(
+pub(super) fn create_instance(
     facts: &mut Facts,
     clone: RscIdx,
-    spec: &Arc<Spec>,
-) -> Result<RscIdx, Invalid> {
+    spec: &Arc<ResourceSpec>,
+) -> Result<RscIdx, InvalidResource> {
     let made = u32::try_from(facts.rscs[clone].children.len()).unwrap_or(u32::MAX);
     let child = spec.children.first().expect("a clone's spec has its child");
     let max_before = facts.clone_max(clone);
-    let child = unpack::resource(facts, child, Some(clone), Some(made))?;
+    let child = unpack::create_resource(facts, child, Some(clone), Some(made))?;
     facts.rscs[clone].children.push(child);
     if made >= max_before {
         for at in facts.descend(child) {
@@ -105,9 +111,12 @@ pub(super) fn instance(
 
 /// Creates a removed instance, for history that has more instances than are configured.
 /// // rules/input §20.2
-pub(super) fn removed_instance(facts: &mut Facts, clone: RscIdx) -> Result<RscIdx, Invalid> {
+pub(super) fn create_removed_instance(
+    facts: &mut Facts,
+    clone: RscIdx,
+) -> Result<RscIdx, InvalidResource> {
     let spec = Arc::clone(&facts.rscs[clone].spec);
-    let made = instance(facts, clone, &spec)?;
+    let made = create_instance(facts, clone, &spec)?;
     for at in facts.descend(made) {
         facts.rscs[at].flags.removed = true;
     }
@@ -129,7 +138,7 @@ pub(super) fn force_anonymous(facts: &mut Facts, clone: RscIdx, member: RscIdx) 
         rsc.flags.unique = false;
         rsc.meta.set("globally-unique", "false");
     }
-    if let Kind::Clone(clone) = &mut facts.rscs[clone].kind {
+    if let ResourceKind::Clone(clone) = &mut facts.rscs[clone].kind {
         clone.node_max = 1;
         clone.max = clone.max.min(nodes);
     }
@@ -143,7 +152,7 @@ impl Facts {
     /// Whether the resource is an anonymous clone. // rules/input §20
     pub(super) fn is_anonymous_clone(&self, rsc: RscIdx) -> bool {
         let rsc = &self.rscs[rsc];
-        matches!(rsc.kind, Kind::Clone(_)) && !rsc.flags.unique
+        matches!(rsc.kind, ResourceKind::Clone(_)) && !rsc.flags.unique
     }
 
     /// Finds the primitive with this base name in the resource's subtree. // rules/input §20.2
@@ -155,7 +164,7 @@ impl Facts {
 }
 
 /// Returns the id without its instance number. // rules/input §1.8
-pub(super) fn strip(id: &str) -> &str {
+pub(super) fn strip_instance_number(id: &str) -> &str {
     match id.rsplit_once(':') {
         Some((base, number))
             if !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit()) =>
@@ -167,6 +176,6 @@ pub(super) fn strip(id: &str) -> &str {
 }
 
 /// Returns the id with its instance number set to 0.
-pub(super) fn zero(id: &str) -> RscId {
-    RscId::from(format!("{}:0", strip(id)))
+pub(super) fn first_instance_id(id: &str) -> RscId {
+    RscId::from(format!("{}:0", strip_instance_number(id)))
 }

@@ -2,11 +2,11 @@
 //! (rules/input §30, §32).
 
 use super::options::HealthStrategy;
-use super::{Counts, Facts};
+use super::{Facts, InstanceCounts};
 use crate::terms::{Role, Score};
 
 /// Sums up the health attributes of every node. // rules/input §30
-pub(super) fn health(facts: &mut Facts) {
+pub(super) fn sum_node_health(facts: &mut Facts) {
     if facts.options.health_strategy == HealthStrategy::None {
         return;
     }
@@ -24,8 +24,8 @@ pub(super) fn health(facts: &mut Facts) {
 }
 
 /// Counts instances. // rules/input §32
-pub(super) fn count(facts: &mut Facts) {
-    let mut counts = Counts::default();
+pub(super) fn count_instances(facts: &mut Facts) {
+    let mut counts = InstanceCounts::default();
     for &top in &facts.top {
         for leaf in facts.leaves(top) {
             let rsc = &facts.rscs[leaf];

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::Facts;
-use super::history::{Compared, HistoryOp};
+use super::history::{ComparisonResult, HistoryOp};
 use super::nvset;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nvtable::NvTable;
@@ -14,7 +14,7 @@ use crate::xml::{Element, digest};
 
 /// Result of comparing recorded digests with those of the current definition. // rules/input §28.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum DigestComparison {
     /// Nothing changed.
     Match,
     /// No digest is recorded.
@@ -40,24 +40,24 @@ pub struct Digests {
 
 impl Digests {
     /// Compares an operation's recorded digests with these.
-    fn compared_with(&self, op: &HistoryOp) -> Verdict {
+    fn compared_with(&self, op: &HistoryOp) -> DigestComparison {
         if let (Some(now), Some(then)) = (&self.restart, op.element.get("op-restart-digest"))
             && now != then
         {
-            return Verdict::Restart;
+            return DigestComparison::Restart;
         }
         match op.element.get("op-digest") {
-            None => Verdict::Unknown,
-            Some(then) if then == self.main => Verdict::Match,
-            Some(_) if self.preset_restart => Verdict::Restart,
-            Some(_) => Verdict::Mismatch,
+            None => DigestComparison::Unknown,
+            Some(then) if then == self.main => DigestComparison::Match,
+            Some(_) if self.preset_restart => DigestComparison::Restart,
+            Some(_) => DigestComparison::Mismatch,
         }
     }
 }
 
 /// Digests computed in this run, with their cache key.
 #[derive(Debug)]
-pub(super) struct Made {
+pub(super) struct ComputedDigests {
     node: NodeIdx,
     task: Verb,
     interval_ms: u64,
@@ -83,7 +83,7 @@ impl Facts {
         node: NodeIdx,
         op: &HistoryOp,
         address: Option<&str>,
-    ) -> Verdict {
+    ) -> DigestComparison {
         let now = self.digests(rsc, &op.task, op.interval_ms, node, Some(op), address);
         let compared = op.compared.get();
         match compared.filter(|it| Arc::ptr_eq(&it.digests, &now)) {
@@ -96,9 +96,10 @@ impl Facts {
     /// entry on that node, it matched the definition before, and the definition is unchanged.
     #[must_use]
     pub fn is_settled(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
-        let same = |it: &&Compared| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
+        let same = |it: &&ComparisonResult| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
         let compared = op.compared.get().filter(same);
-        op.marks.sole && compared.is_some_and(|it| it.configured && it.verdict == Verdict::Match)
+        op.marks.sole
+            && compared.is_some_and(|it| it.configured && it.verdict == DigestComparison::Match)
     }
 
     /// Whether only private parameters changed, that is, the recorded secure digest matches the
@@ -140,19 +141,21 @@ impl Facts {
             .lock()
             .expect("digest computation does not panic while holding the lock");
         let of_rsc = kept.entry(rsc).or_default();
-        let key = |it: &&Made| it.node == node && it.interval_ms == interval_ms && it.task == *task;
+        let key = |it: &&ComputedDigests| {
+            it.node == node && it.interval_ms == interval_ms && it.task == *task
+        };
         if let Some(made) = of_rsc.iter().find(key) {
             return Arc::clone(&made.digests);
         }
         let make = || {
             let element = entry.map(|entry| &entry.element);
-            Arc::new(self.make_digests(rsc, task, interval_ms, node, element, address))
+            Arc::new(self.compute_digests(rsc, task, interval_ms, node, element, address))
         };
         let digests = match entry.filter(|_| address.is_none()) {
             None => make(),
-            Some(entry) => self.kept_digests(rsc, entry, make),
+            Some(entry) => self.cached_digests(rsc, entry, make),
         };
-        of_rsc.push(Made {
+        of_rsc.push(ComputedDigests {
             node,
             task: task.clone(),
             interval_ms,
@@ -164,7 +167,7 @@ impl Facts {
     /// Returns the digests cached in the entry if they were computed from the same definition. They
     /// are then still valid, because a definition is re-read whenever its enclosing element or the
     /// defaults change.
-    fn kept_digests(
+    fn cached_digests(
         &self,
         rsc: RscIdx,
         entry: &HistoryOp,
@@ -176,10 +179,10 @@ impl Facts {
             return Arc::clone(&kept.digests);
         }
         let digests = make();
-        if self.parameters_last(rsc) {
+        if self.has_static_parameters(rsc) {
             // For an entry cached against an earlier definition, the digests are recomputed each
             // time until the entry changes.
-            let _ = entry.compared.set(Compared {
+            let _ = entry.compared.set(ComparisonResult {
                 spec: Arc::clone(spec),
                 digests: Arc::clone(&digests),
                 verdict: digests.compared_with(entry),
@@ -193,18 +196,18 @@ impl Facts {
     }
 
     /// Whether the parameters of a resource and its operations depend only on its definition.
-    fn parameters_last(&self, rsc: RscIdx) -> bool {
-        let ruled = |blocks: &[nvset::Block]| nvset::have_rules(blocks);
+    fn has_static_parameters(&self, rsc: RscIdx) -> bool {
+        let ruled = |blocks: &[nvset::NvBlock]| nvset::have_rules(blocks);
         let ops = &self.rscs[rsc].ops;
         !self
-            .lineage(rsc)
+            .self_and_ancestors(rsc)
             .any(|at| ruled(&self.rscs[at].spec.params))
             && !ops.iter().any(|op| ruled(&op.params) || ruled(&op.meta))
             && !ruled(&self.context.op_defaults)
             && !self.address_is_deferred(rsc)
     }
 
-    fn make_digests(
+    fn compute_digests(
         &self,
         rsc: RscIdx,
         task: &Verb,
@@ -235,11 +238,11 @@ impl Facts {
         let restart = entry
             .filter(|entry| entry.has("op-restart-digest"))
             .map(|entry| match entry.get("op-force-restart") {
-                None => operation(&all),
+                None => operation_digest(&all),
                 Some(names) => {
                     let mut some = all.clone();
                     some.retain(|name, _| names.split_ascii_whitespace().any(|n| n == name));
-                    operation(&some)
+                    operation_digest(&some)
                 }
             });
         let wants_secure =
@@ -258,10 +261,10 @@ impl Facts {
             if old && self.rscs[rsc].flags.fence_device {
                 base.retain(|name, _| !is_fencer_parameter(name));
             }
-            operation(&base)
+            operation_digest(&base)
         });
         Digests {
-            main: operation(&all),
+            main: operation_digest(&all),
             restart,
             secure,
             preset_restart: interval_ms == 0 && !own.is_empty(),
@@ -279,7 +282,7 @@ impl Facts {
     }
 }
 
-fn operation(table: &NvTable) -> String {
+fn operation_digest(table: &NvTable) -> String {
     digest::operation(table.iter())
 }
 
@@ -315,3 +318,7 @@ pub fn is_fencer_parameter(name: &str) -> bool {
             .strip_prefix("pcmk_")
             .is_some_and(|rest| SUFFIXES.iter().any(|s| rest.ends_with(s)))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::DigestComparison as Verdict;

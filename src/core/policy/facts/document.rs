@@ -8,12 +8,12 @@ use crate::xml::Element;
 
 /// The configuration, with an id index that is built lazily on the first reference.
 #[derive(Debug, Default)]
-pub(crate) struct Document {
+pub(crate) struct IndexedConfig {
     configuration: Option<Element>,
     index: OnceLock<BTreeMap<String, Vec<Element>>>,
 }
 
-impl Document {
+impl IndexedConfig {
     pub(crate) fn new(configuration: Option<&Element>) -> Self {
         Self {
             configuration: configuration.cloned(),
@@ -58,28 +58,28 @@ impl Document {
 /// one through a shared reference, so this is the only mutable cell in the facts. It only
 /// decreases.
 #[derive(Debug)]
-pub(crate) struct Recheck(AtomicI64);
+pub(crate) struct RecheckTime(AtomicI64);
 
-impl Clone for Recheck {
+impl Clone for RecheckTime {
     fn clone(&self) -> Self {
         Self(AtomicI64::new(self.0.load(Ordering::Relaxed)))
     }
 }
 
-impl Default for Recheck {
+impl Default for RecheckTime {
     fn default() -> Self {
         Self(AtomicI64::new(i64::MAX))
     }
 }
 
-impl Recheck {
+impl RecheckTime {
     pub(crate) fn propose(&self, now_s: i64, at_s: i64) {
         if at_s > now_s {
             self.0.fetch_min(at_s, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn by(&self) -> Option<i64> {
+    pub(crate) fn earliest(&self) -> Option<i64> {
         Some(self.0.load(Ordering::Relaxed)).filter(|&at| at != i64::MAX)
     }
 }

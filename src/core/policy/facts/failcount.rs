@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::clone::strip;
-use super::digest::Verdict;
+use super::clone::strip_instance_number;
+use super::digest::DigestComparison;
 use super::history::HistoryOp;
-use super::options::seconds;
-use super::{Facts, Wish};
+use super::options::ms_to_seconds;
+use super::{ActionRequest, Facts};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Score, Verb, text};
 
@@ -57,12 +57,16 @@ impl Facts {
         let attributes = &self.nodes[node].attributes;
         let anonymous = !it.flags.unique;
         let known = it.history_id.as_ref().unwrap_or(&it.id).as_str();
-        let name = if anonymous { strip(known) } else { known };
+        let name = if anonymous {
+            strip_instance_number(known)
+        } else {
+            known
+        };
         let matching = |prefix: &'static str| {
             attributes
                 .with_prefix(prefix)
                 .filter(move |(attribute, _)| {
-                    counts_for(&attribute[prefix.len()..], name, anonymous)
+                    matches_resource(&attribute[prefix.len()..], name, anonymous)
                 })
         };
         let mut count = matching("fail-count-")
@@ -108,14 +112,14 @@ impl Facts {
         if off.contains(&rsc) {
             0
         } else {
-            seconds(self.rscs[rsc].failure_timeout_ms)
+            ms_to_seconds(self.rscs[rsc].failure_timeout_ms)
         }
     }
 
     // rules/input §25.3
     fn failure_blocks(&self, rsc: RscIdx, node: NodeIdx, entry: Option<&HistoryOp>) -> bool {
         let it = &self.rscs[rsc];
-        let base = strip(it.id.as_str());
+        let base = strip_instance_number(it.id.as_str());
         let blocking: Vec<_> = it
             .ops
             .iter()
@@ -146,7 +150,7 @@ impl Facts {
     #[must_use]
     pub fn clears_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         self.wishes.iter().any(|wish| {
-            matches!(wish, Wish::ClearFailcount { rsc: r, node: n, .. } if *r == rsc && *n == node)
+            matches!(wish, ActionRequest::ClearFailcount { rsc: r, node: n, .. } if *r == rsc && *n == node)
         })
     }
 
@@ -175,7 +179,7 @@ impl Facts {
         {
             left = self.count_failures(&mut off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
-            expired = self.now_s >= expires_s && !self.holds_failure(rsc, op);
+            expired = self.now_s >= expires_s && !self.keeps_connection_failure(rsc, op);
             // The counted failures may be older than this result, and are cleared together with it.
             if left.count == Score::ZERO
                 && self.now_s < expires_s
@@ -211,22 +215,22 @@ impl Facts {
         if !expired && is_last_failure && matches!(op.task, Verb::Start | Verb::Monitor) {
             if self.address_is_deferred(rsc) {
                 self.wishes
-                    .push(Wish::DeferredFailureCheck { rsc, node, entry });
+                    .push(ActionRequest::DeferredFailureCheck { rsc, node, entry });
             } else if matches!(
                 self.compare_digest(rsc, node, op, None),
-                Verdict::Mismatch | Verdict::Restart
+                DigestComparison::Mismatch | DigestComparison::Restart
             ) {
                 reason = Some("resource parameters have changed");
             }
         }
         if let Some(reason) = reason {
-            self.wish_clear_failcount(rsc, node, reason);
+            self.request_clear_failcount(rsc, node, reason);
         }
         expired && !(op.is_probe() && matches!(op.rc, Some(0 | 7 | 8 | 190 | 191)))
     }
 
     // A remote connection's failure is kept until its node has been fenced. // rules/input §25.4 "hold"
-    fn holds_failure(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
+    fn keeps_connection_failure(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
         let it = &self.rscs[rsc];
         it.reconnect_interval_ms > 0
             && self.options.fencing_enabled
@@ -237,11 +241,11 @@ impl Facts {
                 .is_some_and(|node| !self.nodes[node].fenced)
     }
 
-    fn wish_clear_failcount(&mut self, rsc: RscIdx, node: NodeIdx, reason: &'static str) {
+    fn request_clear_failcount(&mut self, rsc: RscIdx, node: NodeIdx, reason: &'static str) {
         let it = &self.rscs[rsc];
         let fenced_first = self.options.fencing_enabled && it.reconnect_interval_ms > 0;
         let after_fencing = self.node_by_name(it.id.as_str()).filter(|_| fenced_first);
-        self.wishes.push(Wish::ClearFailcount {
+        self.wishes.push(ActionRequest::ClearFailcount {
             rsc,
             node,
             reason,
@@ -253,7 +257,7 @@ impl Facts {
 /// Whether the attribute name after `fail-count-` or `last-failure-` refers to this resource:
 /// `NAME#TASK_INTERVAL`, or also `NAME:N#...` for anonymous instances. The name is matched as in a
 /// regular expression, so its dots match any character. // rules/input §25.1
-fn counts_for(rest: &str, name: &str, anonymous: bool) -> bool {
+fn matches_resource(rest: &str, name: &str, anonymous: bool) -> bool {
     let (rest, name) = (rest.as_bytes(), name.as_bytes());
     let same = |(a, b): (&u8, &u8)| a == b || *b == b'.';
     if rest.len() <= name.len() || !rest.iter().zip(name).all(same) {
@@ -285,13 +289,13 @@ mod tests {
 
     #[test]
     fn fail_count_attributes_match_resource_and_operation() {
-        assert!(counts_for("db#monitor_10000", "db", false));
-        assert!(!counts_for("db", "db", false));
-        assert!(!counts_for("db2#monitor_10000", "db", false));
-        assert!(!counts_for("db:0#start_0", "db", false));
-        assert!(counts_for("db:0#start_0", "db", true));
-        assert!(!counts_for("db:#start_0", "db", true));
-        assert!(!counts_for("db#start", "db", true));
-        assert!(!counts_for("db#_0", "db", true));
+        assert!(matches_resource("db#monitor_10000", "db", false));
+        assert!(!matches_resource("db", "db", false));
+        assert!(!matches_resource("db2#monitor_10000", "db", false));
+        assert!(!matches_resource("db:0#start_0", "db", false));
+        assert!(matches_resource("db:0#start_0", "db", true));
+        assert!(!matches_resource("db:#start_0", "db", true));
+        assert!(!matches_resource("db#start", "db", true));
+        assert!(!matches_resource("db#_0", "db", true));
     }
 }

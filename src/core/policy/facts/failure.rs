@@ -1,17 +1,24 @@
 //! The effects of a failure on the resource's role, its allowed nodes and its node
 //! (rules/input §22.7, §23.2).
 
-use super::op_result::{Run, Seen, cause_of, record_failed, set_active_role};
+use super::op_result::{
+    EntryState, InterpretedResult, failure_cause, record_failed, set_active_role,
+};
 use super::operation::{OnFail, OpMeta};
-use super::{Facts, Wish, migration};
+use super::{ActionRequest, Facts, migration};
 use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, Score, Verb};
 
 /// Processes a result that is treated as a failure. // rules/input §22.7
-pub(super) fn record(facts: &mut Facts, run: &mut Run, seen: &Seen, meta: &OpMeta) {
+pub(super) fn record_failure(
+    facts: &mut Facts,
+    run: &mut EntryState,
+    seen: &InterpretedResult,
+    meta: &OpMeta,
+) {
     let (rsc, node) = (run.rsc, run.node);
-    let cause = cause_of(run, seen, meta.on_fail.name());
+    let cause = failure_cause(run, seen, meta.on_fail.name());
     run.last_failure = Some((*seen.op).clone());
     if facts.options.symmetric_cluster || seen.rc != 5 {
         record_failed(facts, run, seen);
@@ -61,22 +68,22 @@ pub(super) fn record(facts: &mut Facts, run: &mut Run, seen: &Seen, meta: &OpMet
 }
 
 /// Applies the combined result of a resource's history on a node. // rules/input §23.2
-pub(super) fn settle(facts: &mut Facts, run: &Run) {
+pub(super) fn apply_history_result(facts: &mut Facts, run: &EntryState) {
     let (rsc, node) = (run.rsc, run.node);
     let cause = run.cause.clone().unwrap_or(Cause::NodeState("history"));
     if facts.rscs[rsc].role != Role::Unknown {
-        know(facts, rsc, node);
+        mark_known(facts, rsc, node);
     }
     let known_active = facts.rscs[rsc].role > Role::Stopped;
     if known_active {
-        check_lost(facts, rsc, node);
+        handle_offline_node(facts, rsc, node);
     }
     let handling = if facts.nodes[node].unclean {
         OnFail::Ignore
     } else {
         run.on_fail
     };
-    handle(facts, rsc, node, handling, known_active, &cause);
+    apply_on_fail(facts, rsc, node, handling, known_active, &cause);
     if facts.rscs[rsc].flags.connection
         && facts.rscs[rsc].flags.failed
         && let Some(own) = facts.node_by_name(facts.rscs[rsc].id.clone().as_str())
@@ -85,7 +92,7 @@ pub(super) fn settle(facts: &mut Facts, run: &Run) {
         facts.nodes[own].seen = true;
     }
     if known_active {
-        facts.becomes_active(rsc, node, run.on_fail != OnFail::Ignore);
+        facts.mark_active(rsc, node, run.on_fail != OnFail::Ignore);
         match handling {
             OnFail::Ignore => {}
             OnFail::Demote | OnFail::Block => facts.rscs[rsc].flags.failed = true,
@@ -98,7 +105,9 @@ pub(super) fn settle(facts: &mut Facts, run: &Run) {
     {
         facts.rscs[rsc].history_id = None;
     } else if facts.context.stops_wished.contains(&rsc) {
-        facts.wishes.push(Wish::StopsOptional { rsc, node });
+        facts
+            .wishes
+            .push(ActionRequest::StopsOptional { rsc, node });
     }
     let it = &mut facts.rscs[rsc];
     if it.role == Role::Stopped && !it.active.is_empty() && it.partial_source == Some(node) {
@@ -108,7 +117,7 @@ pub(super) fn settle(facts: &mut Facts, run: &Run) {
 
 /// Marks the resource's state on the node as known, also for its ancestors up to the first unique
 /// one.
-fn know(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
+fn mark_known(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let mut at = Some(rsc);
     while let Some(here) = at {
         facts.known[here].insert(node);
@@ -118,7 +127,7 @@ fn know(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
 }
 
 /// Handles a resource that is active on an offline node. // rules/input §23.2 step 2
-fn check_lost(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
+fn handle_offline_node(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let it = &facts.nodes[node];
     if it.online || it.maintenance || !facts.rscs[rsc].flags.managed {
         return;
@@ -127,7 +136,7 @@ fn check_lost(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let cause = Cause::NodeState("a resource is thought to be active there");
     if facts.is_guest(node) {
         facts.require_stop(rsc);
-        facts.fencing_mark(node, &reason, false, cause);
+        facts.mark_for_fencing(node, &reason, false, cause);
     } else if facts.options.fencing_enabled {
         let connection = facts.nodes[node].connection;
         if facts.is_remote(node)
@@ -135,12 +144,12 @@ fn check_lost(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
         {
             facts.nodes[node].seen = false;
         }
-        facts.fencing_mark(node, &reason, false, cause);
+        facts.mark_for_fencing(node, &reason, false, cause);
     }
 }
 
 // rules/input §23.2 step 4
-fn handle(
+fn apply_on_fail(
     facts: &mut Facts,
     rsc: RscIdx,
     node: NodeIdx,
@@ -156,7 +165,7 @@ fn handle(
         OnFail::Ignore => {}
         OnFail::Demote => {
             facts.rscs[rsc].flags.failed = true;
-            facts.wishes.push(Wish::Demote {
+            facts.wishes.push(ActionRequest::Demote {
                 rsc,
                 node,
                 cause: Box::new(cause.clone()),
@@ -164,7 +173,7 @@ fn handle(
         }
         OnFail::Fence => {
             let reason = format!("{} failed there", facts.rscs[rsc].id);
-            facts.fencing_mark(node, &reason, false, cause.clone());
+            facts.mark_for_fencing(node, &reason, false, cause.clone());
         }
         OnFail::Standby => {
             let it = &mut facts.nodes[node];
@@ -181,7 +190,7 @@ fn handle(
         OnFail::Restart => {
             if known_active {
                 facts.require_stop(rsc);
-                facts.wish_stop(rsc, node, cause.clone());
+                facts.request_stop(rsc, node, cause.clone());
             }
         }
         OnFail::RestartContainer => {
@@ -190,8 +199,8 @@ fn handle(
                 Some(launcher) if facts.bundle_of(rsc).is_some() => {
                     facts.context.container_stops.insert(0, launcher);
                 }
-                Some(launcher) => facts.wish_stop(launcher, node, cause.clone()),
-                None if known_active => facts.wish_stop(rsc, node, cause.clone()),
+                Some(launcher) => facts.request_stop(launcher, node, cause.clone()),
+                None if known_active => facts.request_stop(rsc, node, cause.clone()),
                 None => {}
             }
         }
@@ -205,11 +214,11 @@ fn reset_remote(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, known_active: boo
         let own = facts.node_by_name(facts.rscs[rsc].id.clone().as_str());
         if let Some(own) = own.filter(|&own| facts.is_remote(own) && !facts.nodes[own].fenced) {
             let reason = "remote connection is unrecoverable";
-            facts.fencing_mark(own, reason, false, cause.clone());
+            facts.mark_for_fencing(own, reason, false, cause.clone());
         }
     }
     if known_active {
-        facts.wish_stop(rsc, node, cause.clone());
+        facts.request_stop(rsc, node, cause.clone());
     }
     if facts.rscs[rsc].reconnect_interval_ms > 0 {
         facts.rscs[rsc].next_role = Role::Stopped;

@@ -2,7 +2,7 @@
 //! history is read; the fencing action is only requested here (rules/input §27).
 
 use super::options::QuorumPolicy;
-use super::{Facts, Wish};
+use super::{ActionRequest, Facts};
 use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
 
@@ -42,7 +42,7 @@ impl Facts {
     }
 
     /// Marks a node for fencing; the first reason is kept. // rules/input §27.2
-    pub(super) fn fencing_mark(
+    pub(super) fn mark_for_fencing(
         &mut self,
         node: NodeIdx,
         reason: &str,
@@ -73,7 +73,7 @@ impl Facts {
         }
         self.nodes[node].unclean = true;
         let reason = reason.to_owned();
-        self.wishes.push(Wish::Fence {
+        self.wishes.push(ActionRequest::Fence {
             node,
             reason,
             priority_delay,
@@ -96,18 +96,18 @@ impl Facts {
 
     /// Requests a stop. If the stop is unrunnable, the node may have to be fenced.
     /// // rules/input §27.5
-    pub(super) fn wish_stop(&mut self, rsc: RscIdx, node: NodeIdx, cause: Cause) {
+    pub(super) fn request_stop(&mut self, rsc: RscIdx, node: NodeIdx, cause: Cause) {
         let it = &self.nodes[node];
         let reachable = it.online || (self.is_guest(node) && !it.needs_reset);
         let fence = !reachable && !it.unclean && self.rscs[rsc].flags.managed;
         self.context.stops_wished.insert(rsc);
-        self.wishes.push(Wish::Stop {
+        self.wishes.push(ActionRequest::Stop {
             rsc,
             node,
             cause: Box::new(cause.clone()),
         });
         if fence {
-            self.fencing_mark(node, "stop is unrunnable", false, cause);
+            self.mark_for_fencing(node, "stop is unrunnable", false, cause);
         }
     }
 }

@@ -4,10 +4,10 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use super::cache::Written;
-use super::digest::{Digests, Verdict};
+use super::cache::ParsedNodeHistory;
+use super::digest::{DigestComparison, Digests};
 use super::resource::Rsc;
-use super::spec::Spec;
+use super::spec::ResourceSpec;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nvtable::Str;
 use crate::terms::{TransitionKey, TransitionMagic, Verb, text};
@@ -22,7 +22,7 @@ pub struct HistoryEntry<'a> {
     /// needed.
     pub rsc: Option<RscIdx>,
     /// The parsed entry.
-    pub recorded: &'a Arc<Recorded>,
+    pub recorded: &'a Arc<ParsedEntry>,
     /// Positions of expired recurring results, which must be rescheduled (rules/input §22.4).
     pub rescheduled: &'a [usize],
     /// Whether the entry holds only a probe, by the configured agent, that found the resource
@@ -46,7 +46,7 @@ struct NodeHistory {
     node: NodeIdx,
     /// Index of the node's first entry among the entries of all nodes.
     first: usize,
-    written: Written,
+    written: ParsedNodeHistory,
     /// Positions in `written`, and the resource of each.
     taken: Vec<(u32, RscIdx)>,
 }
@@ -111,7 +111,7 @@ impl History {
     }
 
     /// Starts adding the entries of this node.
-    pub(super) fn begin(&mut self, node: NodeIdx, written: Written) {
+    pub(super) fn begin_node(&mut self, node: NodeIdx, written: ParsedNodeHistory) {
         self.nodes.push(NodeHistory {
             node,
             first: self.len(),
@@ -121,7 +121,7 @@ impl History {
     }
 
     /// Maps the entry at this position to the resource and returns its index.
-    pub(super) fn take(&mut self, position: u32, rsc: RscIdx) -> usize {
+    pub(super) fn map_entry(&mut self, position: u32, rsc: RscIdx) -> usize {
         let of = self.nodes.last_mut().expect("begin is called before take");
         of.taken.push((position, rsc));
         of.first + of.taken.len() - 1
@@ -133,14 +133,14 @@ impl History {
     }
 
     /// Iterates over the parsed history of each node.
-    pub(super) fn written(&self) -> impl Iterator<Item = (NodeIdx, &Written)> {
+    pub(super) fn parsed_nodes(&self) -> impl Iterator<Item = (NodeIdx, &ParsedNodeHistory)> {
         self.nodes.iter().map(|of| (of.node, &of.written))
     }
 }
 
 /// A parsed `lrm_resource`. Depends only on the element.
 #[derive(Debug)]
-pub struct Recorded {
+pub struct ParsedEntry {
     /// The element's id, copied here because it is read for every entry of a large history.
     id: Str,
     /// The element.
@@ -155,15 +155,15 @@ pub struct Recorded {
     /// large history do.
     pub(super) absent: bool,
     /// Cache: the definition whose agent matched the recorded one.
-    same_agent: OnceLock<Arc<Spec>>,
+    same_agent: OnceLock<Arc<ResourceSpec>>,
 }
 
-impl Recorded {
+impl ParsedEntry {
     /// Reads an `lrm_resource`.
     #[must_use]
     pub fn read(element: &Element) -> Self {
         let mut ops = sorted_ops(element);
-        mark_sole(&mut ops);
+        mark_unique_ops(&mut ops);
         let (start_index, stop_index) = active_range(&ops);
         let absent = matches!(&ops[..], [op] if op.is_probe() && (op.rc, op.status) == (Some(7), Some(0))
             && op.marks.named && !op.marks.last_failure);
@@ -227,16 +227,16 @@ pub struct HistoryOp {
     /// `last-rc-change`.
     pub last_rc_change: Option<i64>,
     /// Precomputed flags that every run reads.
-    pub(super) marks: Marks,
+    pub(super) marks: OpFlags,
     /// The element, for all other attributes.
     pub element: Element,
     /// Cached result of the comparison with a definition, if it depends only on that definition.
-    pub(super) compared: OnceLock<Compared>,
+    pub(super) compared: OnceLock<ComparisonResult>,
 }
 
 /// Flags of an operation that every run reads, precomputed to avoid accessing the element.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Marks {
+pub(super) struct OpFlags {
     /// The operation has an id.
     pub(super) named: bool,
     /// The operation is the resource's last failure on the node, kept alongside later results.
@@ -247,7 +247,7 @@ pub(super) struct Marks {
     pub(super) sole: bool,
 }
 
-impl Marks {
+impl OpFlags {
     fn read(element: &Element) -> Self {
         let id = element.get("id");
         Self {
@@ -261,10 +261,10 @@ impl Marks {
 
 /// The result of comparing an operation with a definition.
 #[derive(Debug, Clone)]
-pub(super) struct Compared {
-    pub(super) spec: Arc<Spec>,
+pub(super) struct ComparisonResult {
+    pub(super) spec: Arc<ResourceSpec>,
     pub(super) digests: Arc<Digests>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: DigestComparison,
     /// Whether the definition has this operation; always true for a non-recurring one.
     pub(super) configured: bool,
 }
@@ -314,7 +314,7 @@ impl HistoryOp {
             status: small("op-status", -1, 11).filter(|&status| status != 1),
             target_rc,
             last_rc_change: number("last-rc-change"),
-            marks: Marks::read(element),
+            marks: OpFlags::read(element),
             element: element.clone(),
             compared: OnceLock::new(),
         }
@@ -322,7 +322,7 @@ impl HistoryOp {
 }
 
 /// Marks the operations whose task and interval are unique within the entry.
-fn mark_sole(ops: &mut [HistoryOp]) {
+fn mark_unique_ops(ops: &mut [HistoryOp]) {
     // Fast path: most entries of a large history have a single operation.
     if let [op] = ops {
         op.marks.sole = true;
@@ -377,7 +377,7 @@ fn merge_sort(mut ops: Vec<HistoryOp>) -> Vec<HistoryOp> {
 }
 
 /// Compares two results by age: A is newer than B if `compare(a, b).is_gt()`. // rules/input §21
-pub(super) fn compare(a: &HistoryOp, b: &HistoryOp) -> Ordering {
+pub(super) fn compare_age(a: &HistoryOp, b: &HistoryOp) -> Ordering {
     let same_node = a.element.get("on_node") == b.element.get("on_node");
     compare_by(a, b, same_node)
 }
@@ -407,7 +407,7 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
             () => Ordering::Equal,
         };
     }
-    match (lost_its_number(a), lost_its_number(b)) {
+    match (lacks_call_id(a), lacks_call_id(b)) {
         (true, false) => return Ordering::Less,
         (false, true) => return Ordering::Greater,
         _ => {}
@@ -418,7 +418,7 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
 /// Whether the operation has completed but has no call id. Our own rule: if it were treated as
 /// pending, and thus as newer than everything recorded since, a stop would appear older than the
 /// preceding monitor and be rescheduled forever.
-fn lost_its_number(op: &HistoryOp) -> bool {
+fn lacks_call_id(op: &HistoryOp) -> bool {
     op.call_id == -1 && op.status.is_some_and(|status| status >= 0)
 }
 
@@ -471,3 +471,7 @@ fn active_range(ops: &[HistoryOp]) -> (i32, i32) {
     }
     (start, stop)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ParsedEntry as Recorded;

@@ -1,10 +1,10 @@
 //! Maps a history entry to its resource: by name, by clone instance, or to a new removed (orphaned)
 //! resource (rules/input §20).
 
-use super::cache::{self, Known};
-use super::clone::{self, strip};
-use super::history::{HistoryEntry, Recorded};
-use super::{Facts, Kind, Wish, failure, op_result, remote, spec, unpack};
+use super::cache::{self, CachedEntry};
+use super::clone::{self, strip_instance_number};
+use super::history::{HistoryEntry, ParsedEntry};
+use super::{ActionRequest, Facts, ResourceKind, failure, op_result, remote, spec, unpack};
 use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, RscId, Score, text};
@@ -13,10 +13,10 @@ use crate::xml::Element;
 /// Reads all entries of a node. // rules/input §19, §20
 pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
     let mut launched_removed = false;
-    let written = cache::written(facts, node, resources);
-    facts.history.begin(node, written.clone());
+    let written = cache::parse_node_history(facts, node, resources);
+    facts.history.begin_node(node, written.clone());
     for (position, known) in (0..).zip(written.entries.iter()) {
-        if is_idle(facts, node, position, known) {
+        if try_read_inactive(facts, node, position, known) {
             continue;
         }
         if let Some(rsc) = read_entry(facts, node, position, known) {
@@ -32,7 +32,7 @@ pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
 /// Fast path for an entry that only shows the resource to be inactive. Has the same effect as fully
 /// reading a probe that found nothing, when nothing else applies. Returns whether it was taken, as
 /// it is for nearly all entries in a large cluster.
-fn is_idle(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> bool {
+fn try_read_inactive(facts: &mut Facts, node: NodeIdx, position: u32, known: &CachedEntry) -> bool {
     let Some(rsc) = known.plain.filter(|_| known.idle) else {
         return false;
     };
@@ -50,14 +50,21 @@ fn is_idle(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> bo
     }
     facts.known[rsc].insert(node);
     if facts.context.stops_wished.contains(&rsc) {
-        facts.wishes.push(Wish::StopsOptional { rsc, node });
+        facts
+            .wishes
+            .push(ActionRequest::StopsOptional { rsc, node });
     }
-    facts.history.take(position, rsc);
+    facts.history.map_entry(position, rsc);
     true
 }
 
 /// Reads one entry in full. // rules/input §23.1
-fn read_entry(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> Option<RscIdx> {
+fn read_entry(
+    facts: &mut Facts,
+    node: NodeIdx,
+    position: u32,
+    known: &CachedEntry,
+) -> Option<RscIdx> {
     let recorded = &known.recorded;
     let entry = &recorded.element;
     let has_ops = !recorded.ops.is_empty();
@@ -68,22 +75,22 @@ fn read_entry(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) ->
     if id.is_empty() {
         return None;
     }
-    let rsc = match known.plain.or_else(|| find(facts, id, node)) {
+    let rsc = match known.plain.or_else(|| find_resource(facts, id, node)) {
         Some(rsc) => rsc,
-        None if has_ops => removed_resource(facts, entry, id)?,
+        None if has_ops => create_removed_resource(facts, entry, id)?,
         None => return None,
     };
     facts.context.resting[rsc] = false;
-    let at = facts.history.take(position, rsc);
+    let at = facts.history.map_entry(position, rsc);
     if facts.options.shutdown_lock {
-        read_lock(facts, rsc, node, entry);
+        read_shutdown_lock(facts, rsc, node, entry);
     }
     let saved = std::mem::replace(&mut facts.rscs[rsc].role, Role::Unknown);
     let run = op_result::read_ops(facts, rsc, node, at, recorded);
     if facts.nodes[node].online {
-        wish_recurring(facts, rsc, node, recorded);
+        request_recurring(facts, rsc, node, recorded);
     }
-    failure::settle(facts, &run);
+    failure::apply_history_result(facts, &run);
     let it = &mut facts.rscs[rsc];
     if let Some(wanted) = it.target_role
         && (it.next_role == Role::Unknown || wanted < it.next_role)
@@ -95,7 +102,7 @@ fn read_entry(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) ->
 }
 
 // rules/input §29.1
-fn read_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
+fn read_shutdown_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
     let since = entry
         .get("shutdown-lock")
         .and_then(text::integer)
@@ -103,7 +110,7 @@ fn read_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
     let Some(since) = since else { return };
     let limit_s = facts.options.shutdown_lock_limit_s;
     if limit_s > 0 && facts.now_s > since.saturating_add(limit_s) {
-        facts.wishes.push(Wish::LrmDelete { rsc, node });
+        facts.wishes.push(ActionRequest::LrmDelete { rsc, node });
     } else {
         facts.rscs[rsc].lock = Some((node, since));
     }
@@ -111,7 +118,7 @@ fn read_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
 
 // Recurring operations that are already active on the node need not be started.
 // // rules/input §23.1 step 4
-fn wish_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Recorded) {
+fn request_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &ParsedEntry) {
     let stopped = entry.stopped();
     for (position, op) in (0..).zip(&entry.ops) {
         let before = (stopped && position <= entry.stop_index) || position < entry.start_index;
@@ -119,7 +126,7 @@ fn wish_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Recorde
             continue;
         }
         let (task, interval_ms) = (op.task.clone(), op.interval_ms);
-        facts.wishes.push(Wish::Recurring {
+        facts.wishes.push(ActionRequest::Recurring {
             rsc,
             node,
             task,
@@ -129,12 +136,12 @@ fn wish_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Recorde
 }
 
 // rules/input §20.1
-fn find(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
+fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
     let found = match facts.rsc_in_history(id) {
         Some(found) if facts.rscs[found].is_primitive() => found,
         Some(_) => return None,
         None => {
-            let zero = facts.rsc_by_id(clone::zero(id).as_str())?;
+            let zero = facts.rsc_by_id(clone::first_instance_id(id).as_str())?;
             if facts.rscs[zero].flags.unique {
                 return None;
             }
@@ -151,7 +158,7 @@ fn find(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
                     .find(|replica| replica.node == Some(node))?
                     .child?
             }
-            None => instance_for(facts, top, strip(id), node)?,
+            None => instance_for(facts, top, strip_instance_number(id), node)?,
         }
     } else {
         found
@@ -232,7 +239,7 @@ fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> 
     if chosen.is_some() {
         return chosen;
     }
-    match clone::removed_instance(facts, clone) {
+    match clone::create_removed_instance(facts, clone) {
         Ok(made) => facts.primitive_with_base(made, base),
         Err(trouble) => {
             facts.warn(trouble);
@@ -254,13 +261,13 @@ fn first_location(facts: &Facts, instance: RscIdx) -> Option<NodeIdx> {
 
 /// Creates a removed (orphaned) resource that exists only in the history.
 /// // rules/input §20.4, §20.5
-fn removed_resource(facts: &mut Facts, entry: &Element, id: &str) -> Option<RscIdx> {
+fn create_removed_resource(facts: &mut Facts, entry: &Element, id: &str) -> Option<RscIdx> {
     let mut element = Element::new("primitive");
     for (name, value) in entry.attrs() {
         element.set(name, value);
     }
-    let made =
-        spec::read(facts, &element).and_then(|spec| unpack::resource(facts, &spec, None, None));
+    let made = spec::read(facts, &element)
+        .and_then(|spec| unpack::create_resource(facts, &spec, None, None));
     let rsc = match made {
         Ok(rsc) => rsc,
         Err(trouble) => {
@@ -307,7 +314,7 @@ fn map_launched(facts: &mut Facts, resources: &Element) {
 impl Facts {
     /// Returns the resource for a history entry with this id if the configuration alone determines
     /// it: the resource has exactly this id and is not in a clone or bundle.
-    pub(super) fn plain_in_history(&self, id: &str) -> Option<RscIdx> {
+    pub(super) fn plain_rsc_in_history(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id).filter(|rsc| self.is_plain(*rsc))
     }
 
@@ -315,7 +322,8 @@ impl Facts {
     pub(in super::super) fn is_plain(&self, rsc: RscIdx) -> bool {
         let it = &self.rscs[rsc];
         let top = it.parent.map_or(it, |parent| &self.rscs[parent]);
-        let alone = matches!(top.kind, Kind::Primitive | Kind::Group(_)) && top.parent.is_none();
+        let alone = matches!(top.kind, ResourceKind::Primitive | ResourceKind::Group(_))
+            && top.parent.is_none();
         it.is_primitive() && alone && !it.flags.removed
     }
 

@@ -4,14 +4,14 @@
 use super::Facts;
 use super::nvset;
 use super::rules::RuleInput;
-use super::spec::Spec;
+use super::spec::ResourceSpec;
 use crate::policy::index::RscIdx;
 use crate::policy::nvtable::NvTable;
 
 /// Builds the meta-attribute table of a resource that is about to be created. // rules/input §11.1
-pub(super) fn build(
+pub(super) fn build_meta_table(
     facts: &Facts,
-    spec: &Spec,
+    spec: &ResourceSpec,
     parent: Option<RscIdx>,
     instance: Option<u32>,
 ) -> NvTable {
@@ -25,7 +25,7 @@ pub(super) fn build(
         ..RuleInput::at(context.now)
     };
     let mut apply = |blocks| {
-        nvset::apply(
+        nvset::apply_blocks(
             blocks,
             &input,
             &context.document,

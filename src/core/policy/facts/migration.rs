@@ -3,18 +3,18 @@
 
 use super::Facts;
 use super::history::{self, HistoryOp};
-use super::op_result::{Run, Seen};
+use super::op_result::{EntryState, InterpretedResult};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, Verb};
 
 /// The source and target node names of a migration.
-struct Ends {
+struct MigrationEndpoints {
     source: String,
     target: String,
 }
 
-impl Ends {
-    fn of(op: &HistoryOp) -> Option<Self> {
+impl MigrationEndpoints {
+    fn from_op(op: &HistoryOp) -> Option<Self> {
         Some(Self {
             source: op.element.get("migrate_source")?.to_owned(),
             target: op.element.get("migrate_target")?.to_owned(),
@@ -24,8 +24,8 @@ impl Ends {
 
 /// Returns the migration's ends if the entry applies, which requires that it refers to the node
 /// that recorded it.
-fn ends(facts: &Facts, run: &Run, op: &HistoryOp) -> Option<Ends> {
-    let ends = Ends::of(op)?;
+fn valid_endpoints(facts: &Facts, run: &EntryState, op: &HistoryOp) -> Option<MigrationEndpoints> {
+    let ends = MigrationEndpoints::from_op(op)?;
     let here = if op.task == Verb::MigrateTo {
         &ends.source
     } else {
@@ -39,18 +39,22 @@ fn ends(facts: &Facts, run: &Run, op: &HistoryOp) -> Option<Ends> {
 }
 
 // rules/input §24.1
-pub(super) fn migrate_to_succeeded(facts: &mut Facts, run: &mut Run, seen: &Seen) {
+pub(super) fn migrate_to_succeeded(
+    facts: &mut Facts,
+    run: &mut EntryState,
+    seen: &InterpretedResult,
+) {
     let (rsc, node) = (run.rsc, run.node);
     let to = &seen.op;
-    let Some(Ends { source, target }) = ends(facts, run, to) else {
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, to) else {
         return;
     };
-    let source_moved_on = facts.acted_after(rsc, &source, to);
-    let from = facts.recorded(rsc, Verb::MigrateFrom, &target, Some(&source));
+    let source_moved_on = facts.has_non_monitor_after(rsc, &source, to);
+    let from = facts.find_recorded_op(rsc, Verb::MigrateFrom, &target, Some(&source));
     if from.is_some() && source_moved_on {
         return;
     }
-    let target_moved_on = facts.newer_state(rsc, &target, Some(to), from.as_ref());
+    let target_moved_on = facts.has_newer_state(rsc, &target, Some(to), from.as_ref());
     if source_moved_on && target_moved_on {
         return;
     }
@@ -71,17 +75,17 @@ pub(super) fn migrate_to_succeeded(facts: &mut Facts, run: &mut Run, seen: &Seen
         && from.status != Some(-1)
     {
         match active_target {
-            Some(target) => facts.becomes_active(rsc, target, true),
-            None => give_up(facts, rsc),
+            Some(target) => facts.mark_active(rsc, target, true),
+            None => abort_migration(facts, rsc),
         }
         return;
     }
-    if target_node.is_some_and(|node| online(&node)) && facts.unknown_on(rsc, &target) {
+    if target_node.is_some_and(|node| online(&node)) && facts.is_unknown_on(rsc, &target) {
         // The resource will be probed on the target.
         return;
     }
     if let Some(target) = active_target {
-        facts.becomes_active(rsc, target, false);
+        facts.mark_active(rsc, target, false);
         let source = facts
             .node_by_name(&source)
             .filter(|&node| facts.nodes[node].online);
@@ -90,49 +94,53 @@ pub(super) fn migrate_to_succeeded(facts: &mut Facts, run: &mut Run, seen: &Seen
             facts.rscs[rsc].partial_target = Some(target);
         }
     } else if !source_moved_on {
-        give_up(facts, rsc);
+        abort_migration(facts, rsc);
     }
 }
 
-fn give_up(facts: &mut Facts, rsc: RscIdx) {
+fn abort_migration(facts: &mut Facts, rsc: RscIdx) {
     facts.require_stop(rsc);
     facts.rscs[rsc].flags.migratable = false;
 }
 
 // rules/input §24.2
-pub(super) fn migrate_to_failed(facts: &mut Facts, run: &mut Run, seen: &Seen) {
+pub(super) fn migrate_to_failed(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
     let (rsc, node) = (run.rsc, run.node);
     let to = &seen.op;
-    let Some(Ends { source, target }) = ends(facts, run, to) else {
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, to) else {
         return;
     };
     facts.rscs[rsc].role = Role::Started;
-    let from = facts.recorded_ok(rsc, Verb::MigrateFrom, &target, &source);
-    let on_target = !facts.unknown_on(rsc, &target)
-        && !facts.newer_state(rsc, &target, Some(to), from.as_ref());
+    let from = facts.find_successful_op(rsc, Verb::MigrateFrom, &target, &source);
+    let on_target = !facts.is_unknown_on(rsc, &target)
+        && !facts.has_newer_state(rsc, &target, Some(to), from.as_ref());
     if on_target {
         if let Some(target) = facts.online_by_name(&target) {
-            facts.becomes_active(rsc, target, false);
+            facts.mark_active(rsc, target, false);
         }
-    } else if !facts.acted_after(rsc, &source, to) {
+    } else if !facts.has_non_monitor_after(rsc, &source, to) {
         facts.rscs[rsc].dangling_sources.insert(0, node);
     }
 }
 
 // rules/input §24.3
-pub(super) fn migrate_from_failed(facts: &mut Facts, run: &mut Run, seen: &Seen) {
+pub(super) fn migrate_from_failed(
+    facts: &mut Facts,
+    run: &mut EntryState,
+    seen: &InterpretedResult,
+) {
     let rsc = run.rsc;
     let from = &seen.op;
-    let Some(Ends { source, target }) = ends(facts, run, from) else {
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, from) else {
         return;
     };
     facts.rscs[rsc].role = Role::Started;
-    let to = facts.recorded_ok(rsc, Verb::MigrateTo, &source, &target);
-    if !facts.unknown_on(rsc, &source)
-        && !facts.newer_state(rsc, &source, to.as_ref(), Some(from))
+    let to = facts.find_successful_op(rsc, Verb::MigrateTo, &source, &target);
+    if !facts.is_unknown_on(rsc, &source)
+        && !facts.has_newer_state(rsc, &source, to.as_ref(), Some(from))
         && let Some(source) = facts.online_by_name(&source)
     {
-        facts.becomes_active(rsc, source, true);
+        facts.mark_active(rsc, source, true);
     }
 }
 
@@ -161,7 +169,7 @@ impl Facts {
     }
 
     /// *op(task, node, peer)*: the unique match.
-    fn recorded(
+    fn find_recorded_op(
         &self,
         rsc: RscIdx,
         task: Verb,
@@ -184,40 +192,46 @@ impl Facts {
         found.next().is_none().then_some(first)
     }
 
-    fn recorded_ok(&self, rsc: RscIdx, task: Verb, node: &str, peer: &str) -> Option<HistoryOp> {
-        self.recorded(rsc, task, node, Some(peer))
+    fn find_successful_op(
+        &self,
+        rsc: RscIdx,
+        task: Verb,
+        node: &str,
+        peer: &str,
+    ) -> Option<HistoryOp> {
+        self.find_recorded_op(rsc, task, node, Some(peer))
             .filter(|op| op.rc == Some(0) && op.status == Some(0))
     }
 
     /// *unknown on node*: the node has no completed operation for the resource.
-    fn unknown_on(&self, rsc: RscIdx, node: &str) -> bool {
+    fn is_unknown_on(&self, rsc: RscIdx, node: &str) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
             .all(|op| op.rc == Some(193))
     }
 
     /// *non-monitor after X on node*.
-    fn acted_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
+    fn has_non_monitor_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
             .any(|op| {
                 matches!(
                     op.task,
                     Verb::Start | Verb::Stop | Verb::MigrateTo | Verb::MigrateFrom
-                ) && history::compare(op, than).is_gt()
+                ) && history::compare_age(op, than).is_gt()
             })
     }
 
     /// *not running after X on node*: applies only if there is exactly one monitor entry.
     fn stopped_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
-        self.recorded(rsc, Verb::Monitor, node, None)
+        self.find_recorded_op(rsc, Verb::Monitor, node, None)
             .is_some_and(|op| {
-                op.rc == Some(7) && op.status == Some(0) && history::compare(&op, than).is_gt()
+                op.rc == Some(7) && op.status == Some(0) && history::compare_age(&op, than).is_gt()
             })
     }
 
     /// *newer state after (to, from) on node*.
-    fn newer_state(
+    fn has_newer_state(
         &self,
         rsc: RscIdx,
         node: &str,
@@ -230,7 +244,7 @@ impl Facts {
             (to, from) => from.or(to),
         };
         than.is_some_and(|than| {
-            self.acted_after(rsc, node, than) || self.stopped_after(rsc, node, than)
+            self.has_non_monitor_after(rsc, node, than) || self.stopped_after(rsc, node, than)
         })
     }
 }

@@ -38,22 +38,23 @@ use std::sync::{Arc, Mutex};
 
 use indexmap::IndexMap;
 
-pub use action_request::Wish;
+pub use action_request::ActionRequest;
 pub use bundle::AUTHKEY;
-pub use cache::Kept;
-pub use digest::{Digests, Verdict};
+pub use cache::SchedulerCache;
+pub use digest::{DigestComparison, Digests};
 pub use failcount::{FailCount, FailQuery, TimeoutsOff};
-pub use history::{History, HistoryEntry, HistoryOp, Recorded};
+pub use history::{History, HistoryEntry, HistoryOp, ParsedEntry};
 pub use node::{Node, NodeKind};
-pub use operation::{Needs, OnFail, OpConfig, OpMeta};
-pub use options::{Options, QuorumPolicy};
+pub use operation::{OnFail, OpConfig, OpMeta, OpRequirement};
+pub use options::{ClusterOptions, QuorumPolicy};
 pub use resource::{
-    Agent, Bundle, Clone, Flags, Group, Kind, MultipleActive, Pending, Replica, Requires, Rsc,
+    Agent, BundleSettings, CloneSettings, GroupSettings, MultipleActive, PendingAction, Replica,
+    Requires, ResourceFlags, ResourceKind, Rsc,
 };
 
-use self::document::{Document, Recheck};
-use self::nvset::Blocks;
-use self::spec::Spec;
+use self::document::{IndexedConfig, RecheckTime};
+use self::nvset::NvBlocks;
+use self::spec::ResourceSpec;
 use super::causes::{Cause, Contribution, Warning};
 use super::index::{ByName, IdxVec, NodeIdx, RscIdx};
 use super::input::Input;
@@ -72,7 +73,7 @@ pub struct Facts {
     /// Whether the input is a saved CIB with private values blanked (rules/input §28.2).
     pub sanitized: bool,
     /// Effective cluster options (rules/input §7).
-    pub options: Options,
+    pub options: ClusterOptions,
     /// Whether this partition has quorum (rules/input §2).
     pub quorate: bool,
     /// `crm_feature_set` of the CIB.
@@ -100,7 +101,7 @@ pub struct Facts {
     /// Whether "unfencing is in use" (rules/input §7.3).
     pub unfencing: bool,
     /// Actions requested during unpacking, in creation order (rules/input §35).
-    pub wishes: Vec<Wish>,
+    pub wishes: Vec<ActionRequest>,
     /// Failed operations in order of recording, for display (rules/input §22.8).
     pub failed_ops: Vec<FailedOp>,
     /// Operation history per node, in reading order (rules/input §20-§24).
@@ -108,7 +109,7 @@ pub struct Facts {
     /// Resources whose failure timeout is permanently disabled (rules/input §25.2).
     pub timeouts_off: TimeoutsOff,
     /// Counts for display (rules/input §32).
-    pub counts: Counts,
+    pub counts: InstanceCounts,
     /// Failures that triggered recovery: resource, node and cause. Filled only when causes are
     /// recorded.
     pub handled: Vec<(RscIdx, NodeIdx, Cause)>,
@@ -117,26 +118,26 @@ pub struct Facts {
     /// Problems found in the input.
     pub warnings: Vec<Warning>,
     /// Data for later evaluations: defaults, references and names.
-    pub(crate) context: Context,
+    pub(crate) context: EvaluationContext,
 }
 
 /// Data that unpacking retains for later evaluations.
 #[derive(Debug)]
-pub(crate) struct Context {
+pub(crate) struct EvaluationContext {
     pub(crate) now: DateTime,
-    pub(crate) document: Arc<Document>,
-    pub(crate) recheck: Recheck,
+    pub(crate) document: Arc<IndexedConfig>,
+    pub(crate) recheck: RecheckTime,
     pub(crate) causes: bool,
     pub(crate) scores: bool,
-    op_defaults: Blocks,
-    rsc_defaults: Blocks,
+    op_defaults: NvBlocks,
+    rsc_defaults: NvBlocks,
     templates: BTreeMap<Str, Element>,
     /// Resources by id, and by their name in the history.
     names: ByName<Str, RscIdx>,
     history_names: ByName<Str, RscIdx>,
     /// Parameters that depend on the node, evaluated once (rules/input §11.4).
     params: Mutex<BTreeMap<(RscIdx, Option<NodeIdx>), Arc<NvTable>>>,
-    digests: Mutex<BTreeMap<RscIdx, Vec<digest::Made>>>,
+    digests: Mutex<BTreeMap<RscIdx, Vec<digest::ComputedDigests>>>,
     pub(crate) status: Option<Element>,
     /// Containers to stop once all history has been read (rules/input §23.2 restart-container).
     container_stops: Vec<RscIdx>,
@@ -145,12 +146,12 @@ pub(crate) struct Context {
     /// Whether a resource's most recently read entry only showed it to be inactive.
     resting: IdxVec<RscIdx, bool>,
     /// The history as parsed in the previous run.
-    recorded: cache::Recordings,
+    recorded: cache::HistoryCache,
     /// The definitions as parsed in the previous run; `None` without a cache.
-    specs: Option<BTreeMap<Str, Arc<Spec>>>,
+    specs: Option<BTreeMap<Str, Arc<ResourceSpec>>>,
 }
 
-impl std::clone::Clone for Context {
+impl std::clone::Clone for EvaluationContext {
     fn clone(&self) -> Self {
         Self {
             now: self.now,
@@ -170,22 +171,22 @@ impl std::clone::Clone for Context {
             container_stops: self.container_stops.clone(),
             stops_wished: self.stops_wished.clone(),
             resting: self.resting.clone(),
-            recorded: cache::Recordings::default(),
+            recorded: cache::HistoryCache::default(),
             specs: None,
         }
     }
 }
 
-impl Default for Context {
+impl Default for EvaluationContext {
     fn default() -> Self {
         Self {
             now: DateTime::from_epoch(0),
             document: Arc::default(),
-            recheck: Recheck::default(),
+            recheck: RecheckTime::default(),
             causes: false,
             scores: true,
-            op_defaults: Blocks::from([]),
-            rsc_defaults: Blocks::from([]),
+            op_defaults: NvBlocks::from([]),
+            rsc_defaults: NvBlocks::from([]),
             templates: BTreeMap::new(),
             names: ByName::default(),
             history_names: ByName::default(),
@@ -195,7 +196,7 @@ impl Default for Context {
             container_stops: Vec::new(),
             stops_wished: BTreeSet::new(),
             resting: IdxVec::new(),
-            recorded: cache::Recordings::default(),
+            recorded: cache::HistoryCache::default(),
             specs: None,
         }
     }
@@ -211,7 +212,7 @@ impl Facts {
     /// Returns the earliest proposed time at which a decision could change (rules/input §2).
     #[must_use]
     pub fn recheck_by(&self) -> Option<i64> {
-        self.context.recheck.by()
+        self.context.recheck.earliest()
     }
 
     /// Proposes a recheck time (rules/input §2). Ignored unless it is in the future.
@@ -258,7 +259,7 @@ impl Facts {
     }
 
     /// Adds a warning that part of the configuration is invalid and ignored.
-    fn leave_out(&mut self, text: impl Into<String>) {
+    fn warn_ignored(&mut self, text: impl Into<String>) {
         self.warnings.push(Warning {
             text: text.into(),
             invalid: true,
@@ -298,7 +299,7 @@ pub struct FailedOp {
 
 /// Counts of resource instances (rules/input §32).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct InstanceCounts {
     /// All instances.
     pub instances: u32,
     /// Disabled instances.
@@ -318,20 +319,20 @@ pub fn read(cib: &Element, input: &Input) -> Facts {
 
 /// Like `read`, but uses and updates the cache from the previous run.
 #[must_use]
-pub fn read_again(cib: &Element, input: &Input, kept: &mut Kept) -> Facts {
+pub fn read_again(cib: &Element, input: &Input, kept: &mut SchedulerCache) -> Facts {
     let cib = &upgrade::understood(cib);
-    let mut facts = kept.configured(cib, input).unwrap_or_else(|| {
+    let mut facts = kept.configured_facts(cib, input).unwrap_or_else(|| {
         let mut facts = read_configuration(cib, input, Some(kept));
-        kept.take_configured(&mut facts, cib, input);
+        kept.store_configured(&mut facts, cib, input);
         facts
     });
     read_status(&mut facts, cib);
-    kept.take_history(&facts);
+    kept.store_history(&facts);
     facts
 }
 
 /// Reads the facts that do not depend on the status section.
-fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> Facts {
+fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut SchedulerCache>) -> Facts {
     let configuration = cib.child("configuration");
     let section = |name: &str| configuration.and_then(|found| found.child(name));
     let mut facts = Facts {
@@ -341,13 +342,13 @@ fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> 
             .quorum
             .unwrap_or_else(|| text::is_true(cib.get("have-quorum"))),
         feature_set: cib.get("crm_feature_set").unwrap_or_default().into(),
-        context: Context {
+        context: EvaluationContext {
             now: DateTime::from_epoch(input.now_s).at_offset(input.utc_offset_s),
-            document: Arc::new(Document::new(configuration)),
+            document: Arc::new(IndexedConfig::new(configuration)),
             causes: input.causes,
             scores: input.scores,
             status: cib.child("status").cloned(),
-            ..Context::default()
+            ..EvaluationContext::default()
         },
         ..Facts::default()
     };
@@ -362,12 +363,12 @@ fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> 
     }
     options::read(&mut facts, section("crm_config"), cib);
     if let Some(kept) = kept {
-        kept.lend(&mut facts, section("op_defaults"));
+        kept.move_into(&mut facts, section("op_defaults"));
     }
     facts.fence_device_known = facts.options.have_watchdog;
     let defaults = |facts: &Facts, name: &str| match section(name) {
-        None => Blocks::from([]),
-        Some(defaults) => nvset::collect(
+        None => NvBlocks::from([]),
+        Some(defaults) => nvset::collect_blocks(
             defaults,
             "meta_attributes",
             &facts.context.document,
@@ -411,8 +412,8 @@ fn read_status(facts: &mut Facts, cib: &Element) {
     if let Some(status) = cib.child("status") {
         passes::read_status(facts, status, cib.get("dc-uuid"));
     }
-    counts::health(facts);
-    counts::count(facts);
+    counts::sum_node_health(facts);
+    counts::count_instances(facts);
 }
 
 // rules/input §7.3: matches the exact text in any meta-attribute set.
@@ -439,7 +440,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
             facts.templates.entry(id.into()).or_default();
         }
     }
-    let implied = remote::scan(facts, resources);
+    let implied = remote::create_implied_nodes(facts, resources);
     // Leave room for clone instances; most configured resources have none.
     let members = |top: &Element| 1 + top.children_named("primitive").count();
     let all = resources.children().map(members).sum::<usize>() + implied.len();
@@ -450,19 +451,19 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
         .filter(|element| !element.is("template"));
     for element in written.cloned().chain(implied).collect::<Vec<_>>() {
         let before = facts.rscs.len();
-        let made = definition(facts, &element)
-            .and_then(|spec| unpack::resource(facts, &spec, None, None))
-            .and_then(|rsc| its_own_names(facts, rsc, &mut taken));
+        let made = cached_definition(facts, &element)
+            .and_then(|spec| unpack::create_resource(facts, &spec, None, None))
+            .and_then(|rsc| check_unique_ids(facts, rsc, &mut taken));
         match made {
             Ok(rsc) => {
                 facts.top.push(rsc);
                 facts.register(rsc);
             }
             Err(trouble) => {
-                unmake(facts, before);
-                facts.leave_out(trouble);
+                roll_back_resource(facts, before);
+                facts.warn_ignored(trouble);
                 // Quirk: cluster shells match on this wording.
-                facts.leave_out(format!(
+                facts.warn_ignored(format!(
                     "Ignoring <{}> resource '{}' because configuration is invalid",
                     element.tag(),
                     element.id().unwrap_or("(no id)")
@@ -470,7 +471,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
             }
         }
     }
-    remote::link(facts);
+    remote::link_launchers_and_connections(facts);
     let rscs = &facts.rscs;
     facts
         .top
@@ -478,7 +479,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
 }
 
 /// Rolls back the partial creation of an invalid resource.
-fn unmake(facts: &mut Facts, before: usize) {
+fn roll_back_resource(facts: &mut Facts, before: usize) {
     facts.rscs.truncate(before);
     facts.known.truncate(before);
     facts.context.resting.truncate(before);
@@ -500,11 +501,11 @@ fn unmake(facts: &mut Facts, before: usize) {
 
 /// Rejects duplicate resource ids; the first resource keeps the id. Otherwise both would be
 /// started, and the history could not distinguish them. (own rule, rules/input §9.1)
-fn its_own_names(
+fn check_unique_ids(
     facts: &Facts,
     rsc: RscIdx,
     taken: &mut BTreeSet<RscId>,
-) -> Result<RscIdx, spec::Invalid> {
+) -> Result<RscIdx, spec::InvalidResource> {
     let all = facts.descend(rsc);
     let mut inside = BTreeSet::new();
     for &at in &all {
@@ -530,7 +531,10 @@ fn its_own_names(
 }
 
 /// Returns a resource's definition, from the cache if its element is unchanged.
-fn definition(facts: &mut Facts, element: &Element) -> Result<Arc<Spec>, spec::Invalid> {
+fn cached_definition(
+    facts: &mut Facts,
+    element: &Element,
+) -> Result<Arc<ResourceSpec>, spec::InvalidResource> {
     let specs = facts.context.specs.as_ref();
     let known = specs.and_then(|specs| specs.get(element.get("id")?));
     match known.filter(|known| known.element.ptr_eq(element)) {
@@ -540,6 +544,32 @@ fn definition(facts: &mut Facts, element: &Element) -> Result<Arc<Spec>, spec::I
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::ActionRequest as Wish;
+#[doc(hidden)]
+pub use self::BundleSettings as Bundle;
+#[doc(hidden)]
+pub type Clone = CloneSettings;
+#[doc(hidden)]
+pub use self::ClusterOptions as Options;
+#[doc(hidden)]
+pub use self::DigestComparison as Verdict;
+#[doc(hidden)]
+pub use self::GroupSettings as Group;
+#[doc(hidden)]
+pub use self::InstanceCounts as Counts;
+#[doc(hidden)]
+pub use self::OpRequirement as Needs;
+#[doc(hidden)]
+pub use self::ParsedEntry as Recorded;
+#[doc(hidden)]
+pub use self::PendingAction as Pending;
+#[doc(hidden)]
+pub use self::ResourceFlags as Flags;
+#[doc(hidden)]
+pub use self::ResourceKind as Kind;
+#[doc(hidden)]
+pub use self::SchedulerCache as Kept;
 #[doc(hidden)]
 pub use action_request as wish;
 

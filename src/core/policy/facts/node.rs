@@ -255,16 +255,16 @@ impl Facts {
         if let Some(cluster) = &self.options.cluster_name {
             node.attributes.set("#cluster-name", cluster.clone());
         }
-        let blocks = nvset::collect(element, "instance_attributes", document, health, None);
+        let blocks = nvset::collect_blocks(element, "instance_attributes", document, health, None);
         if transient {
             let mut table = NvTable::new();
-            nvset::apply(&blocks, &input, document, recheck, &mut table);
+            nvset::apply_blocks(&blocks, &input, document, recheck, &mut table);
             node.attributes.overwrite(&table);
         } else {
-            nvset::apply(&blocks, &input, document, recheck, &mut node.attributes);
+            nvset::apply_blocks(&blocks, &input, document, recheck, &mut node.attributes);
         }
-        let blocks = nvset::collect(element, "utilization", document, health, None);
-        nvset::apply(&blocks, &input, document, recheck, &mut node.utilization);
+        let blocks = nvset::collect_blocks(element, "utilization", document, health, None);
+        nvset::apply_blocks(&blocks, &input, document, recheck, &mut node.utilization);
         if !node.attributes.contains("#site-name") {
             let site = node
                 .attributes

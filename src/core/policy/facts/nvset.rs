@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::document::{Document, Recheck};
+use super::document::{IndexedConfig, RecheckTime};
 use super::rules::{self, RuleInput};
 use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{HealthScores, text};
@@ -13,7 +13,7 @@ use crate::xml::Element;
 
 /// One block: `meta_attributes`, `instance_attributes`, `utilization`, `cluster_property_set`.
 #[derive(Debug, Clone)]
-pub(crate) struct Block {
+pub(crate) struct NvBlock {
     /// The first rule, if any; the block applies only if the rule is satisfied.
     pub(crate) rule: Option<Element>,
     /// Names and values. `None` stands for `#default`, which removes the name.
@@ -21,18 +21,18 @@ pub(crate) struct Block {
 }
 
 /// Blocks in order of processing.
-pub(crate) type Blocks = Arc<[Block]>;
+pub(crate) type NvBlocks = Arc<[NvBlock]>;
 
 /// Returns the blocks of `parent` with this tag in processing order: the one with the id `first`,
 /// then by score, with later blocks first on ties. // rules/input §4.1, §4.2
-pub(crate) fn collect(
+pub(crate) fn collect_blocks(
     parent: &Element,
     tag: &str,
-    document: &Document,
+    document: &IndexedConfig,
     health: HealthScores,
     first: Option<&str>,
-) -> Blocks {
-    let mut found: Vec<(bool, i32, Block)> = Vec::new();
+) -> NvBlocks {
+    let mut found: Vec<(bool, i32, NvBlock)> = Vec::new();
     for child in parent.children().filter(|child| child.tag() == tag) {
         let Some(block) = document.resolve(child) else {
             continue;
@@ -51,7 +51,7 @@ pub(crate) fn collect(
         found.push((
             is_first,
             score.unwrap_or_default().value(),
-            Block { rule, pairs },
+            NvBlock { rule, pairs },
         ));
     }
     found.reverse();
@@ -61,7 +61,7 @@ pub(crate) fn collect(
 
 // rules/input §4.3, and §3.4 point 1: an `id-ref` pair may use the referenced value under its own
 // name.
-fn read_pair(pair: &Element, document: &Document) -> Option<(Str, Option<Str>)> {
+fn read_pair(pair: &Element, document: &IndexedConfig) -> Option<(Str, Option<Str>)> {
     if pair.tag() != "nvpair" {
         return None;
     }
@@ -75,21 +75,21 @@ fn read_pair(pair: &Element, document: &Document) -> Option<(Str, Option<Str>)> 
 }
 
 /// Whether any block has a rule, which makes its result depend on external input.
-pub(crate) fn have_rules(blocks: &[Block]) -> bool {
+pub(crate) fn have_rules(blocks: &[NvBlock]) -> bool {
     blocks.iter().any(|block| block.rule.is_some())
 }
 
 /// Adds the blocks' values to the table without overwriting existing names. // rules/input §4.2
-pub(crate) fn apply(
-    blocks: &[Block],
+pub(crate) fn apply_blocks(
+    blocks: &[NvBlock],
     input: &RuleInput<'_>,
-    document: &Document,
-    recheck: &Recheck,
+    document: &IndexedConfig,
+    recheck: &RecheckTime,
     table: &mut NvTable,
 ) {
     for block in blocks {
         if let Some(rule) = &block.rule
-            && !rules::passes(rule, input, document, recheck)
+            && !rules::evaluate_rule(rule, input, document, recheck)
         {
             continue;
         }

@@ -17,15 +17,15 @@ pub(super) fn first_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&s
         match element.tag() {
             "tickets" => element
                 .children_named("ticket_state")
-                .for_each(|t| ticket(facts, t)),
-            "node_state" => node_state(facts, element, dc_uuid),
+                .for_each(|t| read_ticket(facts, t)),
+            "node_state" => read_node_state(facts, element, dc_uuid),
             _ => {}
         }
     }
 }
 
 // rules/input §17
-fn ticket(facts: &mut Facts, element: &Element) {
+fn read_ticket(facts: &mut Facts, element: &Element) {
     let Some(id) = element.get("id") else { return };
     let state: NvTable = element
         .shared_attrs()
@@ -44,7 +44,7 @@ fn ticket(facts: &mut Facts, element: &Element) {
     facts.tickets.insert(id.into(), ticket);
 }
 
-fn node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
+fn read_node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
     let Some(id) = element.get("id") else { return };
     let Some(at) = facts.find_node(id, element.get("uname")) else {
         return;
@@ -64,7 +64,7 @@ fn node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
     node.maintenance |= text::is_true(node.attributes.get("maintenance"));
     node.seen = true;
     node.unclean = false;
-    let seen = Seen::read(element, node, facts.now_s);
+    let seen = NodeStateFields::read(element, node, facts.now_s);
     node.shutdown = seen.shutdown;
     node.expected_up = !seen.shutdown && seen.expected_member;
     let online = if facts.options.fencing_enabled {
@@ -79,12 +79,12 @@ fn node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
     }
     if !facts.quorate && online && facts.options.no_quorum_policy == QuorumPolicy::Fence {
         let cause = Cause::Option("no-quorum-policy");
-        facts.fencing_mark(at, "cluster does not have quorum", false, cause);
+        facts.mark_for_fencing(at, "cluster does not have quorum", false, cause);
     }
 }
 
 /// The parsed fields of a `node_state`. // rules/input §18.2
-struct Seen<'a> {
+struct NodeStateFields<'a> {
     /// Time since which the node has been a member; 0 if it is not one now, -1 if it never was.
     member_s: i64,
     online_s: i64,
@@ -95,7 +95,7 @@ struct Seen<'a> {
     terminate: bool,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> NodeStateFields<'a> {
     fn read(element: &'a Element, node: &Node, now_s: i64) -> Self {
         let member_s = match element.get("in_ccm") {
             None => -1,
@@ -125,7 +125,7 @@ impl<'a> Seen<'a> {
             online_s,
             join: element.get("join"),
             expected,
-            expected_member: is(expected, "member"),
+            expected_member: equals_keyword(expected, "member"),
             shutdown: node
                 .attributes
                 .get("shutdown")
@@ -135,31 +135,31 @@ impl<'a> Seen<'a> {
     }
 }
 
-fn is(given: Option<&str>, word: &str) -> bool {
+fn equals_keyword(given: Option<&str>, word: &str) -> bool {
     given.is_some_and(|given| given.eq_ignore_ascii_case(word))
 }
 
 // rules/input §18.3
-fn online_without_fencing(facts: &mut Facts, at: NodeIdx, seen: &Seen<'_>) -> bool {
+fn online_without_fencing(facts: &mut Facts, at: NodeIdx, seen: &NodeStateFields<'_>) -> bool {
     if seen.member_s > 0 && seen.online_s == 0 && facts.nodes[at].expected_up {
-        mark(facts, at, "peer is unexpectedly down", false);
+        mark_unclean(facts, at, "peer is unexpectedly down", false);
     }
-    seen.member_s > 0 && seen.online_s > 0 && is(seen.join, "member")
+    seen.member_s > 0 && seen.online_s > 0 && equals_keyword(seen.join, "member")
 }
 
 // rules/input §18.3, first match
-fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &Seen<'_>) -> bool {
+fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &NodeStateFields<'_>) -> bool {
     let member = seen.member_s > 0;
     if seen.shutdown {
         return seen.online_s > 0;
     }
     if seen.member_s < 0 {
-        mark(facts, at, "peer has not been seen by the cluster", false);
+        mark_unclean(facts, at, "peer has not been seen by the cluster", false);
         return false;
     }
-    let down = is(seen.join, "down");
-    if is(seen.join, "banned") {
-        mark(
+    let down = equals_keyword(seen.join, "down");
+    if equals_keyword(seen.join, "banned") {
+        mark_unclean(
             facts,
             at,
             "peer failed Pacemaker membership criteria",
@@ -168,11 +168,11 @@ fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &Seen<'_>) -> bool 
     } else if seen.terminate {
         let already_fenced = !member && seen.online_s <= 0 && down;
         if !already_fenced {
-            mark(facts, at, "fencing was requested", false);
+            mark_unclean(facts, at, "fencing was requested", false);
         }
-    } else if seen.expected.is_none() || is(seen.expected, "down") {
+    } else if seen.expected.is_none() || equals_keyword(seen.expected, "down") {
         if pending_too_long(facts, seen) {
-            mark(
+            mark_unclean(
                 facts,
                 at,
                 "peer pending timed out on joining the process group",
@@ -182,21 +182,21 @@ fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &Seen<'_>) -> bool 
             set_pending(&mut facts.nodes[at]);
         }
     } else if !member {
-        mark(facts, at, "peer is no longer part of the cluster", true);
+        mark_unclean(facts, at, "peer is no longer part of the cluster", true);
     } else if seen.online_s <= 0 {
-        mark(facts, at, "peer process is no longer available", false);
-    } else if is(seen.join, "member") {
+        mark_unclean(facts, at, "peer process is no longer available", false);
+    } else if equals_keyword(seen.join, "member") {
         // A full member; nothing to do.
-    } else if is(seen.join, "pending") || down {
+    } else if equals_keyword(seen.join, "pending") || down {
         set_pending(&mut facts.nodes[at]);
     } else {
-        mark(facts, at, "peer was in an unknown state", false);
+        mark_unclean(facts, at, "peer was in an unknown state", false);
     }
     member
 }
 
-fn mark(facts: &mut Facts, at: NodeIdx, reason: &'static str, priority_delay: bool) {
-    facts.fencing_mark(at, reason, priority_delay, Cause::NodeState(reason));
+fn mark_unclean(facts: &mut Facts, at: NodeIdx, reason: &'static str, priority_delay: bool) {
+    facts.mark_for_fencing(at, reason, priority_delay, Cause::NodeState(reason));
 }
 
 fn set_pending(node: &mut Node) {
@@ -205,7 +205,7 @@ fn set_pending(node: &mut Node) {
 }
 
 // rules/input §18.4
-fn pending_too_long(facts: &Facts, seen: &Seen<'_>) -> bool {
+fn pending_too_long(facts: &Facts, seen: &NodeStateFields<'_>) -> bool {
     let timeout_s = facts.options.node_pending_timeout_s;
     if timeout_s <= 0 || seen.member_s <= 0 || seen.online_s > 0 {
         return false;
@@ -216,7 +216,7 @@ fn pending_too_long(facts: &Facts, seen: &Seen<'_>) -> bool {
 }
 
 /// Derives whether a remote or guest node is online from its connection. // rules/input §18.5
-pub(super) fn remote_online(facts: &mut Facts, at: NodeIdx) {
+pub(super) fn determine_remote_online(facts: &mut Facts, at: NodeIdx) {
     let Some(connection) = facts.nodes[at].connection else {
         facts.nodes[at].online = false;
         return;
@@ -252,7 +252,7 @@ pub(super) fn remote_online(facts: &mut Facts, at: NodeIdx) {
 }
 
 /// Reads the attributes of a remote or guest node when its history is read. // rules/input §18.6
-pub(super) fn remote_attributes(
+pub(super) fn read_remote_attributes(
     facts: &mut Facts,
     at: NodeIdx,
     element: &Element,

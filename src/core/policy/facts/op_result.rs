@@ -1,9 +1,9 @@
 //! Interprets recorded results in order, oldest first: the role that each implies, and whether it
 //! is a failure (rules/input §22).
 
-use super::history::{HistoryOp, Recorded};
+use super::history::{HistoryOp, ParsedEntry};
 use super::operation::{OnFail, OpMeta};
-use super::resource::Pending;
+use super::resource::PendingAction;
 use super::{Facts, FailedOp, failure, migration};
 use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
@@ -11,7 +11,7 @@ use crate::terms::{Role, Score, Verb};
 
 /// The state accumulated while reading one history entry.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct EntryState {
     pub(super) rsc: RscIdx,
     pub(super) node: NodeIdx,
     /// Position in `Facts::history`.
@@ -26,7 +26,7 @@ pub(super) struct Run {
 
 /// One result, as interpreted.
 #[derive(Debug, Clone)]
-pub(super) struct Seen<'a> {
+pub(super) struct InterpretedResult<'a> {
     pub(super) op: &'a HistoryOp,
     /// Position in the entry.
     pub(super) at: usize,
@@ -40,14 +40,14 @@ pub(super) struct Seen<'a> {
     pub(super) expired: bool,
 }
 
-const PENDING: i32 = -1;
-const DONE: i32 = 0;
-const NOT_SUPPORTED: i32 = 3;
-const ERROR: i32 = 4;
-const HARD_ERROR: i32 = 5;
-const FATAL_ERROR: i32 = 6;
-const NOT_INSTALLED: i32 = 7;
-const NOT_CONNECTED: i32 = 8;
+const EXEC_PENDING: i32 = -1;
+const EXEC_DONE: i32 = 0;
+const EXEC_NOT_SUPPORTED: i32 = 3;
+const EXEC_ERROR: i32 = 4;
+const EXEC_HARD_ERROR: i32 = 5;
+const EXEC_FATAL_ERROR: i32 = 6;
+const EXEC_NOT_INSTALLED: i32 = 7;
+const EXEC_NOT_CONNECTED: i32 = 8;
 
 /// Reads all operations of an entry in sorted order. // rules/input §23.1 step 3
 pub(super) fn read_ops(
@@ -55,9 +55,9 @@ pub(super) fn read_ops(
     rsc: RscIdx,
     node: NodeIdx,
     entry: usize,
-    recorded: &Recorded,
-) -> Run {
-    let mut run = Run {
+    recorded: &ParsedEntry,
+) -> EntryState {
+    let mut run = EntryState {
         rsc,
         node,
         entry,
@@ -71,7 +71,7 @@ pub(super) fn read_ops(
     run
 }
 
-fn read_op(facts: &mut Facts, run: &mut Run, at: usize, op: &HistoryOp) {
+fn read_op(facts: &mut Facts, run: &mut EntryState, at: usize, op: &HistoryOp) {
     // rules/input §22.1
     let tells = match &op.task {
         Verb::Monitor | Verb::Start | Verb::Stop | Verb::Promote | Verb::Demote => true,
@@ -87,8 +87,9 @@ fn read_op(facts: &mut Facts, run: &mut Run, at: usize, op: &HistoryOp) {
         return;
     };
     let bundled = facts.bundle_of(run.rsc).is_some();
-    let maskable = !bundled && op.is_probe() && (matches!(rc, 5 | 2) || status == NOT_INSTALLED);
-    let mut seen = Seen {
+    let maskable =
+        !bundled && op.is_probe() && (matches!(rc, 5 | 2) || status == EXEC_NOT_INSTALLED);
+    let mut seen = InterpretedResult {
         op,
         at,
         rc,
@@ -99,41 +100,41 @@ fn read_op(facts: &mut Facts, run: &mut Run, at: usize, op: &HistoryOp) {
         expired: false,
     };
     seen.expired = facts.check_expired(run.rsc, run.node, (run.entry, at), seen.op);
-    remap(facts, run, &mut seen);
-    if seen.expired && expired_ends_it(facts, run, &mut seen) {
+    remap_status(facts, run, &mut seen);
+    if seen.expired && handle_expired(facts, run, &mut seen) {
         return;
     }
     if seen.maskable {
-        masked_probe(facts, run, &seen);
+        handle_masked_probe(facts, run, &seen);
         return;
     }
     match seen.status {
-        PENDING => pending(facts, run, &seen),
-        DONE => update_role(facts, run, &seen, seen.rc),
-        NOT_INSTALLED => {
-            let meta = meta_of(facts, run, &seen);
+        EXEC_PENDING => handle_pending(facts, run, &seen),
+        EXEC_DONE => update_role(facts, run, &seen, seen.rc),
+        EXEC_NOT_INSTALLED => {
+            let meta = result_meta(facts, run, &seen);
             if meta.on_fail == OnFail::Ignore {
                 run.on_fail = OnFail::Ban;
             }
-            failure_ban(facts, run, &seen, &meta);
-            failure::record(facts, run, &seen, &meta);
+            ban_after_failure(facts, run, &seen, &meta);
+            failure::record_failure(facts, run, &seen, &meta);
         }
         status => {
-            if status == NOT_CONNECTED {
-                connection_lost(facts, run.node);
+            if status == EXEC_NOT_CONNECTED {
+                handle_connection_lost(facts, run.node);
             }
-            failed(facts, run, &seen);
+            handle_failure(facts, run, &seen);
         }
     }
 }
 
-pub(super) fn meta_of(facts: &Facts, run: &Run, seen: &Seen) -> OpMeta {
+pub(super) fn result_meta(facts: &Facts, run: &EntryState, seen: &InterpretedResult) -> OpMeta {
     let task = seen.op.task.clone().into();
     facts.op_meta(run.rsc, Some(run.node), &task, seen.op.interval_ms)
 }
 
 /// Remaps the exit and execution status to their effective values. // rules/input §22.3
-fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
+fn remap_status(facts: &mut Facts, run: &mut EntryState, seen: &mut InterpretedResult) {
     let (rsc, node) = (run.rsc, run.node);
     let effective = match seen.rc {
         190 => 0,
@@ -147,32 +148,32 @@ fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
             record_failed(facts, run, seen);
         }
     }
-    if seen.maskable && (seen.status != DONE || seen.rc != 7) {
-        seen.status = DONE;
+    if seen.maskable && (seen.status != EXEC_DONE || seen.rc != 7) {
+        seen.status = EXEC_DONE;
         seen.rc = 7;
     }
-    if !matches!(seen.status, DONE | ERROR) {
+    if !matches!(seen.status, EXEC_DONE | EXEC_ERROR) {
         if matches!(seen.status, 10 | 11) {
-            seen.status = HARD_ERROR;
+            seen.status = EXEC_HARD_ERROR;
         }
         return;
     }
     let target = seen.op.target_rc;
     seen.status = if target >= 0 && seen.rc == target {
-        DONE
+        EXEC_DONE
     } else {
-        ERROR
+        EXEC_ERROR
     };
     let probe = seen.op.is_probe();
     match seen.rc {
         0 => {
             if probe && target == 7 {
-                seen.status = DONE;
+                seen.status = EXEC_DONE;
             }
         }
         7 => {
             if probe || target == 7 || !facts.rscs[rsc].flags.managed {
-                seen.status = DONE;
+                seen.status = EXEC_DONE;
                 facts.rscs[rsc].role = Role::Stopped;
                 // A Stopped-role monitor clears no more failure handling than other successful
                 // operations (rules/input §22.6). By the table in §22.3 it would lift a standby and
@@ -186,7 +187,7 @@ fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
         }
         8 => {
             if probe && seen.rc != target {
-                seen.status = DONE;
+                seen.status = EXEC_DONE;
             }
             if !seen.expired || seen.rc == target {
                 facts.rscs[rsc].role = Role::Promoted;
@@ -196,25 +197,25 @@ fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
             if !seen.expired {
                 facts.rscs[rsc].role = Role::Promoted;
             }
-            seen.status = ERROR;
+            seen.status = EXEC_ERROR;
         }
-        6 => seen.status = FATAL_ERROR,
-        3 if seen.op.interval_ms > 0 => seen.status = NOT_SUPPORTED,
+        6 => seen.status = EXEC_FATAL_ERROR,
+        3 if seen.op.interval_ms > 0 => seen.status = EXEC_NOT_SUPPORTED,
         2..=5 => {
             if !seen.expired {
                 block_if_unrecoverable(facts, run, seen);
             }
-            seen.status = HARD_ERROR;
+            seen.status = EXEC_HARD_ERROR;
         }
         _ => {
-            if seen.status == DONE {
-                seen.status = ERROR;
+            if seen.status == EXEC_DONE {
+                seen.status = EXEC_ERROR;
             }
         }
     }
 }
 
-fn block_if_unrecoverable(facts: &mut Facts, run: &Run, seen: &Seen) {
+fn block_if_unrecoverable(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult) {
     if seen.op.task == Verb::Stop && !facts.can_fence(Some(run.node)) {
         let flags = &mut facts.rscs[run.rsc].flags;
         flags.managed = false;
@@ -223,7 +224,7 @@ fn block_if_unrecoverable(facts: &mut Facts, run: &Run, seen: &Seen) {
 }
 
 /// Handles an expired result. Returns true if it needs no further processing. // rules/input §22.4
-fn expired_ends_it(facts: &mut Facts, run: &Run, seen: &mut Seen) -> bool {
+fn handle_expired(facts: &mut Facts, run: &EntryState, seen: &mut InterpretedResult) -> bool {
     if seen.maskable && seen.recorded_rc != seen.op.target_rc {
         let role = &mut facts.rscs[run.rsc].role;
         if *role <= Role::Stopped {
@@ -249,12 +250,12 @@ fn expired_ends_it(facts: &mut Facts, run: &Run, seen: &mut Seen) -> bool {
 }
 
 // rules/input §22.5
-fn masked_probe(facts: &mut Facts, run: &mut Run, seen: &Seen) {
+fn handle_masked_probe(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
     update_role(facts, run, seen, seen.op.target_rc);
     record_failed(facts, run, seen);
-    let cause = cause_of(run, seen, "masked");
+    let cause = failure_cause(run, seen, "masked");
     facts.add_location(
-        target_of(facts, run.rsc),
+        ban_target(facts, run.rsc),
         run.node,
         Score::MINUS_INFINITY,
         Some(&cause),
@@ -262,8 +263,8 @@ fn masked_probe(facts: &mut Facts, run: &mut Run, seen: &Seen) {
 }
 
 /// Applies the configured failure handling to a failed result. // rules/input §22.6 "all others"
-fn failed(facts: &mut Facts, run: &mut Run, seen: &Seen) {
-    let meta = meta_of(facts, run, seen);
+fn handle_failure(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
+    let meta = result_meta(facts, run, seen);
     let stopping_in_container =
         meta.on_fail == OnFail::RestartContainer && seen.op.task == Verb::Stop;
     if meta.on_fail == OnFail::Ignore || stopping_in_container {
@@ -272,26 +273,26 @@ fn failed(facts: &mut Facts, run: &mut Run, seen: &Seen) {
         record_failed(facts, run, seen);
         if stopping_in_container && run.on_fail <= OnFail::Restart {
             run.on_fail = OnFail::RestartContainer;
-            run.cause = Some(cause_of(run, seen, meta.on_fail.name()));
+            run.cause = Some(failure_cause(run, seen, meta.on_fail.name()));
         }
         return;
     }
-    failure::record(facts, run, seen, &meta);
+    failure::record_failure(facts, run, seen, &meta);
     match seen.status {
-        HARD_ERROR => failure_ban(facts, run, seen, &meta),
-        FATAL_ERROR => {
-            let cause = cause_of(run, seen, meta.on_fail.name());
-            let target = target_of(facts, run.rsc);
+        EXEC_HARD_ERROR => ban_after_failure(facts, run, seen, &meta),
+        EXEC_FATAL_ERROR => {
+            let cause = failure_cause(run, seen, meta.on_fail.name());
+            let target = ban_target(facts, run.rsc);
             facts.add_location_everywhere(target, Score::MINUS_INFINITY, &cause);
         }
         _ => {}
     }
 }
 
-fn failure_ban(facts: &mut Facts, run: &Run, seen: &Seen, meta: &OpMeta) {
-    let cause = cause_of(run, seen, meta.on_fail.name());
+fn ban_after_failure(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult, meta: &OpMeta) {
+    let cause = failure_cause(run, seen, meta.on_fail.name());
     facts.add_location(
-        target_of(facts, run.rsc),
+        ban_target(facts, run.rsc),
         run.node,
         Score::MINUS_INFINITY,
         Some(&cause),
@@ -299,7 +300,7 @@ fn failure_ban(facts: &mut Facts, run: &Run, seen: &Seen, meta: &OpMeta) {
 }
 
 /// Returns the resource that a hard error bans: the resource itself, or its whole anonymous clone.
-pub(super) fn target_of(facts: &Facts, rsc: RscIdx) -> RscIdx {
+pub(super) fn ban_target(facts: &Facts, rsc: RscIdx) -> RscIdx {
     if facts.rscs[rsc].flags.unique {
         rsc
     } else {
@@ -308,7 +309,7 @@ pub(super) fn target_of(facts: &Facts, rsc: RscIdx) -> RscIdx {
 }
 
 // rules/input §22.6 "not connected"
-fn connection_lost(facts: &mut Facts, node: NodeIdx) {
+fn handle_connection_lost(facts: &mut Facts, node: NodeIdx) {
     let it = &facts.nodes[node];
     let connection = it.connection.filter(|_| it.pacemaker_remote);
     if let Some(connection) = connection.filter(|&rsc| facts.rscs[rsc].flags.managed) {
@@ -317,7 +318,11 @@ fn connection_lost(facts: &mut Facts, node: NodeIdx) {
 }
 
 /// Builds the cause that describes a failure.
-pub(super) fn cause_of(run: &Run, seen: &Seen, on_fail: &'static str) -> Cause {
+pub(super) fn failure_cause(
+    run: &EntryState,
+    seen: &InterpretedResult,
+    on_fail: &'static str,
+) -> Cause {
     Cause::Failure {
         rsc: run.rsc,
         node: run.node,
@@ -341,7 +346,7 @@ pub(super) fn set_active_role(facts: &mut Facts, rsc: RscIdx) {
 }
 
 /// Updates the role for a result that is treated as having this exit status. // rules/input §22.6
-fn update_role(facts: &mut Facts, run: &mut Run, seen: &Seen, exit: i32) {
+fn update_role(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult, exit: i32) {
     let rsc = run.rsc;
     let op = seen.op;
     let mut clears = false;
@@ -386,7 +391,7 @@ fn update_role(facts: &mut Facts, run: &mut Run, seen: &Seen, exit: i32) {
     }
 }
 
-fn clear_failure(facts: &mut Facts, run: &mut Run) {
+fn clear_failure(facts: &mut Facts, run: &mut EntryState) {
     let forgives = match run.on_fail {
         OnFail::Stop | OnFail::Ban | OnFail::Standby | OnFail::Fence => false,
         OnFail::ResetRemote => facts.rscs[run.rsc].reconnect_interval_ms == 0,
@@ -403,7 +408,7 @@ fn clear_failure(facts: &mut Facts, run: &mut Run) {
 }
 
 // rules/input §22.8
-fn pending(facts: &mut Facts, run: &mut Run, seen: &Seen) {
+fn handle_pending(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
     let op = seen.op;
     if let Some(last) = &run.last_failure
         && last.task == op.task
@@ -421,15 +426,15 @@ fn pending(facts: &mut Facts, run: &mut Run, seen: &Seen) {
         Verb::MigrateTo if facts.nodes[run.node].unclean => {
             let target = op.element.get("migrate_target");
             if let Some(target) = target.and_then(|name| facts.node_by_name(name)) {
-                let cause = cause_of(run, seen, "pending migration");
-                facts.wish_stop(run.rsc, target, cause);
+                let cause = failure_cause(run, seen, "pending migration");
+                facts.request_stop(run.rsc, target, cause);
             }
         }
         _ => {}
     }
     let it = &mut facts.rscs[run.rsc];
     if it.pending.is_none() && !op.is_probe() {
-        it.pending = Some(Pending {
+        it.pending = Some(PendingAction {
             task: op.task.clone(),
             node: run.node,
         });
@@ -437,7 +442,7 @@ fn pending(facts: &mut Facts, run: &mut Run, seen: &Seen) {
 }
 
 /// Records a failed operation for display, once per key and node. // rules/input §22.8
-pub(super) fn record_failed(facts: &mut Facts, run: &Run, seen: &Seen) {
+pub(super) fn record_failed(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult) {
     if !facts.nodes[run.node].online {
         return;
     }

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use super::Facts;
-use super::nvset::{self, Blocks};
+use super::nvset::{self, NvBlocks};
 use super::rules::RuleInput;
 use crate::graph::{Point, Task};
 use crate::policy::index::{NodeIdx, RscIdx};
@@ -59,7 +59,7 @@ impl OnFail {
 /// The configurable values of `on-fail`. The effective response depends on the cluster
 /// ([`Facts::on_fail`]).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum ConfiguredOnFail {
     Ignore,
     Demote,
     Restart,
@@ -71,20 +71,20 @@ enum Wanted {
     Fence,
 }
 
-impl Wanted {
+impl ConfiguredOnFail {
     /// Parses an `on-fail` value. An unknown value is treated as unset.
-    fn read(text: &str) -> Option<Self> {
-        const WORDS: [(&str, Wanted); 10] = [
-            ("ignore", Wanted::Ignore),
-            ("nothing", Wanted::Ignore),
-            ("demote", Wanted::Demote),
-            ("restart", Wanted::Restart),
-            ("restart-container", Wanted::RestartContainer),
-            ("migrate", Wanted::Migrate),
-            ("block", Wanted::Block),
-            ("stop", Wanted::Stop),
-            ("standby", Wanted::Standby),
-            ("fence", Wanted::Fence),
+    fn parse(text: &str) -> Option<Self> {
+        const WORDS: [(&str, ConfiguredOnFail); 10] = [
+            ("ignore", ConfiguredOnFail::Ignore),
+            ("nothing", ConfiguredOnFail::Ignore),
+            ("demote", ConfiguredOnFail::Demote),
+            ("restart", ConfiguredOnFail::Restart),
+            ("restart-container", ConfiguredOnFail::RestartContainer),
+            ("migrate", ConfiguredOnFail::Migrate),
+            ("block", ConfiguredOnFail::Block),
+            ("stop", ConfiguredOnFail::Stop),
+            ("standby", ConfiguredOnFail::Standby),
+            ("fence", ConfiguredOnFail::Fence),
         ];
         let mut words = WORDS.iter();
         let known = words.find(|(word, _)| text.eq_ignore_ascii_case(word));
@@ -94,7 +94,7 @@ impl Wanted {
 
 /// The prerequisite for running an action (rules/input §16.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Needs {
+pub enum OpRequirement {
     /// No prerequisite.
     #[default]
     Nothing,
@@ -122,9 +122,9 @@ pub struct OpConfig {
     /// The element.
     pub element: Element,
     /// Its meta-attribute sets.
-    pub(super) meta: Blocks,
+    pub(super) meta: NvBlocks,
     /// Its instance-attribute sets.
-    pub(super) params: Blocks,
+    pub(super) params: NvBlocks,
 }
 
 impl OpConfig {
@@ -151,12 +151,12 @@ pub struct OpMeta {
     /// Role after a failure.
     pub fail_role: Role,
     /// The action's prerequisite.
-    pub needs: Needs,
+    pub needs: OpRequirement,
 }
 
 /// An operation's settings as derived from its resource's definition and the defaults.
 #[derive(Debug, Clone)]
-struct Table {
+struct OpSettings {
     op: Option<usize>,
     table: NvTable,
     timeout_ms: u64,
@@ -165,10 +165,10 @@ struct Table {
 
 /// Cache of a definition's operation tables that do not depend on rules, time or node.
 #[derive(Debug, Default)]
-pub(super) struct OpTables(Mutex<Vec<(Task, u64, Table)>>);
+pub(super) struct OpSettingsCache(Mutex<Vec<(Task, u64, OpSettings)>>);
 
-impl OpTables {
-    fn get(&self, task: &Task, interval_ms: u64) -> Option<Table> {
+impl OpSettingsCache {
+    fn get(&self, task: &Task, interval_ms: u64) -> Option<OpSettings> {
         let tables = self.0.lock().expect("nothing panics while it is held");
         let mut same = tables
             .iter()
@@ -176,7 +176,7 @@ impl OpTables {
         same.next().map(|(_, _, table)| table.clone())
     }
 
-    fn keep(&self, task: &Task, interval_ms: u64, table: &Table) {
+    fn insert(&self, task: &Task, interval_ms: u64, table: &OpSettings) {
         let mut tables = self.0.lock().expect("nothing panics while it is held");
         tables.push((task.clone(), interval_ms, table.clone()));
     }
@@ -217,12 +217,12 @@ impl Facts {
         task: &Task,
         interval_ms: u64,
     ) -> OpMeta {
-        let Table {
+        let OpSettings {
             op,
             table,
             timeout_ms,
             start_delay_ms,
-        } = self.op_table(rsc, node, task, interval_ms);
+        } = self.op_settings(rsc, node, task, interval_ms);
         let on_fail = self.on_fail(rsc, task, interval_ms, table.get("on-fail"));
         let reconnects = self.rscs[rsc].reconnect_interval_ms > 0;
         let fail_role = match on_fail {
@@ -231,7 +231,7 @@ impl Facts {
             _ if *task == Verb::Promote => Role::Unpromoted,
             _ => Role::Started,
         };
-        let needs = self.op_needs(rsc, task);
+        let needs = self.op_requirement(rsc, task);
         OpMeta {
             op,
             table,
@@ -245,19 +245,19 @@ impl Facts {
 
     /// Returns the position of the `<op>` and the meta table: the part of `op_meta` that a
     /// scheduled action needs.
-    pub(in super::super) fn op_planned(
+    pub(in super::super) fn op_for_action(
         &self,
         rsc: RscIdx,
         node: Option<NodeIdx>,
         task: &Task,
         interval_ms: u64,
     ) -> (Option<usize>, NvTable) {
-        let Table { op, table, .. } = self.op_table(rsc, node, task, interval_ms);
+        let OpSettings { op, table, .. } = self.op_settings(rsc, node, task, interval_ms);
         (op, table)
     }
 
     /// Returns the prerequisite for running an action. // rules/input §16.5
-    pub(in super::super) fn op_needs(&self, rsc: RscIdx, task: &Task) -> Needs {
+    pub(in super::super) fn op_requirement(&self, rsc: RscIdx, task: &Task) -> OpRequirement {
         let begins = match task {
             Task::Resource(Verb::Start | Verb::Promote) => true,
             // Active resources are monitored and stopped regardless of lost nodes or quorum.
@@ -280,19 +280,25 @@ impl Facts {
             }
         };
         match &self.rscs[rsc] {
-            rsc if begins && rsc.needs_fencing() => Needs::Fencing,
-            rsc if begins && rsc.needs_quorum() => Needs::Quorum,
-            _ => Needs::Nothing,
+            rsc if begins && rsc.needs_fencing() => OpRequirement::Fencing,
+            rsc if begins && rsc.needs_quorum() => OpRequirement::Quorum,
+            _ => OpRequirement::Nothing,
         }
     }
 
     /// Returns the operation's table, from the cache if it cannot have changed.
-    fn op_table(&self, rsc: RscIdx, node: Option<NodeIdx>, task: &Task, interval_ms: u64) -> Table {
+    fn op_settings(
+        &self,
+        rsc: RscIdx,
+        node: Option<NodeIdx>,
+        task: &Task,
+        interval_ms: u64,
+    ) -> OpSettings {
         let tables = &self.rscs[rsc].spec.tables;
         if let Some(table) = tables.get(task, interval_ms) {
             return table;
         }
-        let table = self.make_op_table(rsc, node, task, interval_ms);
+        let table = self.build_op_settings(rsc, node, task, interval_ms);
         let own_rules = table
             .op
             .is_some_and(|op| nvset::have_rules(&self.rscs[rsc].ops[op].meta));
@@ -301,19 +307,19 @@ impl Facts {
             && !self.rscs[rsc].flags.fence_device
             && !table.table.contains("interval-origin");
         if lasts {
-            tables.keep(task, interval_ms, &table);
+            tables.insert(task, interval_ms, &table);
         }
         table
     }
 
     // rules/input §16.2, §16.3, §16.6
-    fn make_op_table(
+    fn build_op_settings(
         &self,
         rsc: RscIdx,
         node: Option<NodeIdx>,
         task: &Task,
         interval_ms: u64,
-    ) -> Table {
+    ) -> OpSettings {
         let op = self.find_op(rsc, task, interval_ms, true);
         let mut table = self.op_meta_table(rsc, op, task, interval_ms);
         let is_probe = *task == Verb::Monitor && interval_ms == 0;
@@ -323,14 +329,14 @@ impl Facts {
                 table.set("timeout", Str::clone(timeout));
             }
         }
-        let timeout_ms = timeout_ms(table.get("timeout"));
+        let timeout_ms = parse_timeout_ms(table.get("timeout"));
         table.set("timeout", timeout_ms.to_string());
         self.validate_on_fail(rsc, task, interval_ms, op, &mut table);
         let start_delay_ms = self.start_delay(&table, interval_ms);
         if start_delay_ms > 0 || table.contains("start-delay") {
             table.set("start-delay", start_delay_ms.to_string());
         }
-        Table {
+        OpSettings {
             op,
             table,
             timeout_ms,
@@ -354,7 +360,7 @@ impl Facts {
         };
         let mut table = NvTable::new();
         if let Some(op) = op.map(|op| &it.ops[op]) {
-            nvset::apply(
+            nvset::apply_blocks(
                 &op.meta,
                 &input,
                 &context.document,
@@ -381,7 +387,7 @@ impl Facts {
             }
         }
         let defaults = &context.op_defaults;
-        nvset::apply(
+        nvset::apply_blocks(
             defaults,
             &input,
             &context.document,
@@ -410,7 +416,7 @@ impl Facts {
             node,
             ..RuleInput::at(context.now)
         };
-        nvset::apply(
+        nvset::apply_blocks(
             blocks,
             &input,
             &context.document,
@@ -430,10 +436,13 @@ impl Facts {
         table: &mut NvTable,
     ) {
         let given = table.get("on-fail");
-        let wanted = given.and_then(Wanted::read);
+        let wanted = given.and_then(ConfiguredOnFail::parse);
         match task {
             Task::Resource(Verb::Stop) => {
-                if let Some(Wanted::Standby | Wanted::Demote | Wanted::Stop) = wanted {
+                if let Some(
+                    ConfiguredOnFail::Standby | ConfiguredOnFail::Demote | ConfiguredOnFail::Stop,
+                ) = wanted
+                {
                     table.remove("on-fail");
                 }
             }
@@ -444,7 +453,9 @@ impl Facts {
                         && op.enabled
                         && op.role == Some(Role::Promoted);
                     let text = op.element.get("on-fail").filter(|_| promoted_monitor);
-                    let another = |text: &&str| Wanted::read(text) != Some(Wanted::Demote);
+                    let another = |text: &&str| {
+                        ConfiguredOnFail::parse(text) != Some(ConfiguredOnFail::Demote)
+                    };
                     if let Some(text) = text.filter(another) {
                         table.set("on-fail", text);
                     }
@@ -453,7 +464,8 @@ impl Facts {
             Task::Forget => table.set("on-fail", "ignore"),
             _ => {}
         }
-        if table.get("on-fail").and_then(Wanted::read) != Some(Wanted::Demote) {
+        if table.get("on-fail").and_then(ConfiguredOnFail::parse) != Some(ConfiguredOnFail::Demote)
+        {
             return;
         }
         let allowed = op.map(|op| &self.rscs[rsc].ops[op]).is_some_and(|op| {
@@ -484,18 +496,20 @@ impl Facts {
                 .node_by_name(it.id.as_str())
                 .is_some_and(|node| self.is_remote(node));
         let text = text.filter(|_| !needs_reset || it.flags.managed);
-        let given = text.and_then(Wanted::read).and_then(|wanted| match wanted {
-            Wanted::Ignore => Some(OnFail::Ignore),
-            Wanted::Demote => Some(OnFail::Demote),
-            Wanted::Restart => Some(OnFail::Restart),
-            Wanted::RestartContainer => it.launcher.map(|_| OnFail::RestartContainer),
-            Wanted::Migrate => Some(OnFail::Ban),
-            Wanted::Block => Some(OnFail::Block),
-            Wanted::Stop => Some(OnFail::Stop),
-            Wanted::Standby => Some(OnFail::Standby),
-            Wanted::Fence if fencing => Some(OnFail::Fence),
-            Wanted::Fence => Some(OnFail::Stop),
-        });
+        let given = text
+            .and_then(ConfiguredOnFail::parse)
+            .and_then(|wanted| match wanted {
+                ConfiguredOnFail::Ignore => Some(OnFail::Ignore),
+                ConfiguredOnFail::Demote => Some(OnFail::Demote),
+                ConfiguredOnFail::Restart => Some(OnFail::Restart),
+                ConfiguredOnFail::RestartContainer => it.launcher.map(|_| OnFail::RestartContainer),
+                ConfiguredOnFail::Migrate => Some(OnFail::Ban),
+                ConfiguredOnFail::Block => Some(OnFail::Block),
+                ConfiguredOnFail::Stop => Some(OnFail::Stop),
+                ConfiguredOnFail::Standby => Some(OnFail::Standby),
+                ConfiguredOnFail::Fence if fencing => Some(OnFail::Fence),
+                ConfiguredOnFail::Fence => Some(OnFail::Stop),
+            });
         match given {
             Some(given) => given,
             None if it.launcher.is_some() => OnFail::RestartContainer,
@@ -528,10 +542,14 @@ impl Facts {
 }
 
 /// Parses a timeout: a number with a unit. Anything else yields 20 s. // rules/input §16.2 step 6
-fn timeout_ms(text: Option<&str>) -> u64 {
+fn parse_timeout_ms(text: Option<&str>) -> u64 {
     const DEFAULT_MS: u64 = 20_000;
     text.filter(|text| !text.trim_start().starts_with('P'))
         .and_then(|text| span::parse_ms(text).ok())
         .filter(|&ms| ms > 0)
         .map_or(DEFAULT_MS, |ms| ms.min(i32::MAX as u64))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::OpRequirement as Needs;

@@ -76,7 +76,7 @@ impl HealthStrategy {
     missing_docs,
     reason = "each field is the cluster option of that name; rules/input §7.1 has the table"
 )]
-pub struct Options {
+pub struct ClusterOptions {
     pub no_quorum_policy: QuorumPolicy,
     pub shutdown_lock: bool,
     pub shutdown_lock_limit_s: i64,
@@ -111,7 +111,7 @@ pub struct Options {
     pub table: NvTable,
 }
 
-impl Default for Options {
+impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
             no_quorum_policy: QuorumPolicy::Stop,
@@ -151,7 +151,7 @@ impl Default for Options {
 pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Element) {
     let mut table = NvTable::new();
     if let Some(crm_config) = crm_config {
-        let blocks = nvset::collect(
+        let blocks = nvset::collect_blocks(
             crm_config,
             "cluster_property_set",
             &facts.context.document,
@@ -159,7 +159,7 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
             Some("cib-bootstrap-options"),
         );
         let input = RuleInput::at(facts.context.now);
-        nvset::apply(
+        nvset::apply_blocks(
             &blocks,
             &input,
             &facts.context.document,
@@ -167,11 +167,11 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
             &mut table,
         );
     }
-    let look = Look { table: &table };
-    let defaults = Options::default();
+    let look = OptionLookup { table: &table };
+    let defaults = ClusterOptions::default();
     let fencing_enabled = look.boolean(["fencing-enabled", "stonith-enabled"], true);
-    let health_strategy = read_strategy(&look);
-    let options = Options {
+    let health_strategy = read_health_strategy(&look);
+    let options = ClusterOptions {
         no_quorum_policy: read_quorum_policy(&look, fencing_enabled, facts.quorate, cib),
         shutdown_lock: look.boolean(["shutdown-lock", ""], false),
         shutdown_lock_limit_s: look.seconds("shutdown-lock-limit"),
@@ -190,7 +190,7 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
             })
             .unwrap_or(defaults.fencing_action),
         fencing_timeout: look
-            .span(["fencing-timeout", "stonith-timeout"])
+            .duration_text(["fencing-timeout", "stonith-timeout"])
             .unwrap_or(defaults.fencing_timeout),
         have_watchdog: look.boolean(["have-watchdog", ""], false),
         concurrent_fencing: look.boolean(["concurrent-fencing", ""], true),
@@ -198,7 +198,7 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
         priority_fencing_delay_s: look.seconds("priority-fencing-delay"),
         node_pending_timeout_s: look.seconds("node-pending-timeout"),
         cluster_delay: look
-            .span(["cluster-delay", ""])
+            .duration_text(["cluster-delay", ""])
             .unwrap_or(defaults.cluster_delay),
         batch_limit: look
             .get(["batch-limit", ""])
@@ -216,7 +216,7 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
         health_strategy,
         health_base: Score::ZERO,
         health: HealthScores::default(),
-        placement_strategy: match look.word("placement-strategy").as_deref() {
+        placement_strategy: match look.keyword("placement-strategy").as_deref() {
             Some("utilization") => PlacementStrategy::Utilization,
             Some("minimal") => PlacementStrategy::Minimal,
             Some("balanced") => PlacementStrategy::Balanced,
@@ -230,11 +230,11 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
     facts.options.table = table;
 }
 
-struct Look<'a> {
+struct OptionLookup<'a> {
     table: &'a NvTable,
 }
 
-impl Look<'_> {
+impl OptionLookup<'_> {
     /// Returns the value under the current name, or else under the legacy name.
     fn get(&self, names: [&str; 2]) -> Option<&Str> {
         names.iter().find_map(|name| self.table.get_shared(name))
@@ -246,23 +246,23 @@ impl Look<'_> {
             .unwrap_or(default)
     }
 
-    fn word(&self, name: &str) -> Option<String> {
+    fn keyword(&self, name: &str) -> Option<String> {
         self.table.get(name).map(str::to_ascii_lowercase)
     }
 
-    fn span(&self, names: [&str; 2]) -> Option<Str> {
+    fn duration_text(&self, names: [&str; 2]) -> Option<Str> {
         self.get(names)
             .filter(|value| span::parse_ms(value).is_ok())
             .map(Arc::clone)
     }
 
     fn seconds(&self, name: &str) -> i64 {
-        seconds(span::ms_or_zero(self.table.get(name)))
+        ms_to_seconds(span::ms_or_zero(self.table.get(name)))
     }
 }
 
 /// Converts milliseconds to seconds for comparison with epoch times.
-pub(super) fn seconds(ms: u64) -> i64 {
+pub(super) fn ms_to_seconds(ms: u64) -> i64 {
     i64::try_from(span::ms_to_s(ms)).unwrap_or(i64::MAX)
 }
 
@@ -272,12 +272,12 @@ fn is_integer(value: &str) -> bool {
 
 // rules/input §7.2
 fn read_quorum_policy(
-    look: &Look<'_>,
+    look: &OptionLookup<'_>,
     fencing_enabled: bool,
     quorate: bool,
     cib: &Element,
 ) -> QuorumPolicy {
-    match look.word("no-quorum-policy").as_deref() {
+    match look.keyword("no-quorum-policy").as_deref() {
         Some("ignore") => QuorumPolicy::Ignore,
         Some("freeze") => QuorumPolicy::Freeze,
         Some("demote") => QuorumPolicy::Demote,
@@ -296,8 +296,8 @@ fn read_quorum_policy(
     }
 }
 
-fn read_strategy(look: &Look<'_>) -> HealthStrategy {
-    match look.word("node-health-strategy").as_deref() {
+fn read_health_strategy(look: &OptionLookup<'_>) -> HealthStrategy {
+    match look.keyword("node-health-strategy").as_deref() {
         Some("migrate-on-red") => HealthStrategy::MigrateOnRed,
         Some("only-green") => HealthStrategy::OnlyGreen,
         Some("progressive") => HealthStrategy::Progressive,
@@ -308,7 +308,11 @@ fn read_strategy(look: &Look<'_>) -> HealthStrategy {
 
 // rules/input §30: evaluated in the order red, green, yellow; each can use the colours defined
 // before it.
-fn read_health_scores(options: &mut Options, look: &Look<'_>, strategy: HealthStrategy) {
+fn read_health_scores(
+    options: &mut ClusterOptions,
+    look: &OptionLookup<'_>,
+    strategy: HealthStrategy,
+) {
     options.health = match strategy {
         HealthStrategy::None => HealthScores::default(),
         HealthStrategy::MigrateOnRed => HealthScores {
@@ -337,3 +341,7 @@ fn read_health_scores(options: &mut Options, look: &Look<'_>, strategy: HealthSt
     let base = look.table.get("node-health-base").and_then(Score::parse);
     options.health_base = base.unwrap_or(Score::ZERO);
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::ClusterOptions as Options;

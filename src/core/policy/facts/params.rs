@@ -15,7 +15,7 @@ impl Facts {
     #[must_use]
     pub fn params(&self, rsc: RscIdx, node: Option<NodeIdx>) -> Arc<NvTable> {
         let ruled = self
-            .lineage(rsc)
+            .self_and_ancestors(rsc)
             .any(|at| nvset::have_rules(&self.rscs[at].spec.params));
         if !ruled {
             let plain = &self.rscs[rsc].plain_params;
@@ -38,9 +38,9 @@ impl Facts {
             ..RuleInput::at(context.now)
         };
         let mut table = NvTable::new();
-        for at in self.lineage(rsc) {
+        for at in self.self_and_ancestors(rsc) {
             let blocks = &self.rscs[at].spec.params;
-            nvset::apply(
+            nvset::apply_blocks(
                 blocks,
                 &input,
                 &context.document,
@@ -52,7 +52,7 @@ impl Facts {
     }
 
     /// Iterates over the resource and its ancestors, nearest first.
-    pub(super) fn lineage(&self, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
+    pub(super) fn self_and_ancestors(&self, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
         std::iter::successors(Some(rsc), |&at| self.rscs[at].parent)
     }
 

@@ -18,7 +18,7 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
         .rev()
     {
         if let Some(node) = facts.current_node(container) {
-            facts.wish_stop(container, node, Cause::Implied("a replica failed in it"));
+            facts.request_stop(container, node, Cause::Implied("a replica failed in it"));
         }
     }
     for node in facts.node_order.clone() {
@@ -32,7 +32,7 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
             facts.rscs[connection].next_role = Role::Stopped;
         }
         if !facts.nodes[node].unpacked {
-            online::remote_online(facts, node);
+            online::determine_remote_online(facts, node);
         }
     }
 }
@@ -47,12 +47,12 @@ fn history_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&str>, fenc
         let Some(node) = facts.find_node(id, Some(name)) else {
             continue;
         };
-        if facts.nodes[node].unpacked || !(fence || may_take(facts, node)) {
+        if facts.nodes[node].unpacked || !(fence || can_read_history(facts, node)) {
             continue;
         }
         if facts.nodes[node].pacemaker_remote {
-            online::remote_online(facts, node);
-            online::remote_attributes(facts, node, state, dc_uuid);
+            online::determine_remote_online(facts, node);
+            online::read_remote_attributes(facts, node, state, dc_uuid);
         }
         facts.nodes[node].unpacked = true;
         took = true;
@@ -63,7 +63,7 @@ fn history_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&str>, fenc
     took
 }
 
-fn may_take(facts: &Facts, node: NodeIdx) -> bool {
+fn can_read_history(facts: &Facts, node: NodeIdx) -> bool {
     let it = &facts.nodes[node];
     let started = |rsc| facts.rscs[rsc].role == Role::Started;
     if facts.is_guest(node) {

@@ -2,7 +2,7 @@
 //! their connections afterwards (rules/input §14).
 
 use super::Facts;
-use super::bundle::set;
+use super::bundle::nvpair_block;
 use super::node::Node;
 use crate::policy::index::RscIdx;
 use crate::terms::NodeName;
@@ -10,7 +10,7 @@ use crate::xml::Element;
 
 /// The values of the `remote-*` meta-attributes.
 #[derive(Debug, Default)]
-pub(super) struct Implied {
+pub(super) struct RemoteMeta {
     pub(super) node: Option<String>,
     pub(super) address: Option<String>,
     pub(super) port: Option<String>,
@@ -21,7 +21,7 @@ pub(super) struct Implied {
 
 /// Creates the nodes that resources imply. Returns the implicit connection resources, which must be
 /// read after all configured resources. // rules/input §14.1
-pub(super) fn scan(facts: &mut Facts, resources: &Element) -> Vec<Element> {
+pub(super) fn create_implied_nodes(facts: &mut Facts, resources: &Element) -> Vec<Element> {
     let mut implied = Vec::new();
     for child in resources.children() {
         match child.tag() {
@@ -41,7 +41,7 @@ pub(super) fn scan(facts: &mut Facts, resources: &Element) -> Vec<Element> {
 }
 
 fn scan_primitive(facts: &mut Facts, primitive: &Element, implied: &mut Vec<Element>) {
-    let mut found = Implied::default();
+    let mut found = RemoteMeta::default();
     let pairs = primitive
         .children_named("meta_attributes")
         .flat_map(|m| m.children_named("nvpair"));
@@ -94,7 +94,7 @@ pub(super) fn ensure_node(facts: &mut Facts, name: &str) {
 
 /// Builds the implicit connection primitive for the guest node that `launcher` launches.
 /// // rules/input §14.2
-pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) -> Element {
+pub(super) fn implied_connection(id: &str, launcher: &str, implied: &RemoteMeta) -> Element {
     let mut meta = vec![("internal_rsc", "true"), ("container", launcher)];
     meta.extend(
         implied
@@ -113,7 +113,7 @@ pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) ->
         .with("class", "ocf")
         .with("provider", "pacemaker")
         .with("type", "remote")
-        .with_child(set(
+        .with_child(nvpair_block(
             "meta_attributes",
             &format!("{id}-meta_attributes"),
             &meta,
@@ -123,7 +123,7 @@ pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) ->
     params.extend(implied.port.as_deref().map(|value| ("port", value)));
     if !params.is_empty() {
         let block = format!("{id}-instance_attributes");
-        out = out.with_child(set("instance_attributes", &block, &params));
+        out = out.with_child(nvpair_block("instance_attributes", &block, &params));
     }
     let op = |name: &str, interval: &str, timeout: &str| {
         Element::new("op")
@@ -140,7 +140,7 @@ pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) ->
 }
 
 /// Links resources to their launchers, and connections to their nodes. // rules/input §14.3
-pub(super) fn link(facts: &mut Facts) {
+pub(super) fn link_launchers_and_connections(facts: &mut Facts) {
     for top in facts.top.clone() {
         for leaf in facts.leaves(top) {
             link_launcher(facts, leaf);

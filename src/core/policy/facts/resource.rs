@@ -5,7 +5,7 @@ use crate::xml::Element;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use super::spec::Spec;
+use super::spec::ResourceSpec;
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nodetable::NodeTable;
 use crate::policy::nvtable::{NvTable, Str};
@@ -15,18 +15,18 @@ use super::operation::OpConfig;
 
 /// The kind of a resource, in the order in which the spec compares kinds (rules/placement §2.2).
 #[derive(Debug, Clone, PartialEq)]
-pub enum Kind {
+pub enum ResourceKind {
     /// A resource with an agent.
     Primitive,
     /// Members that start in order on one node.
-    Group(Group),
+    Group(GroupSettings),
     /// Instances of a primitive or group.
-    Clone(Clone),
+    Clone(CloneSettings),
     /// A container, optionally replicated and optionally containing a primitive.
-    Bundle(Bundle),
+    Bundle(BundleSettings),
 }
 
-impl Kind {
+impl ResourceKind {
     /// Returns the rank in the order primitive < group < clone < bundle.
     #[must_use]
     pub fn rank(&self) -> u8 {
@@ -41,7 +41,7 @@ impl Kind {
 
 /// Group-specific settings (rules/input §12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Group {
+pub struct GroupSettings {
     /// Whether members start in sequence.
     pub ordered: bool,
     /// Whether members run on the same node.
@@ -50,7 +50,7 @@ pub struct Group {
 
 /// Clone-specific settings (rules/input §13).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Clone {
+pub struct CloneSettings {
     /// The effective `clone-max`.
     pub max: u32,
     /// The effective `clone-node-max`.
@@ -69,7 +69,7 @@ pub struct Clone {
 
 /// Bundle-specific settings (rules/input §15).
 #[derive(Debug, Clone, PartialEq)]
-pub struct Bundle {
+pub struct BundleSettings {
     /// Replicas, in order of offset.
     pub replicas: Vec<Replica>,
     /// `replicas-per-host`.
@@ -149,7 +149,7 @@ pub enum Requires {
     clippy::struct_excessive_bools,
     reason = "independent flags, as the spec lists them"
 )]
-pub struct Flags {
+pub struct ResourceFlags {
     /// May be started and stopped (rules/input §9.3).
     pub managed: bool,
     /// No actions may be taken on it (rules/placement §18.2).
@@ -196,7 +196,7 @@ pub struct Flags {
 
 /// A pending action (rules/input §22.8).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pending {
+pub struct PendingAction {
     /// The action's task.
     pub task: Verb,
     /// The node on which it is pending.
@@ -219,7 +219,7 @@ pub struct Definition {
     /// Instance number in a clone.
     pub instance: Option<u32>,
     /// The parsed source, re-evaluated for descendants and further instances.
-    pub(super) spec: Arc<Spec>,
+    pub(super) spec: Arc<ResourceSpec>,
     /// Cached parameters, if they do not depend on the node.
     pub(super) plain_params: OnceLock<Arc<NvTable>>,
 }
@@ -237,13 +237,13 @@ pub struct Rsc {
     /// Members, instances, or the parts of a bundle (rules/placement §2.2).
     pub children: Vec<RscIdx>,
     /// The kind of resource, with its specific settings.
-    pub kind: Kind,
+    pub kind: ResourceKind,
     /// Effective meta-attributes (rules/input §11).
     pub meta: NvTable,
     /// The node capacity that it consumes (rules/input §9.1).
     pub utilization: NvTable,
     /// State and configuration flags.
-    pub flags: Flags,
+    pub flags: ResourceFlags,
     /// `priority`.
     pub priority: Score,
     /// `resource-stickiness`.
@@ -274,7 +274,7 @@ pub struct Rsc {
     /// Resources that run in it.
     pub launched: Vec<RscIdx>,
     /// A pending action recorded in the history.
-    pub pending: Option<Pending>,
+    pub pending: Option<PendingAction>,
     /// Source node of a partial migration (rules/input §24).
     pub partial_source: Option<NodeIdx>,
     /// Target node of a partial migration.
@@ -298,13 +298,13 @@ impl Rsc {
     /// Whether the resource is a primitive.
     #[must_use]
     pub fn is_primitive(&self) -> bool {
-        matches!(self.kind, Kind::Primitive)
+        matches!(self.kind, ResourceKind::Primitive)
     }
 
     /// Returns the group settings, if this is a group.
     #[must_use]
-    pub fn group(&self) -> Option<&Group> {
-        if let Kind::Group(group) = &self.kind {
+    pub fn group(&self) -> Option<&GroupSettings> {
+        if let ResourceKind::Group(group) = &self.kind {
             Some(group)
         } else {
             None
@@ -313,8 +313,8 @@ impl Rsc {
 
     /// Returns the clone settings, if this is a clone.
     #[must_use]
-    pub fn clone_facts(&self) -> Option<&Clone> {
-        if let Kind::Clone(clone) = &self.kind {
+    pub fn clone_facts(&self) -> Option<&CloneSettings> {
+        if let ResourceKind::Clone(clone) = &self.kind {
             Some(clone)
         } else {
             None
@@ -323,8 +323,8 @@ impl Rsc {
 
     /// Returns the bundle settings, if this is a bundle.
     #[must_use]
-    pub fn bundle(&self) -> Option<&Bundle> {
-        if let Kind::Bundle(bundle) = &self.kind {
+    pub fn bundle(&self) -> Option<&BundleSettings> {
+        if let ResourceKind::Bundle(bundle) = &self.kind {
             Some(bundle)
         } else {
             None
@@ -361,7 +361,7 @@ impl super::Facts {
     pub fn top_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;
         while let Some(parent) = self.rscs[at].parent {
-            if matches!(self.rscs[parent].kind, Kind::Bundle(_)) {
+            if matches!(self.rscs[parent].kind, ResourceKind::Bundle(_)) {
                 break;
             }
             at = parent;
@@ -396,7 +396,7 @@ impl super::Facts {
     #[must_use]
     pub fn bundle_of(&self, rsc: RscIdx) -> Option<RscIdx> {
         let root = self.root_of(rsc);
-        (root != rsc && matches!(self.rscs[root].kind, Kind::Bundle(_))).then_some(root)
+        (root != rsc && matches!(self.rscs[root].kind, ResourceKind::Bundle(_))).then_some(root)
     }
 
     /// Returns the resource and all its descendants, depth first, with children in order.
@@ -439,7 +439,7 @@ impl super::Facts {
     #[must_use]
     pub fn current_node(&self, rsc: RscIdx) -> Option<NodeIdx> {
         let it = &self.rscs[rsc];
-        if let Kind::Bundle(bundle) = &it.kind {
+        if let ResourceKind::Bundle(bundle) = &it.kind {
             let mut nodes: Vec<NodeIdx> = Vec::new();
             for replica in &bundle.replicas {
                 for &node in &self.rscs[replica.container].active {
@@ -472,3 +472,17 @@ impl super::Facts {
         active.iter().find(clean).copied().or(first)
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::BundleSettings as Bundle;
+#[doc(hidden)]
+pub type Clone = CloneSettings;
+#[doc(hidden)]
+pub use self::GroupSettings as Group;
+#[doc(hidden)]
+pub use self::PendingAction as Pending;
+#[doc(hidden)]
+pub use self::ResourceFlags as Flags;
+#[doc(hidden)]
+pub use self::ResourceKind as Kind;

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use super::document::{Document, Recheck};
+use super::document::{IndexedConfig, RecheckTime};
 use super::resource::Agent;
 use crate::policy::nvtable::NvTable;
 use crate::terms::{Comparison, DateTime, Duration, span, text};
@@ -44,11 +44,11 @@ impl RuleInput<'_> {
 }
 
 /// Whether the rule is satisfied. // rules/input §5.1
-pub(crate) fn passes(
+pub(crate) fn evaluate_rule(
     rule: &Element,
     input: &RuleInput<'_>,
-    document: &Document,
-    recheck: &Recheck,
+    document: &IndexedConfig,
+    recheck: &RecheckTime,
 ) -> bool {
     let Some(rule) = document.resolve(rule) else {
         return false;
@@ -65,21 +65,21 @@ pub(crate) fn passes(
     let mut empty = true;
     for condition in rule.children() {
         empty = false;
-        if condition_passes(condition, input, document, recheck) == any {
+        if evaluate_condition(condition, input, document, recheck) == any {
             return any;
         }
     }
     empty || !any
 }
 
-fn condition_passes(
+fn evaluate_condition(
     condition: &Element,
     input: &RuleInput<'_>,
-    document: &Document,
-    recheck: &Recheck,
+    document: &IndexedConfig,
+    recheck: &RecheckTime,
 ) -> bool {
     if condition.tag() == "rule" {
-        return passes(condition, input, document, recheck);
+        return evaluate_rule(condition, input, document, recheck);
     }
     let Some(condition) = document.resolve(condition) else {
         return false;
@@ -88,16 +88,16 @@ fn condition_passes(
         return false;
     }
     match condition.tag() {
-        "expression" => expression(condition, input),
-        "rsc_expression" => rsc_expression(condition, input),
-        "op_expression" => op_expression(condition, input),
-        "date_expression" => date_expression(condition, input, recheck),
+        "expression" => evaluate_attribute_expression(condition, input),
+        "rsc_expression" => evaluate_rsc_expression(condition, input),
+        "op_expression" => evaluate_op_expression(condition, input),
+        "date_expression" => evaluate_date_expression(condition, input, recheck),
         _ => false,
     }
 }
 
 /// Replaces `%0`..`%9` by submatches; a missing one is empty. // rules/input §5.2
-pub(crate) fn expand(template: &str, submatches: Option<&[String]>) -> String {
+pub(crate) fn expand_submatches(template: &str, submatches: Option<&[String]>) -> String {
     let Some(submatches) = submatches else {
         return template.to_owned();
     };
@@ -119,13 +119,13 @@ pub(crate) fn expand(template: &str, submatches: Option<&[String]>) -> String {
 }
 
 // rules/input §5.2
-fn expression(condition: &Element, input: &RuleInput<'_>) -> bool {
+fn evaluate_attribute_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let (Some(attribute), Some(operation)) =
         (condition.get("attribute"), condition.get("operation"))
     else {
         return false;
     };
-    let attribute = expand(attribute, input.submatches);
+    let attribute = expand_submatches(attribute, input.submatches);
     let actual = input.node.and_then(|table| table.get(&attribute));
     let value = condition.get("value");
     let wanted = Comparison::from(operation.to_ascii_lowercase().as_str());
@@ -150,60 +150,60 @@ fn expression(condition: &Element, input: &RuleInput<'_>) -> bool {
         .map(str::to_ascii_lowercase)
         .as_deref()
     {
-        Some("string") => Type::Text,
-        Some("integer") => Type::Integer,
-        Some("number") => Type::Number,
-        Some("version") => Type::Version,
+        Some("string") => ComparisonType::Text,
+        Some("integer") => ComparisonType::Integer,
+        Some("number") => ComparisonType::Number,
+        Some("version") => ComparisonType::Version,
         Some(_) => return false,
-        None if !wanted.ranks() => Type::Text,
+        None if !wanted.ranks() => ComparisonType::Text,
         None if [actual, reference]
             .iter()
             .flatten()
             .any(|text| text.contains('.')) =>
         {
-            Type::Number
+            ComparisonType::Number
         }
-        None => Type::Integer,
+        None => ComparisonType::Integer,
     };
     if wanted.ranks() && (actual.is_none() || reference.is_none()) {
         return false;
     }
     wanted
-        .passes(compare(actual, reference, kind))
+        .passes(compare_values(actual, reference, kind))
         .unwrap_or(false)
 }
 
 /// The type used to compare two values.
 #[derive(Clone, Copy)]
-enum Type {
+enum ComparisonType {
     Text,
     Integer,
     Number,
     Version,
 }
 
-fn compare(actual: Option<&str>, reference: Option<&str>, kind: Type) -> Ordering {
+fn compare_values(actual: Option<&str>, reference: Option<&str>, kind: ComparisonType) -> Ordering {
     let (a, b) = match (actual, reference) {
         (Some(a), Some(b)) => (a, b),
         _ => return actual.is_some().cmp(&reference.is_some()),
     };
     let as_text = || a.to_ascii_lowercase().cmp(&b.to_ascii_lowercase());
     match kind {
-        Type::Text => as_text(),
-        Type::Integer => match (text::integer(a), text::integer(b)) {
+        ComparisonType::Text => as_text(),
+        ComparisonType::Integer => match (text::integer(a), text::integer(b)) {
             (Some(a), Some(b)) => a.cmp(&b),
             _ => as_text(),
         },
-        Type::Number => match (number(a), number(b)) {
+        ComparisonType::Number => match (parse_leading_number(a), parse_leading_number(b)) {
             (Some(a), Some(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
             _ => as_text(),
         },
-        Type::Version => text::compare_versions(a, b),
+        ComparisonType::Version => text::compare_versions(a, b),
     }
 }
 
 /// Parses a floating-point number at the start of the text, ignoring the rest.
-fn number(text: &str) -> Option<f64> {
+fn parse_leading_number(text: &str) -> Option<f64> {
     let text = text.trim_start();
     let bytes = text.as_bytes();
     let mut end = usize::from(matches!(bytes.first(), Some(b'+' | b'-')));
@@ -236,7 +236,7 @@ fn number(text: &str) -> Option<f64> {
 }
 
 // rules/input §5.3
-fn rsc_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
+fn evaluate_rsc_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let given = |name: &str| -> Option<&str> {
         let agent = input.agent?;
         match name {
@@ -253,7 +253,7 @@ fn rsc_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
 }
 
 // rules/input §5.4
-fn op_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
+fn evaluate_op_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let (Some(name), Some((op, interval_ms))) = (condition.get("name"), input.op) else {
         return false;
     };
@@ -287,7 +287,11 @@ impl DateVerdict {
 }
 
 // rules/input §5.5
-fn date_expression(condition: &Element, input: &RuleInput<'_>, recheck: &Recheck) -> bool {
+fn evaluate_date_expression(
+    condition: &Element,
+    input: &RuleInput<'_>,
+    recheck: &RecheckTime,
+) -> bool {
     let (verdict, next_s) = judge_date(condition, input.now);
     if let Some(next_s) = next_s {
         recheck.propose(input.now.epoch_s(), next_s);
@@ -318,7 +322,7 @@ pub fn judge_date(condition: &Element, now: DateTime) -> (DateVerdict, Option<i6
         None | Some("in_range") => {
             let duration = condition.children().find(|child| child.is("duration"));
             let end = match (start, end, duration) {
-                (Some(start), None, Some(duration)) => Some(start.plus(&duration_of(duration))),
+                (Some(start), None, Some(duration)) => Some(start.plus(&parse_duration(duration))),
                 (None, None, _) => return (Unreadable, None),
                 (_, end, _) => end,
             };
@@ -340,14 +344,14 @@ pub fn judge_date(condition: &Element, now: DateTime) -> (DateVerdict, Option<i6
         },
         Some("date_spec") => {
             let spec = condition.children().find(|child| child.is("date_spec"));
-            let verdict = spec.map_or(Unreadable, |spec| date_spec(spec, now));
+            let verdict = spec.map_or(Unreadable, |spec| evaluate_date_spec(spec, now));
             (verdict, None)
         }
         Some(_) => (Unreadable, None),
     }
 }
 
-fn duration_of(element: &Element) -> Duration {
+fn parse_duration(element: &Element) -> Duration {
     let part = |name: &str| element.get(name).and_then(text::integer).unwrap_or(0);
     Duration {
         years: part("years"),
@@ -362,7 +366,7 @@ fn duration_of(element: &Element) -> Duration {
 
 /// Evaluates a `date_spec`. The first field that does not match determines whether it is not yet in
 /// effect or expired. // rules/input §5.6
-fn date_spec(spec: &Element, now: DateTime) -> DateVerdict {
+fn evaluate_date_spec(spec: &Element, now: DateTime) -> DateVerdict {
     let fields = now.fields();
     let all = [
         ("years", fields.year),
@@ -380,7 +384,7 @@ fn date_spec(spec: &Element, now: DateTime) -> DateVerdict {
         .into_iter()
         .filter_map(|(name, value)| spec.get(name).map(|range| (range, value)));
     for (range, value) in given {
-        match against_range(range, value) {
+        match compare_to_range(range, value) {
             None => return DateVerdict::Unreadable,
             Some(Ordering::Less) => return DateVerdict::NotYet,
             Some(Ordering::Greater) => return DateVerdict::Expired,
@@ -392,7 +396,7 @@ fn date_spec(spec: &Element, now: DateTime) -> DateVerdict {
 
 /// Compares a value with a range `X-Y`, `X-`, `-Y` or `Z`: below, inside or above. Returns `None`
 /// for an invalid range.
-fn against_range(range: &str, value: i64) -> Option<Ordering> {
+fn compare_to_range(range: &str, value: i64) -> Option<Ordering> {
     let number = |text: &str| -> Option<i64> {
         (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())).then(|| text.parse().ok())?
     };

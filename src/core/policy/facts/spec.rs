@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::Facts;
-use super::nvset::{self, Blocks};
-use super::operation::{OpConfig, OpTables};
+use super::nvset::{self, NvBlocks};
+use super::operation::{OpConfig, OpSettingsCache};
 use super::resource::Agent;
 use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{Role, span, text};
@@ -13,7 +13,7 @@ use crate::xml::Element;
 
 /// The kind of a resource element, from its tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tag {
+pub(crate) enum ResourceTag {
     Primitive,
     Group,
     Clone,
@@ -22,46 +22,52 @@ pub(crate) enum Tag {
 
 /// A parsed resource element.
 #[derive(Debug)]
-pub(crate) struct Spec {
-    pub(crate) tag: Tag,
+pub(crate) struct ResourceSpec {
+    pub(crate) tag: ResourceTag,
     pub(crate) id: Str,
     pub(crate) element: Element,
     pub(crate) agent: Agent,
-    pub(crate) meta: Blocks,
-    pub(crate) params: Blocks,
-    pub(crate) utilization: Blocks,
+    pub(crate) meta: NvBlocks,
+    pub(crate) params: NvBlocks,
+    pub(crate) utilization: NvBlocks,
     pub(crate) ops: Arc<[OpConfig]>,
     /// XML attributes, which are meta-attributes too (rules/input §11.1).
     pub(crate) attributes: NvTable,
     /// Members of a group, or the one child of a clone.
-    pub(crate) children: Vec<Arc<Spec>>,
+    pub(crate) children: Vec<Arc<ResourceSpec>>,
     /// Cache of the operation tables that are the same for all times and instances.
-    pub(super) tables: OpTables,
+    pub(super) tables: OpSettingsCache,
 }
 
 /// Error message for an invalid resource element.
-pub(crate) type Invalid = String;
+pub(crate) type InvalidResource = String;
 
 /// Reads a resource element. // rules/input §9.1, §10
-pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, Invalid> {
+pub(crate) fn read(
+    facts: &mut Facts,
+    written: &Element,
+) -> Result<Arc<ResourceSpec>, InvalidResource> {
     let id = written
         .get("id")
         .ok_or_else(|| format!("a {} has no id", written.tag()))?;
     let tag = match written.tag() {
-        "primitive" => Tag::Primitive,
-        "group" => Tag::Group,
-        "clone" => Tag::Clone,
-        "bundle" => Tag::Bundle,
+        "primitive" => ResourceTag::Primitive,
+        "group" => ResourceTag::Group,
+        "clone" => ResourceTag::Clone,
+        "bundle" => ResourceTag::Bundle,
         other => return Err(format!("`{id}`: {other} is not a kind of resource")),
     };
-    let element = match written.get("template").filter(|_| tag == Tag::Primitive) {
+    let element = match written
+        .get("template")
+        .filter(|_| tag == ResourceTag::Primitive)
+    {
         Some(template) => expand_template(facts, written, id, template)?,
         None => written.clone(),
     };
     let mut children = Vec::new();
     let mut invalid_child = None;
     match tag {
-        Tag::Group => {
+        ResourceTag::Group => {
             for child in element
                 .children()
                 .filter(|child| child.tag() == "primitive")
@@ -75,7 +81,7 @@ pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, In
                 invalid_child = Some(format!("group `{id}` has no valid member"));
             }
         }
-        Tag::Clone => {
+        ResourceTag::Clone => {
             let child = element
                 .children()
                 .find(|child| matches!(child.tag(), "primitive" | "group"));
@@ -84,13 +90,13 @@ pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, In
                 None => invalid_child = Some(format!("clone `{id}` has nothing to clone")),
             }
         }
-        Tag::Primitive | Tag::Bundle => {}
+        ResourceTag::Primitive | ResourceTag::Bundle => {}
     }
     if let Some(trouble) = invalid_child {
         return Err(trouble);
     }
     let collect = |tag: &str| {
-        nvset::collect(
+        nvset::collect_blocks(
             &element,
             tag,
             &facts.context.document,
@@ -108,7 +114,7 @@ pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, In
         provider: element.get("provider").map(Into::into),
         kind: element.get("type").unwrap_or_default().into(),
     };
-    if tag == Tag::Primitive && (agent.class.is_empty() || agent.kind.is_empty()) {
+    if tag == ResourceTag::Primitive && (agent.class.is_empty() || agent.kind.is_empty()) {
         return Err(format!(
             "primitive `{id}` names no agent: give it a class and a type"
         ));
@@ -119,7 +125,7 @@ pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, In
         .map(|(name, value)| (Str::clone(name), value.into()))
         .collect();
     let ops = read_ops(facts, &element);
-    Ok(Arc::new(Spec {
+    Ok(Arc::new(ResourceSpec {
         tag,
         id: id.into(),
         agent,
@@ -130,24 +136,24 @@ pub(crate) fn read(facts: &mut Facts, written: &Element) -> Result<Arc<Spec>, In
         attributes,
         children,
         element,
-        tables: OpTables::default(),
+        tables: OpSettingsCache::default(),
     }))
 }
 
-impl Default for Spec {
+impl Default for ResourceSpec {
     fn default() -> Self {
         Self {
-            tag: Tag::Primitive,
+            tag: ResourceTag::Primitive,
             id: "".into(),
             element: Element::new("primitive"),
             agent: Agent::default(),
-            meta: Blocks::from([]),
-            params: Blocks::from([]),
-            utilization: Blocks::from([]),
+            meta: NvBlocks::from([]),
+            params: NvBlocks::from([]),
+            utilization: NvBlocks::from([]),
             ops: Arc::from([]),
             attributes: NvTable::new(),
             children: Vec::new(),
-            tables: OpTables::default(),
+            tables: OpSettingsCache::default(),
         }
     }
 }
@@ -160,7 +166,7 @@ fn read_ops(facts: &Facts, element: &Element) -> Arc<[OpConfig]> {
         return Arc::from([]);
     };
     let collect = |op: &Element, tag: &str| {
-        nvset::collect(op, tag, &facts.context.document, facts.options.health, None)
+        nvset::collect_blocks(op, tag, &facts.context.document, facts.options.health, None)
     };
     let ops = operations.children().filter(|op| op.tag() == "op");
     ops.filter_map(|op| {
@@ -188,7 +194,7 @@ fn expand_template(
     written: &Element,
     id: &str,
     name: &str,
-) -> Result<Element, Invalid> {
+) -> Result<Element, InvalidResource> {
     let template = facts
         .context
         .templates

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Facts, Kept, read, read_again};
+use super::{Facts, SchedulerCache, read, read_again};
 use crate::policy::Input;
 use crate::terms::Verb;
 use crate::xml::{self, Limits};
@@ -328,7 +328,7 @@ fn lost_and_unseen_nodes_are_unclean() {
         .wishes
         .iter()
         .filter_map(|wish| match wish {
-            super::Wish::Fence {
+            super::ActionRequest::Fence {
                 reason,
                 priority_delay,
                 ..
@@ -382,7 +382,7 @@ fn invalid_group_member_causes_a_warning_on_every_run() {
     let group = r#"<group id="g"><primitive id="a" class="ocf" provider="systole" type="Dummy"/>
         <primitive id="b" class="ocf" provider="systole"/></group>"#;
     let cib = with_a_rule("", group);
-    let mut kept = Kept::default();
+    let mut kept = SchedulerCache::default();
     let input = Input::at(NOW_S);
     let first = read_again(&cib, &input, &mut kept).warnings;
     assert!(
@@ -401,7 +401,7 @@ fn defaults_are_reread_when_a_referenced_set_changes() {
     let lender = r#"<primitive id="a" class="ocf" provider="systole" type="Dummy"><meta_attributes id="shared">
         <nvpair id="t" name="timeout" value="7s"/></meta_attributes></primitive>"#;
     let mut cib = with_a_rule(defaults, &format!("{plain}{lender}"));
-    let mut kept = Kept::default();
+    let mut kept = SchedulerCache::default();
     let input = Input::at(NOW_S);
     let timeout_ms = |facts: &Facts| {
         let rsc = facts.rsc_by_id("b").expect("b is configured");

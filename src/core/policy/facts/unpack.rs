@@ -4,9 +4,11 @@
 use std::sync::{Arc, OnceLock};
 
 use super::options::QuorumPolicy;
-use super::resource::{Definition, Flags, Group, Kind, MultipleActive, Requires, Rsc};
+use super::resource::{
+    Definition, GroupSettings, MultipleActive, Requires, ResourceFlags, ResourceKind, Rsc,
+};
 use super::rules::RuleInput;
-use super::spec::{Invalid, Spec, Tag};
+use super::spec::{InvalidResource, ResourceSpec, ResourceTag};
 use super::{Facts, bundle, clone, meta, nvset};
 use crate::policy::causes::{Cause, Contribution};
 use crate::policy::index::{NodeIdx, RscIdx};
@@ -16,33 +18,35 @@ use crate::policy::nvtable::NvTable;
 use crate::terms::{Role, RscId, Score, Standard, span, text};
 
 /// Creates the resource and all its descendants. // rules/input §9.1
-pub(super) fn resource(
+pub(super) fn create_resource(
     facts: &mut Facts,
-    spec: &Arc<Spec>,
+    spec: &Arc<ResourceSpec>,
     parent: Option<RscIdx>,
     instance: Option<u32>,
-) -> Result<RscIdx, Invalid> {
-    let meta = meta::build(facts, spec, parent, instance);
+) -> Result<RscIdx, InvalidResource> {
+    let meta = meta::build_meta_table(facts, spec, parent, instance);
     let id = match instance {
         Some(number) => RscId::from(format!("{}:{number}", spec.id)),
         None => RscId::from(&*spec.id),
     };
-    let at = facts.rscs.push(blank(spec, id, meta, parent, instance));
+    let at = facts
+        .rscs
+        .push(new_resource(spec, id, meta, parent, instance));
     facts.known.push(NodeSet::default());
     facts.context.resting.push(false);
-    fill(facts, at);
+    apply_meta(facts, at);
     match spec.tag {
-        Tag::Primitive => check_standard(facts, at)?,
-        Tag::Group => group(facts, at, spec, instance)?,
-        Tag::Clone => clone::unpack(facts, at, spec)?,
-        Tag::Bundle => bundle::unpack(facts, at)?,
+        ResourceTag::Primitive => check_standard(facts, at)?,
+        ResourceTag::Group => unpack_group(facts, at, spec, instance)?,
+        ResourceTag::Clone => clone::unpack(facts, at, spec)?,
+        ResourceTag::Bundle => bundle::unpack(facts, at)?,
     }
-    default_location(facts, at);
+    set_default_location(facts, at);
     let context = &facts.context;
     let input = RuleInput::at(context.now);
     let mut utilization = NvTable::new();
     let blocks = &spec.utilization;
-    nvset::apply(
+    nvset::apply_blocks(
         blocks,
         &input,
         &context.document,
@@ -53,8 +57,8 @@ pub(super) fn resource(
     Ok(at)
 }
 
-fn blank(
-    spec: &Arc<Spec>,
+fn new_resource(
+    spec: &Arc<ResourceSpec>,
     id: RscId,
     meta: NvTable,
     parent: Option<RscIdx>,
@@ -76,15 +80,17 @@ fn blank(
         parent,
         children: Vec::new(),
         kind: match spec.tag {
-            Tag::Group => Kind::Group(Group {
+            ResourceTag::Group => ResourceKind::Group(GroupSettings {
                 ordered: true,
                 colocated: true,
             }),
-            Tag::Primitive | Tag::Clone | Tag::Bundle => Kind::Primitive,
+            ResourceTag::Primitive | ResourceTag::Clone | ResourceTag::Bundle => {
+                ResourceKind::Primitive
+            }
         },
         meta,
         utilization: NvTable::new(),
-        flags: Flags::default(),
+        flags: ResourceFlags::default(),
         priority: Score::ZERO,
         stickiness: Score::ZERO,
         threshold: Score::INFINITY,
@@ -108,16 +114,16 @@ fn blank(
 }
 
 /// Sets the resource's flags and values from its meta table. // rules/input §9.3
-fn fill(facts: &mut Facts, at: RscIdx) {
+fn apply_meta(facts: &mut Facts, at: RscIdx) {
     let maintenance_mode = facts.options.maintenance_mode;
     let top = facts.top_of(at);
-    let top_clone = matches!(facts.rscs[top].spec.tag, Tag::Clone);
+    let top_clone = matches!(facts.rscs[top].spec.tag, ResourceTag::Clone);
     let rsc = &facts.rscs[at];
     let get = |name: &str| rsc.meta.get(name);
     let is_true = |name: &str| text::is_true(get(name));
     let agent = &rsc.agent;
     let standard = Standard::of(&agent.class);
-    let primitive = rsc.spec.tag == Tag::Primitive;
+    let primitive = rsc.spec.tag == ResourceTag::Primitive;
     let same = |text: &str, word: &str| text.eq_ignore_ascii_case(word);
 
     let managed = match get("is-managed") {
@@ -125,9 +131,9 @@ fn fill(facts: &mut Facts, at: RscIdx) {
         Some(word) if same(word, "default") => !maintenance_mode,
         given => text::is_true(given),
     };
-    let mut flags = Flags {
+    let mut flags = ResourceFlags {
         managed,
-        ..Flags::default()
+        ..ResourceFlags::default()
     };
     if is_true("maintenance") || maintenance_mode {
         flags.managed = false;
@@ -172,7 +178,7 @@ fn fill(facts: &mut Facts, at: RscIdx) {
         Some("stop_unexpected") => MultipleActive::StopUnexpected,
         _ => MultipleActive::StopStart,
     };
-    let requires = requires(facts, at, flags);
+    let requires = resolve_requires(facts, at, flags);
     let mut failure_timeout_ms = span::ms_or_zero(get("failure-timeout"));
     let mut reconnect_interval_ms = 0;
     if remote_connection && let Some(interval) = facts.params(at, None).get("reconnect_interval") {
@@ -180,8 +186,8 @@ fn fill(facts: &mut Facts, at: RscIdx) {
         failure_timeout_ms = reconnect_interval_ms;
     }
     let promotable_top = top_clone && text::is_true(facts.rscs[top].meta.get("promotable"));
-    let target_role = target_role(get("target-role"), promotable_top);
-    let plain_group = Group {
+    let target_role = parse_target_role(get("target-role"), promotable_top);
+    let plain_group = GroupSettings {
         ordered: nvset::unset_or_true(get("ordered")),
         colocated: nvset::unset_or_true(get("collocated")),
     };
@@ -197,14 +203,14 @@ fn fill(facts: &mut Facts, at: RscIdx) {
     rsc.reconnect_interval_ms = reconnect_interval_ms;
     rsc.target_role = target_role;
     rsc.next_role = target_role.unwrap_or(Role::Unknown);
-    if let Kind::Group(group) = &mut rsc.kind {
+    if let ResourceKind::Group(group) = &mut rsc.kind {
         *group = plain_group;
     }
 }
 
 /// Parses `target-role`. Returns a role only if the value restricts the resource.
 /// // rules/input §9.6
-pub(super) fn target_role(text: Option<&str>, promotable: bool) -> Option<Role> {
+pub(super) fn parse_target_role(text: Option<&str>, promotable: bool) -> Option<Role> {
     match text.and_then(Role::parse)? {
         Role::Stopped => Some(Role::Stopped),
         Role::Unpromoted if promotable => Some(Role::Unpromoted),
@@ -213,7 +219,7 @@ pub(super) fn target_role(text: Option<&str>, promotable: bool) -> Option<Role> 
 }
 
 // rules/input §9.5
-fn requires(facts: &Facts, at: RscIdx, flags: Flags) -> Requires {
+fn resolve_requires(facts: &Facts, at: RscIdx, flags: ResourceFlags) -> Requires {
     let options = &facts.options;
     let given = facts.rscs[at]
         .meta
@@ -234,18 +240,23 @@ fn requires(facts: &Facts, at: RscIdx, flags: Flags) -> Requires {
 }
 
 // rules/input §12
-fn group(facts: &mut Facts, at: RscIdx, spec: &Spec, instance: Option<u32>) -> Result<(), Invalid> {
+fn unpack_group(
+    facts: &mut Facts,
+    at: RscIdx,
+    spec: &ResourceSpec,
+    instance: Option<u32>,
+) -> Result<(), InvalidResource> {
     for member in &spec.children {
-        let member = resource(facts, member, Some(at), instance)?;
+        let member = create_resource(facts, member, Some(at), instance)?;
         facts.rscs[at].children.push(member);
     }
     Ok(())
 }
 
 // The agent's standard limits which kinds of clone are possible. // rules/input §1.9, §13.2
-fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
+fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> {
     let top = facts.top_of(at);
-    if facts.rscs[top].spec.tag != Tag::Clone {
+    if facts.rscs[top].spec.tag != ResourceTag::Clone {
         return Ok(());
     }
     let class = &facts.rscs[at].agent.class;
@@ -271,7 +282,7 @@ fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
 }
 
 /// Sets the resource's default allowed nodes. // rules/input §9.4
-fn default_location(facts: &mut Facts, at: RscIdx) {
+fn set_default_location(facts: &mut Facts, at: RscIdx) {
     if facts.options.symmetric_cluster {
         // Children got their entries when they were created, and adding 0 again changes nothing.
         if facts.rscs[at].flags.exclusive_discovery {

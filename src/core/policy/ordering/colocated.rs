@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use super::super::RscIdx;
-use super::super::actions::plan::{ActIdx, Flags, Task};
+use super::super::actions::plan::{ActIdx, ActionFlags, Task};
 use super::super::assign::colocation;
 use super::super::causes::Cause;
-use super::propagate::Settle;
+use super::propagate::FlagPropagator;
 use crate::terms::{Role, Score};
 
-impl Settle<'_> {
+impl FlagPropagator<'_> {
     /// Blocks the start or promotion of mandatory colocation dependents of the resource of
     /// `action`.
     pub(super) fn block_colocated(&mut self, action: ActIdx) {
@@ -56,11 +56,11 @@ impl Settle<'_> {
     /// never runs. Our own rule: otherwise the monitor of a resource that cannot start would stay
     /// in the graph, because only the blocked action is reprocessed, not its successors. Runs last
     /// so that it does not displace other reasons.
-    pub(super) fn behind_the_blocked(&mut self) {
+    pub(super) fn propagate_colocation_blocks(&mut self) {
         let mut next = 0;
         while let Some(action) = self.parted.get(next).copied() {
-            self.process_behind(action);
-            self.catch_up();
+            self.process_successors(action);
+            self.process_deferred();
             next += 1;
         }
     }
@@ -74,9 +74,9 @@ impl Settle<'_> {
             let reason: Arc<str> =
                 Arc::from(format!("colocation with {}", self.facts.rscs[cause].id));
             let action = self.plan.get_mut(own);
-            action.flags.clear(Flags::RUNNABLE);
+            action.flags.clear(ActionFlags::RUNNABLE);
             action.reason.get_or_insert(reason);
-            self.plan.blocked_by(own, || because.clone());
+            self.plan.record_blocked(own, || because.clone());
             self.block_colocated(own);
             self.process(own);
             self.parted.push(own);

@@ -1,37 +1,39 @@
 //! Expands orderings between resources into relations between existing actions. rules/actions §13
 
 use super::super::RscIdx;
-use super::super::actions::plan::{ActIdx, Flags, Key, Kinds, Order, Plan, Side, Task};
+use super::super::actions::plan::{
+    ActIdx, ActionFlags, ActionKey, ActionOrdering, EdgeKinds, OrderingSide, Plan, Task,
+};
 use super::super::actions::request;
 use super::super::facts::Facts;
 use crate::terms::Role;
 
 /// Expands all orderings in creation order, since one may create an action that a later one
 /// matches.
-pub(super) fn expand(plan: &mut Plan, facts: &Facts) {
+pub(super) fn expand_orderings(plan: &mut Plan, facts: &Facts) {
     let orders = std::mem::take(&mut plan.orders);
     for order in &orders {
-        one(plan, facts, order);
+        expand_ordering(plan, facts, order);
     }
     plan.orders = orders;
 }
 
 /// A side with the resource and key of its action filled in.
 #[derive(Clone, Copy)]
-pub(super) struct Completed {
+pub(super) struct ResolvedSide {
     pub(super) rsc: Option<RscIdx>,
     pub(super) action: Option<ActIdx>,
-    pub(super) key: Key,
+    pub(super) key: ActionKey,
 }
 
-pub(super) fn completed(plan: &Plan, side: Side) -> Completed {
+pub(super) fn resolve_side(plan: &Plan, side: OrderingSide) -> ResolvedSide {
     match side {
-        Side::Action(action) => Completed {
+        OrderingSide::Action(action) => ResolvedSide {
             rsc: plan.get(action).rsc,
             action: Some(action),
             key: plan.get(action).key,
         },
-        Side::Of(rsc, key) => Completed {
+        OrderingSide::Of(rsc, key) => ResolvedSide {
             rsc: Some(rsc),
             action: None,
             key,
@@ -39,33 +41,33 @@ pub(super) fn completed(plan: &Plan, side: Side) -> Completed {
     }
 }
 
-fn one(plan: &mut Plan, facts: &Facts, order: &Order) {
-    let first = completed(plan, order.first);
-    let then = completed(plan, order.then);
+fn expand_ordering(plan: &mut Plan, facts: &Facts, order: &ActionOrdering) {
+    let first = resolve_side(plan, order.first);
+    let then = resolve_side(plan, order.then);
     let rsc = match (first.rsc, first.action) {
-        (_, Some(action)) => return before(plan, action, then, order),
+        (_, Some(action)) => return order_before_side(plan, action, then, order),
         (Some(rsc), None) => rsc,
         (None, None) => return,
     };
     let mut from = 0;
     while let Some((action, next)) = plan.next_with_key(rsc, first.key, from) {
-        before(plan, action, then, order);
+        order_before_side(plan, action, then, order);
         from = next;
     }
     if from == 0
-        && let Key::Op(task, _) = first.key
+        && let ActionKey::Op(task, _) = first.key
         && then.rsc != Some(rsc)
-        && !already_so(plan, facts, rsc, task)
+        && !is_task_unnecessary(plan, facts, rsc, task)
     {
-        let action = request::action(plan, facts, rsc, first.key, task, None, true);
-        before(plan, action, then, order);
+        let action = request::resource_action(plan, facts, rsc, first.key, task, None, true);
+        order_before_side(plan, action, then, order);
     }
 }
 
 /// Orders `first` before the actions on the ordering's `then` side.
-fn before(plan: &mut Plan, first: ActIdx, then: Completed, order: &Order) {
+fn order_before_side(plan: &mut Plan, first: ActIdx, then: ResolvedSide, order: &ActionOrdering) {
     match (then.rsc, then.action) {
-        (Some(rsc), _) => attach(plan, first, rsc, then, order),
+        (Some(rsc), _) => order_before_resource(plan, first, rsc, then, order),
         (None, Some(then)) => {
             plan.relate_for(first, then, order.kinds, order.origin);
         }
@@ -75,7 +77,7 @@ fn before(plan: &mut Plan, first: ActIdx, then: Completed, order: &Order) {
 
 /// Whether the task is unnecessary (stopping a stopped resource, demoting an unpromoted one), so
 /// that no `first` action is needed.
-fn already_so(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task) -> bool {
+fn is_task_unnecessary(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task) -> bool {
     match task {
         Task::STOP => plan.now.state(facts, rsc, false) == Role::Stopped,
         Task::DEMOTE => plan.now.state(facts, rsc, false) == Role::Unpromoted,
@@ -84,11 +86,17 @@ fn already_so(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task) -> bool {
 }
 
 /// Relates `first` to the matching actions of the `then` resource. rules/actions §13.3
-fn attach(plan: &mut Plan, first: ActIdx, rsc: RscIdx, then: Completed, order: &Order) {
+fn order_before_resource(
+    plan: &mut Plan,
+    first: ActIdx,
+    rsc: RscIdx,
+    then: ResolvedSide,
+    order: &ActionOrdering,
+) {
     let mut kinds = order.kinds;
     let action = plan.get(first);
-    if action.rsc == Some(rsc) && action.flags.has(Flags::MIGRATION_ABORT) {
-        kinds = kinds.without(Kinds::FIRST_PULLS);
+    if action.rsc == Some(rsc) && action.flags.has(ActionFlags::MIGRATION_ABORT) {
+        kinds = kinds.without(EdgeKinds::FIRST_PULLS);
     }
     if let Some(action) = then.action {
         plan.relate_for(first, action, kinds, order.origin);

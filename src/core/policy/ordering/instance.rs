@@ -3,15 +3,15 @@
 
 use super::super::RscIdx;
 use super::super::actions::plan::Plan;
-use super::super::assign::state::Now;
+use super::super::assign::state::WorkingState;
 use super::super::assign::{Placement, instance};
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use crate::terms::Role;
 
 /// Returns a clone's instances or a bundle's containers, in current order.
 pub(super) fn instances(plan: &Plan, facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     match &facts.rscs[rsc].kind {
-        Kind::Bundle(bundle) => bundle
+        ResourceKind::Bundle(bundle) => bundle
             .replicas
             .iter()
             .map(|replica| replica.container)
@@ -21,10 +21,10 @@ pub(super) fn instances(plan: &Plan, facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> 
 }
 
 /// The instance of `collective` compatible with `own`. rules/actions §9.7.2
-pub(super) fn compatible(
+pub(super) fn find_compatible_instance(
     facts: &Facts,
     place: &Placement,
-    now: &Now,
+    now: &WorkingState,
     collective: RscIdx,
     own: RscIdx,
     role: Option<Role>,
@@ -37,9 +37,9 @@ pub(super) fn compatible(
     };
     let nodes = match single {
         Some(node) => vec![node],
-        None => instance::by_score(facts, now, &place.allowed[own], &place.capacity, None),
+        None => instance::nodes_by_score(facts, now, &place.allowed[own], &place.capacity, None),
     };
-    nodes
-        .into_iter()
-        .find_map(|node| instance::on_node(facts, now, collective, node, role, current, None))
+    nodes.into_iter().find_map(|node| {
+        instance::instance_on_node(facts, now, collective, node, role, current, None)
+    })
 }

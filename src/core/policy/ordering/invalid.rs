@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::super::actions::plan::{ActIdx, Kinds, Plan, Task};
+use super::super::actions::plan::{ActIdx, EdgeKinds, Plan, Task};
 use super::super::emit::prune;
 use super::super::facts::Facts;
 use super::super::facts::options::PlacementStrategy;
 
 /// Disables orderings between a guest node's actions and its own container, and loops of
 /// utilization orderings.
-pub(super) fn disable(plan: &mut Plan, facts: &Facts) {
+pub(super) fn disable_invalid_orderings(plan: &mut Plan, facts: &Facts) {
     let guests = facts.nodes.indexes().any(|node| facts.is_guest(node));
     if !guests && facts.options.placement_strategy == PlacementStrategy::Default {
         return;
@@ -17,16 +17,17 @@ pub(super) fn disable(plan: &mut Plan, facts: &Facts) {
     for then in plan.newest_first() {
         for at in (0..plan.get(then).ins.len()).rev() {
             let input = plan.get(then).ins[at];
-            if guest_against_host(plan, facts, input.first, then, input.kinds)
-                || host_against_guest(plan, facts, input.first, then, input.kinds)
+            if is_guest_before_container(plan, facts, input.first, then, input.kinds)
+                || is_container_before_guest(plan, facts, input.first, then, input.kinds)
             {
-                plan.get_mut(then).ins[at].kinds = Kinds::NONE;
+                plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
                 continue;
             }
             let to_migration =
                 plan.get(then).task == Task::MIGRATE_TO && plan.get(then).rsc.is_some();
-            if input.kinds == Kinds::LOAD && to_migration && loops(plan, facts, then, at) {
-                plan.get_mut(then).ins[at].kinds = Kinds::NONE;
+            if input.kinds == EdgeKinds::LOAD && to_migration && forms_cycle(plan, facts, then, at)
+            {
+                plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
             }
         }
     }
@@ -34,18 +35,18 @@ pub(super) fn disable(plan: &mut Plan, facts: &Facts) {
 
 /// Whether an action in a guest node is ordered before an action of that node's container, which is
 /// invalid.
-fn guest_against_host(
+fn is_guest_before_container(
     plan: &Plan,
     facts: &Facts,
     first: ActIdx,
     then: ActIdx,
-    kinds: Kinds,
+    kinds: EdgeKinds,
 ) -> bool {
     let (first, then) = (plan.get(first), plan.get(then));
     let (Some(_), Some(host), Some(node)) = (first.rsc, then.rsc, first.node) else {
         return false;
     };
-    !kinds.has(Kinds::GUEST_OK)
+    !kinds.has(EdgeKinds::GUEST_OK)
         && !facts.rscs[host].launched.is_empty()
         && facts.is_guest(node)
         && facts.host_container(node) == Some(host)
@@ -53,30 +54,30 @@ fn guest_against_host(
 
 /// Whether this is the inverse of such an ordering: the container would stop before a resource
 /// inside it, which then could never stop.
-fn host_against_guest(
+fn is_container_before_guest(
     plan: &Plan,
     facts: &Facts,
     first: ActIdx,
     then: ActIdx,
-    kinds: Kinds,
+    kinds: EdgeKinds,
 ) -> bool {
     let (first, then) = (plan.get(first), plan.get(then));
     let (Some(host), Some(_), Some(node)) = (first.rsc, then.rsc, then.node) else {
         return false;
     };
-    !kinds.has(Kinds::GUEST_OK)
+    !kinds.has(EdgeKinds::GUEST_OK)
         && (first.task, then.task) == (Task::STOP, Task::STOP)
         && facts.is_guest(node)
         && facts.host_container(node) == Some(host)
 }
 
 /// Whether the input leads back to `start` through relations that would be in the graph.
-fn loops(plan: &mut Plan, facts: &Facts, start: ActIdx, at: usize) -> bool {
+fn forms_cycle(plan: &mut Plan, facts: &Facts, start: ActIdx, at: usize) -> bool {
     let mut seen = BTreeSet::new();
     let mut stack = vec![(start, at)];
     while let Some((then, at)) = stack.pop() {
         let first = plan.get(then).ins[at].first;
-        if !prune::triggers(plan, facts, then, at) {
+        if !prune::must_wait_for_input(plan, facts, then, at) {
             continue;
         }
         if first == start {

@@ -16,23 +16,23 @@ mod update;
 use super::actions::plan::Plan;
 use super::assign::Placement;
 use super::facts::Facts;
-use propagate::Settle;
+use propagate::FlagPropagator;
 
 /// Expands orderings into relations and applies the relations until a fixed point is reached.
 /// rules/actions §13.4
 #[must_use]
 pub fn settle(facts: &Facts, place: &Placement, mut plan: Plan) -> Plan {
-    expand::expand(&mut plan, facts);
-    let mut walk = Settle::new(facts, place, plan);
+    expand::expand_orderings(&mut plan, facts);
+    let mut walk = FlagPropagator::new(facts, place, plan);
     for action in walk.plan.newest_first() {
         walk.block_colocated(action);
     }
-    probes::order(&mut walk.plan, facts, place);
-    walk.all();
-    walk.behind_the_blocked();
-    let exhausted = walk.exhausted();
+    probes::order_probes(&mut walk.plan, facts, place);
+    walk.process_all();
+    walk.propagate_colocation_blocks();
+    let exhausted = walk.is_exhausted();
     let mut plan = walk.plan;
     plan.unsettled = exhausted;
-    invalid::disable(&mut plan, facts);
+    invalid::disable_invalid_orderings(&mut plan, facts);
     plan
 }

@@ -4,33 +4,33 @@
 use std::collections::BTreeSet;
 
 use super::super::RscIdx;
-use super::super::actions::plan::{ActIdx, Key, Kinds, Plan, Task};
+use super::super::actions::plan::{ActIdx, ActionKey, EdgeKinds, Plan, Task};
 use super::super::assign::Placement;
-use super::super::facts::{Facts, Kind};
+use super::super::facts::{Facts, ResourceKind};
 use super::{expand, instance};
 
 /// Adds all probe orderings. Runs after orderings are expanded into relations and before
 /// propagation.
-pub(super) fn order(plan: &mut Plan, facts: &Facts, place: &Placement) {
-    let probed = |key: &Key| key.is(Task::MONITOR);
+pub(super) fn order_probes(plan: &mut Plan, facts: &Facts, place: &Placement) {
+    let probed = |key: &ActionKey| key.is(Task::MONITOR);
     if !plan.keys().any(probed) {
         return;
     }
     for at in 0..place.order.len() {
         let top = place.order[at];
         for leaf in plan.now.leaves(top) {
-            for probe in plan.with_key(leaf, Key::of(Task::MONITOR)) {
-                before_starts(plan, facts, leaf, probe);
-                before_restarts(plan, facts, place, leaf, probe);
+            for probe in plan.with_key(leaf, ActionKey::of(Task::MONITOR)) {
+                order_before_starts(plan, facts, leaf, probe);
+                order_before_restarts(plan, facts, place, leaf, probe);
             }
         }
     }
-    before_what_follows_stops(plan, facts);
+    order_before_stop_successors(plan, facts);
 }
 
 /// An unrunnable probe blocks each instance's start, not only the collective's. rules/actions §7.2
 /// (a) 1
-fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
+fn order_before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
     if plan.get(probe).runnable() {
         return;
     }
@@ -40,9 +40,12 @@ fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
         let Some(rsc) = plan.get(after).rsc else {
             continue;
         };
-        let collective = matches!(facts.rscs[rsc].kind, Kind::Clone(_) | Kind::Bundle(_));
+        let collective = matches!(
+            facts.rscs[rsc].kind,
+            ResourceKind::Clone(_) | ResourceKind::Bundle(_)
+        );
         if !collective
-            || kinds.has(Kinds::FIRST_GATES)
+            || kinds.has(EdgeKinds::FIRST_GATES)
             || rsc != top
             || plan.get(after).task != Task::START
         {
@@ -57,7 +60,7 @@ fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
                 && facts.top_of(own) == top
                 && facts.rscs[own].active.is_empty()
             {
-                plan.relate(probe, start, Kinds::ORD | Kinds::FIRST_GATES);
+                plan.relate(probe, start, EdgeKinds::ORD | EdgeKinds::FIRST_GATES);
             }
         }
     }
@@ -65,14 +68,20 @@ fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
 
 /// Orders a probe before the stops of its resource's dependents, since its result may cause them to
 /// restart. rules/actions §7.2 (a) 2
-fn before_restarts(plan: &mut Plan, facts: &Facts, place: &Placement, leaf: RscIdx, probe: ActIdx) {
+fn order_before_restarts(
+    plan: &mut Plan,
+    facts: &Facts,
+    place: &Placement,
+    leaf: RscIdx,
+    probe: ActIdx,
+) {
     for at in (0..plan.get(probe).outs.len()).rev() {
         let (after, _) = plan.get(probe).outs[at];
         let mut seen = BTreeSet::new();
         let mut stack = vec![after];
         while let Some(next) = stack.pop() {
             if seen.insert(next) {
-                let mut behind = restart_of(plan, facts, place, leaf, probe, next);
+                let mut behind = order_before_inverse(plan, facts, place, leaf, probe, next);
                 behind.reverse();
                 stack.append(&mut behind);
             }
@@ -81,7 +90,7 @@ fn before_restarts(plan: &mut Plan, facts: &Facts, place: &Placement, leaf: RscI
 }
 
 /// Orders the probe before the inverse of `after`, and returns the actions to visit next.
-fn restart_of(
+fn order_before_inverse(
     plan: &mut Plan,
     facts: &Facts,
     place: &Placement,
@@ -94,7 +103,7 @@ fn restart_of(
     let kind = rsc.map(|rsc| &facts.rscs[rsc].kind);
     if let Some(rsc) = rsc
         && rsc != leaf
-        && matches!(kind, Some(Kind::Primitive))
+        && matches!(kind, Some(ResourceKind::Primitive))
     {
         let undo = match task {
             Task::START => Some(Task::STOP),
@@ -102,30 +111,35 @@ fn restart_of(
             _ => None,
         };
         if let Some(undo) = undo {
-            for stop in plan.with_key(rsc, Key::of(undo)) {
+            for stop in plan.with_key(rsc, ActionKey::of(undo)) {
                 if !plan.get(stop).pseudo() {
-                    plan.relate(probe, stop, Kinds::ORD);
+                    plan.relate(probe, stop, EdgeKinds::ORD);
                 }
             }
         }
     }
     let interleaved = rsc.filter(|rsc| {
-        matches!(kind, Some(Kind::Clone(_) | Kind::Bundle(_))) && facts.interleave(*rsc)
+        matches!(kind, Some(ResourceKind::Clone(_) | ResourceKind::Bundle(_)))
+            && facts.interleave(*rsc)
     });
-    let partner = interleaved
-        .and_then(|rsc| instance::compatible(facts, place, &plan.now, rsc, leaf, None, false));
-    let follows = |next: ActIdx, kinds: Kinds| {
-        if kinds.has(Kinds::FIRST_PULLS) {
+    let partner = interleaved.and_then(|rsc| {
+        instance::find_compatible_instance(facts, place, &plan.now, rsc, leaf, None, false)
+    });
+    let follows = |next: ActIdx, kinds: EdgeKinds| {
+        if kinds.has(EdgeKinds::FIRST_PULLS) {
             return true;
         }
         let (Some(rsc), Some(next_rsc)) = (rsc, plan.get(next).rsc) else {
             return false;
         };
         let next_fact = &facts.rscs[next_rsc];
-        !matches!(facts.rscs[rsc].kind, Kind::Primitive)
+        !matches!(facts.rscs[rsc].kind, ResourceKind::Primitive)
             && facts.rscs[leaf].parent != Some(rsc)
             && next_fact.parent == Some(rsc)
-            && matches!(next_fact.kind, Kind::Primitive | Kind::Group(_))
+            && matches!(
+                next_fact.kind,
+                ResourceKind::Primitive | ResourceKind::Group(_)
+            )
             && (interleaved.is_none() || partner == Some(next_rsc))
     };
     let outs = plan.get(after).outs.iter().rev();
@@ -136,13 +150,13 @@ fn restart_of(
 
 /// Orders actions that wait for a stop after the resource's probes too, since a probe may make that
 /// stop necessary. rules/actions §7.2 (b)
-fn before_what_follows_stops(plan: &mut Plan, facts: &Facts) {
+fn order_before_stop_successors(plan: &mut Plan, facts: &Facts) {
     for at in 0..plan.orders.len() {
         let order = plan.orders[at];
-        let first = expand::completed(plan, order.first);
-        let then = expand::completed(plan, order.then);
+        let first = expand::resolve_side(plan, order.first);
+        let then = expand::resolve_side(plan, order.then);
         let Some(first_rsc) = first.rsc else { continue };
-        if order.kinds == Kinds::NONE || then.rsc == Some(first_rsc) {
+        if order.kinds == EdgeKinds::NONE || then.rsc == Some(first_rsc) {
             continue;
         }
         let stop_action = first
@@ -161,18 +175,18 @@ fn before_what_follows_stops(plan: &mut Plan, facts: &Facts) {
         {
             continue;
         }
-        let kinds = if order.kinds == Kinds::LOAD || order.kinds == Kinds::REQ_SAME_NODE {
+        let kinds = if order.kinds == EdgeKinds::LOAD || order.kinds == EdgeKinds::REQ_SAME_NODE {
             order.kinds
         } else {
-            let mut kinds = Kinds::ORD;
-            for extra in [Kinds::IF_UNMIGRATABLE, Kinds::SAME_NODE] {
+            let mut kinds = EdgeKinds::ORD;
+            for extra in [EdgeKinds::IF_UNMIGRATABLE, EdgeKinds::SAME_NODE] {
                 if order.kinds.has(extra) {
                     kinds |= extra;
                 }
             }
             kinds
         };
-        let probes = plan.with_key(first_rsc, Key::of(Task::MONITOR));
+        let probes = plan.with_key(first_rsc, ActionKey::of(Task::MONITOR));
         if probes.is_empty() {
             continue;
         }

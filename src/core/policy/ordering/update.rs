@@ -3,24 +3,24 @@
 
 use std::sync::Arc;
 
-use super::super::actions::plan::{ActIdx, Flags, Key, Kinds, Plan, Task};
+use super::super::actions::plan::{ActIdx, ActionFlags, ActionKey, EdgeKinds, Plan, Task};
 use super::super::causes::Cause;
-use super::super::facts::Kind;
+use super::super::facts::ResourceKind;
 use super::super::{NodeIdx, RscIdx};
-use super::propagate::Settle;
+use super::propagate::FlagPropagator;
 use super::{derived, instance};
 use crate::terms::Role;
 
 /// Which sides of a relation changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Changed {
+pub(super) struct ChangedSides {
     pub(super) first: bool,
     pub(super) then: bool,
 }
 
-impl Changed {
-    pub(super) fn and(self, other: Changed) -> Changed {
-        Changed {
+impl ChangedSides {
+    pub(super) fn union(self, other: ChangedSides) -> ChangedSides {
+        ChangedSides {
             first: self.first || other.first,
             then: self.then || other.then,
         }
@@ -29,27 +29,27 @@ impl Changed {
 
 /// Parameters of an update: the first action's effective flags, and which of them apply.
 #[derive(Clone, Copy)]
-struct Pull {
-    flags: Flags,
-    filter: Flags,
-    kind: Kinds,
+struct UpdateParams {
+    flags: ActionFlags,
+    filter: ActionFlags,
+    kind: EdgeKinds,
     node: Option<NodeIdx>,
 }
 
-const OPT: Flags = Flags::OPTIONAL;
-const RUN: Flags = Flags::RUNNABLE;
-const MIG: Flags = Flags::MIGRATABLE;
+const OPT: ActionFlags = ActionFlags::OPTIONAL;
+const RUN: ActionFlags = ActionFlags::RUNNABLE;
+const MIG: ActionFlags = ActionFlags::MIGRATABLE;
 
-impl Settle<'_> {
+impl FlagPropagator<'_> {
     /// Applies input `at` of `then`. rules/actions §14.4
-    pub(super) fn apply(
+    pub(super) fn apply_input(
         &mut self,
         then: ActIdx,
         at: usize,
-        first_seen: Flags,
-        then_seen: Flags,
-    ) -> Changed {
-        let mut changed = Changed::default();
+        first_seen: ActionFlags,
+        then_seen: ActionFlags,
+    ) -> ChangedSides {
+        let mut changed = ChangedSides::default();
         let input = self.plan.get(then).ins[at];
         let first = input.first;
         let then_rsc = self.plan.get(then).rsc;
@@ -58,73 +58,73 @@ impl Settle<'_> {
         let mut kinds = input.kinds;
         let only_opt = first_seen.only(OPT);
 
-        if kinds.has(Kinds::FIRST_PULLS_LOCAL) {
-            kinds = kinds.without(Kinds::FIRST_PULLS_LOCAL) | Kinds::FIRST_PULLS;
+        if kinds.has(EdgeKinds::FIRST_PULLS_LOCAL) {
+            kinds = kinds.without(EdgeKinds::FIRST_PULLS_LOCAL) | EdgeKinds::FIRST_PULLS;
             self.plan.get_mut(then).ins[at].kinds = kinds;
             node = self.plan.get(first).node;
         }
-        let pull = |flags: Flags, filter: Flags, kind: Kinds| Pull {
+        let pull = |flags: ActionFlags, filter: ActionFlags, kind: EdgeKinds| UpdateParams {
             flags,
             filter,
             kind,
             node,
         };
 
-        if kinds.has(Kinds::FIRST_PULLS) {
+        if kinds.has(EdgeKinds::FIRST_PULLS) {
             if let Some(rsc) = then_rsc {
-                changed = changed.and(self.update(
+                changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(only_opt, OPT, Kinds::FIRST_PULLS),
+                    pull(only_opt, OPT, EdgeKinds::FIRST_PULLS),
                 ));
             } else if first_seen.required() && !self.plan.get(then).required() {
                 self.plan.get_mut(then).flags.clear(OPT);
-                self.plan.follows(then, OPT, first, self.through);
+                self.plan.record_consequence(then, OPT, first, self.through);
                 changed.then = true;
             }
         }
-        if kinds.has(Kinds::RESTART_STOP)
+        if kinds.has(EdgeKinds::RESTART_STOP)
             && let Some(rsc) = then_rsc
         {
-            changed = changed.and(self.update(
+            changed = changed.union(self.update(
                 rsc,
                 first,
                 then,
-                pull(first_seen, OPT | RUN, Kinds::RESTART_STOP),
+                pull(first_seen, OPT | RUN, EdgeKinds::RESTART_STOP),
             ));
         }
-        if kinds.has(Kinds::THEN_PULLS) {
+        if kinds.has(EdgeKinds::THEN_PULLS) {
             if let Some(rsc) = first_rsc {
-                changed = changed.and(self.update(
+                changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(first_seen, OPT, Kinds::THEN_PULLS),
+                    pull(first_seen, OPT, EdgeKinds::THEN_PULLS),
                 ));
             } else if first_seen.required() && self.plan.get(first).runnable() {
                 self.plan.get_mut(first).flags.clear(RUN);
-                self.plan.follows(first, RUN, then, self.through);
+                self.plan.record_consequence(first, RUN, then, self.through);
                 changed.first = true;
             }
         }
-        if kinds.has(Kinds::PROMOTED_THEN_PULLS)
+        if kinds.has(EdgeKinds::PROMOTED_THEN_PULLS)
             && let Some(rsc) = then_rsc
         {
-            changed = changed.and(self.update(
+            changed = changed.union(self.update(
                 rsc,
                 first,
                 then,
-                pull(only_opt, OPT, Kinds::PROMOTED_THEN_PULLS),
+                pull(only_opt, OPT, EdgeKinds::PROMOTED_THEN_PULLS),
             ));
         }
-        if kinds.has(Kinds::MIN_RUN) {
+        if kinds.has(EdgeKinds::MIN_RUN) {
             if let Some(rsc) = then_rsc {
-                changed = changed.and(self.update(
+                changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, Kinds::MIN_RUN),
+                    pull(first_seen, RUN, EdgeKinds::MIN_RUN),
                 ));
             } else if first_seen.runnable() {
                 let action = self.plan.get_mut(then);
@@ -135,59 +135,59 @@ impl Settle<'_> {
                 }
             }
         }
-        if kinds.has(Kinds::NESTED_PROBE)
+        if kinds.has(EdgeKinds::NESTED_PROBE)
             && let Some(rsc) = then_rsc
         {
             let active = first_rsc.is_some_and(|rsc| !self.facts.rscs[rsc].active.is_empty());
             if !first_seen.runnable() && active {
-                self.plan.get_mut(then).ins[at].kinds = Kinds::NONE;
+                self.plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
             } else {
-                changed = changed.and(self.update(
+                changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, Kinds::FIRST_GATES),
+                    pull(first_seen, RUN, EdgeKinds::FIRST_GATES),
                 ));
             }
         }
-        if kinds.has(Kinds::FIRST_GATES) {
+        if kinds.has(EdgeKinds::FIRST_GATES) {
             if let Some(rsc) = then_rsc {
-                changed = changed.and(self.update(
+                changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, Kinds::FIRST_GATES),
+                    pull(first_seen, RUN, EdgeKinds::FIRST_GATES),
                 ));
             } else if !first_seen.runnable() && self.plan.get(then).runnable() {
                 self.plan.get_mut(then).flags.clear(RUN);
-                self.plan.follows(then, RUN, first, self.through);
+                self.plan.record_consequence(then, RUN, first, self.through);
                 changed.then = true;
             }
         }
         for (kind, filter) in [
-            (Kinds::MIG_CHAIN, OPT),
-            (Kinds::ELSE_REAL, OPT),
-            (Kinds::ORD, RUN),
-            (Kinds::ONE_WAY, RUN),
+            (EdgeKinds::MIG_CHAIN, OPT),
+            (EdgeKinds::ELSE_REAL, OPT),
+            (EdgeKinds::ORD, RUN),
+            (EdgeKinds::ONE_WAY, RUN),
         ] {
             if kinds.has(kind)
                 && let Some(rsc) = then_rsc
             {
                 changed =
-                    changed.and(self.update(rsc, first, then, pull(first_seen, filter, kind)));
+                    changed.union(self.update(rsc, first, then, pull(first_seen, filter, kind)));
             }
         }
-        if kinds.has(Kinds::FIRST_SHOWS_THEN)
+        if kinds.has(EdgeKinds::FIRST_SHOWS_THEN)
             && self.plan.get(first).runnable()
             && first_seen.required()
         {
-            self.plan.get_mut(then).flags.set(Flags::SHOW_ALWAYS);
+            self.plan.get_mut(then).flags.set(ActionFlags::SHOW_ALWAYS);
         }
-        if kinds.has(Kinds::THEN_SHOWS_FIRST) && then_seen.required() {
-            self.plan.get_mut(first).flags.set(Flags::SHOW_ALWAYS);
+        if kinds.has(EdgeKinds::THEN_SHOWS_FIRST) && then_seen.required() {
+            self.plan.get_mut(first).flags.set(ActionFlags::SHOW_ALWAYS);
         }
         // A blocked stop makes the actions ordered after it unrunnable.
-        if kinds.any(Kinds::FIRST_PULLS | Kinds::THEN_PULLS | Kinds::RESTART_STOP)
+        if kinds.any(EdgeKinds::FIRST_PULLS | EdgeKinds::THEN_PULLS | EdgeKinds::RESTART_STOP)
             && let Some(rsc) = first_rsc
         {
             let now = &self.plan.now.rscs[rsc];
@@ -199,36 +199,44 @@ impl Settle<'_> {
                 && self.plan.get(then).runnable()
             {
                 self.plan.get_mut(then).flags.clear(RUN);
-                self.plan.follows(then, RUN, first, self.through);
+                self.plan.record_consequence(then, RUN, first, self.through);
                 changed.then = true;
             }
         }
         changed
     }
 
-    fn update(&mut self, rsc: RscIdx, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
+    fn update(
+        &mut self,
+        rsc: RscIdx,
+        first: ActIdx,
+        then: ActIdx,
+        pull: UpdateParams,
+    ) -> ChangedSides {
         match self.facts.rscs[rsc].kind {
-            Kind::Primitive => self.base(first, then, pull),
-            Kind::Group(_) => self.group(first, then, pull),
-            Kind::Clone(_) | Kind::Bundle(_) => self.collective(first, then, pull),
+            ResourceKind::Primitive => self.update_basic(first, then, pull),
+            ResourceKind::Group(_) => self.update_group(first, then, pull),
+            ResourceKind::Clone(_) | ResourceKind::Bundle(_) => {
+                self.update_collective(first, then, pull)
+            }
         }
     }
 
     /// Clears a flag of `of` because of `why`, and sets a reason if the two belong to different
     /// resources.
-    fn clear(&mut self, of: ActIdx, flag: Flags, why: ActIdx) {
+    fn clear_flag(&mut self, of: ActIdx, flag: ActionFlags, why: ActIdx) {
         if !self.plan.get(of).flags.has(flag) {
             return;
         }
         self.plan.get_mut(of).flags.clear(flag);
-        self.plan.follows(of, flag, why, self.through);
+        self.plan.record_consequence(of, flag, why, self.through);
         let (of_rsc, cause) = (self.plan.get(of).rsc, self.plan.get(why));
         if of_rsc == cause.rsc || self.plan.get(of).reason.is_some() {
             return;
         }
         let word = match flag {
-            Flags::RUNNABLE => "unrunnable",
-            Flags::OPTIONAL => "required",
+            ActionFlags::RUNNABLE => "unrunnable",
+            ActionFlags::OPTIONAL => "required",
             _ => "unmigrateable",
         };
         let task = self.plan.name(cause.task);
@@ -240,60 +248,62 @@ impl Settle<'_> {
     }
 
     /// Applies the basic update rules for one relation kind. rules/actions §14.5
-    fn base(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
+    fn update_basic(&mut self, first: ActIdx, then: ActIdx, pull: UpdateParams) -> ChangedSides {
         let (first_was, then_was) = (self.plan.get(first).flags, self.plan.get(then).flags);
-        let counts = |flag: Flags| pull.filter.has(flag);
+        let counts = |flag: ActionFlags| pull.filter.has(flag);
         match pull.kind {
-            Kinds::ONE_WAY => self.one_way(first, then),
-            Kinds::THEN_PULLS if then_was.required() => {
+            EdgeKinds::ONE_WAY => self.handle_asymmetric(first, then),
+            EdgeKinds::THEN_PULLS if then_was.required() => {
                 if counts(OPT) && pull.flags.required() && first_was.has(OPT) {
-                    self.clear(first, OPT, then);
+                    self.clear_flag(first, OPT, then);
                 }
                 if pull.flags.has(MIG) && !self.plan.get(then).migratable() {
-                    self.clear(first, MIG, then);
+                    self.clear_flag(first, MIG, then);
                 }
             }
-            Kinds::PROMOTED_THEN_PULLS if counts(OPT) && then_was.required() => {
+            EdgeKinds::PROMOTED_THEN_PULLS if counts(OPT) && then_was.required() => {
                 let promoted = self
                     .plan
                     .get(then)
                     .rsc
                     .is_some_and(|rsc| self.plan.now.rscs[rsc].orig_role == Role::Promoted);
                 if promoted {
-                    self.clear(first, OPT, then);
+                    self.clear_flag(first, OPT, then);
                     if !self.plan.get(then).migratable() {
-                        self.clear(first, MIG, then);
+                        self.clear_flag(first, MIG, then);
                     }
                 }
             }
-            Kinds::MIG_CHAIN if counts(OPT) => {
+            EdgeKinds::MIG_CHAIN if counts(OPT) => {
                 if !then_was.has(MIG | RUN) {
-                    self.clear(first, RUN, then);
+                    self.clear_flag(first, RUN, then);
                 }
                 if then_was.required() {
-                    self.clear(first, OPT, then);
+                    self.clear_flag(first, OPT, then);
                 }
             }
-            Kinds::ELSE_REAL if counts(OPT) && !first_was.runnable() => {
-                self.clear(then, MIG, first);
-                self.plan.get_mut(then).flags.clear(Flags::PSEUDO);
+            EdgeKinds::ELSE_REAL if counts(OPT) && !first_was.runnable() => {
+                self.clear_flag(then, MIG, first);
+                self.plan.get_mut(then).flags.clear(ActionFlags::PSEUDO);
             }
-            Kinds::FIRST_GATES if counts(RUN) && then_was.runnable() && !pull.flags.runnable() => {
-                self.clear(then, RUN, first);
-                self.clear(then, MIG, first);
+            EdgeKinds::FIRST_GATES
+                if counts(RUN) && then_was.runnable() && !pull.flags.runnable() =>
+            {
+                self.clear_flag(then, RUN, first);
+                self.clear_flag(then, MIG, first);
             }
-            Kinds::FIRST_PULLS
+            EdgeKinds::FIRST_PULLS
                 if counts(OPT)
                     && then_was.has(OPT)
                     && pull.flags.required()
                     && !first_was.has(MIG) =>
             {
-                self.clear(then, OPT, first);
+                self.clear_flag(then, OPT, first);
             }
-            Kinds::RESTART_STOP => self.restart(first, then),
+            EdgeKinds::RESTART_STOP => self.handle_restart(first, then),
             _ => {}
         }
-        let mut changed = Changed::default();
+        let mut changed = ChangedSides::default();
         if self.plan.get(then).flags != then_was {
             changed.then = true;
             if self
@@ -310,7 +320,7 @@ impl Settle<'_> {
     }
 
     /// A required or unrunnable start makes the resource stop first. rules/actions §14.6
-    fn restart(&mut self, stop: ActIdx, start: ActIdx) {
+    fn handle_restart(&mut self, stop: ActIdx, start: ActIdx) {
         let then = self.plan.get(start);
         let same = then.rsc == self.plan.get(stop).rsc;
         let managed = then.rsc.is_some_and(|rsc| self.plan.now.rscs[rsc].managed);
@@ -318,19 +328,19 @@ impl Settle<'_> {
             return;
         }
         if self.plan.get(stop).runnable() || self.plan.get(start).required() {
-            self.clear(stop, OPT, start);
+            self.clear_flag(stop, OPT, start);
         }
         if !self.plan.get(start).migratable() {
-            self.clear(stop, MIG, start);
+            self.clear_flag(stop, MIG, start);
         }
         let first = self.plan.get(stop);
         if first.required() && !first.runnable() {
-            self.clear(start, RUN, stop);
+            self.clear_flag(start, RUN, stop);
         }
     }
 
     /// Applies an asymmetric ordering. rules/actions §14.7
-    fn one_way(&mut self, first: ActIdx, then: ActIdx) {
+    fn handle_asymmetric(&mut self, first: ActIdx, then: ActIdx) {
         let action = self.plan.get(then);
         let Some(rsc) = action.rsc else { return };
         if self.plan.get(first).runnable() {
@@ -352,12 +362,12 @@ impl Settle<'_> {
                 return;
             }
         }
-        self.clear(then, OPT, first);
-        self.clear(then, RUN, first);
+        self.clear_flag(then, OPT, first);
+        self.clear_flag(then, RUN, first);
     }
 
-    fn group(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
-        let mut changed = self.base(first, then, pull);
+    fn update_group(&mut self, first: ActIdx, then: ActIdx, pull: UpdateParams) -> ChangedSides {
+        let mut changed = self.update_basic(first, then, pull);
         let action = self.plan.get(then);
         let (Some(rsc), task) = (action.rsc, action.task) else {
             return changed;
@@ -365,18 +375,23 @@ impl Settle<'_> {
         for at in 0..self.plan.now.rscs[rsc].children.len() {
             let member = self.plan.now.rscs[rsc].children[at];
             if let Some(own) = self.plan.newest(member, task, pull.node) {
-                changed = changed.and(self.update(member, first, own, pull));
+                changed = changed.union(self.update(member, first, own, pull));
             }
         }
         changed
     }
 
     /// Applies a relation to a clone or bundle and its instances. rules/actions §14.8
-    fn collective(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
-        if self.interleaved(first, then) {
-            return self.each_with_its_own(first, then, pull);
+    fn update_collective(
+        &mut self,
+        first: ActIdx,
+        then: ActIdx,
+        pull: UpdateParams,
+    ) -> ChangedSides {
+        if self.is_interleaved(first, then) {
+            return self.update_interleaved(first, then, pull);
         }
-        let mut changed = self.base(first, then, pull);
+        let mut changed = self.update_basic(first, then, pull);
         let action = self.plan.get(then);
         let (Some(rsc), task) = (action.rsc, action.task) else {
             return changed;
@@ -385,25 +400,29 @@ impl Settle<'_> {
             let Some(own) = self.plan.newest(instance, task, pull.node) else {
                 continue;
             };
-            if !derived::of(&mut self.plan, self.facts, own, pull.node).runnable() {
+            if !derived::effective_flags(&mut self.plan, self.facts, own, pull.node).runnable() {
                 continue;
             }
             let one = self.update(instance, first, own, pull);
-            changed = changed.and(one);
+            changed = changed.union(one);
             if one.then {
-                self.process_behind(own);
+                self.process_successors(own);
             }
         }
         changed
     }
 
-    fn interleaved(&self, first: ActIdx, then: ActIdx) -> bool {
+    fn is_interleaved(&self, first: ActIdx, then: ActIdx) -> bool {
         let (Some(first_rsc), Some(then_rsc)) = (self.plan.get(first).rsc, self.plan.get(then).rsc)
         else {
             return false;
         };
-        let collective =
-            |rsc: RscIdx| matches!(self.facts.rscs[rsc].kind, Kind::Clone(_) | Kind::Bundle(_));
+        let collective = |rsc: RscIdx| {
+            matches!(
+                self.facts.rscs[rsc].kind,
+                ResourceKind::Clone(_) | ResourceKind::Bundle(_)
+            )
+        };
         if first_rsc == then_rsc || !collective(first_rsc) || !collective(then_rsc) {
             return false;
         }
@@ -418,8 +437,13 @@ impl Settle<'_> {
 
     /// Applies an interleaved ordering: each instance follows the other collective's instance on
     /// the same node.
-    fn each_with_its_own(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
-        let mut changed = Changed::default();
+    fn update_interleaved(
+        &mut self,
+        first: ActIdx,
+        then: ActIdx,
+        pull: UpdateParams,
+    ) -> ChangedSides {
+        let mut changed = ChangedSides::default();
         let (Some(first_rsc), Some(then_rsc)) = (self.plan.get(first).rsc, self.plan.get(then).rsc)
         else {
             return changed;
@@ -427,14 +451,14 @@ impl Settle<'_> {
         let first_key = self.plan.get(first).key;
         let over = |task: Task| task == Task::STOPPED || task == Task::DEMOTED;
         let current = match first_key {
-            Key::Op(task, 0) | Key::Notify(_, task) => over(task),
-            Key::Op(..) => false,
+            ActionKey::Op(task, 0) | ActionKey::Notify(_, task) => over(task),
+            ActionKey::Op(..) => false,
         };
         let first_task = derived::instance_task(&self.plan, self.facts, first_rsc, first);
         let then_task = self.plan.get(then).task;
-        let gates = pull.kind == Kinds::FIRST_GATES || pull.kind == Kinds::FIRST_PULLS;
+        let gates = pull.kind == EdgeKinds::FIRST_GATES || pull.kind == EdgeKinds::FIRST_PULLS;
         for own in instance::instances(&self.plan, self.facts, then_rsc) {
-            let Some(partner) = instance::compatible(
+            let Some(partner) = instance::find_compatible_instance(
                 self.facts,
                 self.place,
                 &self.plan.now,
@@ -453,7 +477,8 @@ impl Settle<'_> {
                 }
                 continue;
             };
-            let first_is_bundle = matches!(self.facts.rscs[first_rsc].kind, Kind::Bundle(_));
+            let first_is_bundle =
+                matches!(self.facts.rscs[first_rsc].kind, ResourceKind::Bundle(_));
             let (first_who, first_node) =
                 if first_is_bundle && first_task != Task::STOP && first_task != Task::STOPPED {
                     (
@@ -463,7 +488,7 @@ impl Settle<'_> {
                 } else {
                     (Some(partner), pull.node)
                 };
-            let then_is_bundle = matches!(self.facts.rscs[then_rsc].kind, Kind::Bundle(_));
+            let then_is_bundle = matches!(self.facts.rscs[then_rsc].kind, ResourceKind::Bundle(_));
             let inner = matches!(
                 then_task,
                 Task::PROMOTE | Task::PROMOTED | Task::DEMOTE | Task::DEMOTED
@@ -482,14 +507,19 @@ impl Settle<'_> {
                 .plan
                 .relate_for(first_own, then_own, pull.kind, self.through)
             {
-                changed = Changed {
+                changed = ChangedSides {
                     first: true,
                     then: true,
                 };
             }
-            let flags = derived::of(&mut self.plan, self.facts, first_own, pull.node);
+            let flags = derived::effective_flags(&mut self.plan, self.facts, first_own, pull.node);
             let rsc = self.plan.get(then_own).rsc.unwrap_or(own);
-            changed = changed.and(self.update(rsc, first_own, then_own, Pull { flags, ..pull }));
+            changed = changed.union(self.update(
+                rsc,
+                first_own,
+                then_own,
+                UpdateParams { flags, ..pull },
+            ));
         }
         changed
     }
@@ -503,26 +533,26 @@ impl Settle<'_> {
             had |= now.assigned.take().is_some();
             now.unassigned = false;
             now.next_role = Role::Stopped;
-            self.plan.after_drop(leaf);
+            self.plan.update_after_unassign(leaf);
         }
         had
     }
 }
 
 /// Whether the key belongs to a notification.
-pub(super) fn is_notify(key: Key) -> bool {
-    matches!(key, Key::Notify(..))
+pub(super) fn is_notify(key: ActionKey) -> bool {
+    matches!(key, ActionKey::Notify(..))
 }
 
 impl Plan {
     /// Updates the existing actions of a resource that lost its node. rules/actions §3.6
-    pub(in super::super) fn after_drop(&mut self, rsc: RscIdx) {
+    pub(in super::super) fn update_after_unassign(&mut self, rsc: RscIdx) {
         for at in 0..self.of(rsc).len() {
             let idx = self.of(rsc)[at];
             let action = self.get_mut(idx);
             if action.task == Task::STOP {
                 action.flags.clear(OPT);
-                self.required_by(idx, || Cause::Placed {
+                self.record_required(idx, || Cause::Placed {
                     rsc,
                     from: None,
                     to: None,
@@ -531,7 +561,7 @@ impl Plan {
                 || (action.interval_ms() != 0 && action.meta.get("op_target_rc") != Some("7"))
             {
                 action.flags.clear(RUN);
-                self.blocked_by(idx, || Cause::Placed {
+                self.record_blocked(idx, || Cause::Placed {
                     rsc,
                     from: None,
                     to: None,

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::{Outcome, schedule};
 use crate::graph;
 use crate::policy::Input;
-use crate::policy::causes::{Cause, Effect};
+use crate::policy::causes::{Cause, CauseEffect};
 use crate::terms::Verb;
 use crate::xml::read;
 
@@ -154,7 +154,7 @@ fn ordering_restarts_the_dependent_and_is_recorded_as_cause() {
     );
     let through = outcome.causes.consequences.iter().find(|it| {
         let whom = outcome.whom(it.action).expect("it is in the plan");
-        it.effect == Effect::Required && whom.task == Verb::Start
+        it.effect == CauseEffect::Required && whom.task == Verb::Start
     });
     assert_eq!(
         through.and_then(|it| it.constraint.as_deref()),
@@ -240,7 +240,7 @@ fn a_chain_of_a_thousand_orderings_needs_little_stack() {
 }
 
 /// Returns the typed causes of the action with this key in the graph.
-fn causes_of(outcome: &Outcome, key: &str, effect: Effect) -> Vec<Cause> {
+fn causes_of(outcome: &Outcome, key: &str, effect: CauseEffect) -> Vec<Cause> {
     let step = outcome.graph.actions().find(|action| action.key == key);
     let number = step.unwrap_or_else(|| panic!("{key} is in the graph")).id;
     let found = outcome.causes.actions.iter();
@@ -255,13 +255,13 @@ fn causes_of(outcome: &Outcome, key: &str, effect: Effect) -> Vec<Cause> {
 fn fencing_actions_record_their_cause() {
     let lost = decide("", &primitive("db"), "", "h2", &[("db", "h2")]);
     assert_eq!(
-        causes_of(&lost, "stonith-h2-reboot", Effect::Required),
+        causes_of(&lost, "stonith-h2-reboot", CauseEffect::Required),
         [Cause::NodeState("peer is no longer part of the cluster")]
     );
     let ticket = "<rsc_ticket id=\"t\" ticket=\"site\" rsc=\"db\" loss-policy=\"fence\"/>";
     let deadman = decide("", &primitive("db"), ticket, "", &[("db", "h2")]);
     assert_eq!(
-        causes_of(&deadman, "stonith-h2-reboot", Effect::Required),
+        causes_of(&deadman, "stonith-h2-reboot", CauseEffect::Required),
         [Cause::Ticket {
             ticket: "site".into(),
             constraint: "t".into()
@@ -285,14 +285,14 @@ fn every_action_of_a_move_records_its_cause() {
     };
     for key in ["db_stop_0", "db_start_0"] {
         assert_eq!(
-            causes_of(&outcome, key, Effect::Required),
+            causes_of(&outcome, key, CauseEffect::Required),
             std::slice::from_ref(&placed),
             "{key}"
         );
     }
     let operation = Cause::Operation { id: "db-m".into() };
     assert_eq!(
-        causes_of(&outcome, "db_monitor_10000", Effect::Required),
+        causes_of(&outcome, "db_monitor_10000", CauseEffect::Required),
         [operation]
     );
 }

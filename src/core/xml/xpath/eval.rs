@@ -6,7 +6,7 @@ use std::cell::Cell;
 use super::{
     super::{Element, Node},
     Match,
-    parse::{Axis, Comparison, Expr, Function, Step, Test},
+    parse::{Axis, Comparison, Expr, Function, NodeTest, Step},
 };
 
 /// Base budget of node visits per evaluation. `FUEL_PER_ELEMENT` is added for each element.
@@ -14,17 +14,17 @@ const FUEL: u64 = 5_000_000;
 const FUEL_PER_ELEMENT: u64 = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum EvalError {
     OutOfFuel,
     NotNodes,
 }
 
 pub(super) struct Document<'a> {
-    items: Vec<Item<'a>>,
+    items: Vec<IndexedElement<'a>>,
     fuel: Cell<u64>,
 }
 
-struct Item<'a> {
+struct IndexedElement<'a> {
     element: &'a Element,
     parent: u32,
     /// Exclusive end of the range of descendants.
@@ -35,19 +35,19 @@ struct Item<'a> {
 
 /// An element (attribute 0) or an attribute of it (counted from 1). Ordered as in the document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct NodePosition {
     item: u32,
     attribute: u32,
 }
 
-impl Place {
+impl NodePosition {
     fn element(item: u32) -> Self {
         Self { item, attribute: 0 }
     }
 }
 
 enum Value {
-    Nodes(Vec<Place>),
+    Nodes(Vec<NodePosition>),
     Text(String),
     Number(f64),
     Boolean(bool),
@@ -56,7 +56,7 @@ enum Value {
 /// The evaluation context.
 #[derive(Clone, Copy)]
 struct Context {
-    place: Place,
+    place: NodePosition,
     position: usize,
     size: usize,
 }
@@ -64,7 +64,7 @@ struct Context {
 impl<'a> Document<'a> {
     pub(super) fn new(root: &'a Element) -> Self {
         let mut document = Self {
-            items: vec![Item {
+            items: vec![IndexedElement {
                 element: root,
                 parent: 0,
                 end: 0,
@@ -87,7 +87,7 @@ impl<'a> Document<'a> {
     fn add(&mut self, element: &'a Element, parent: u32, index: usize) {
         let item = self.count();
         let index = u32::try_from(index).unwrap_or(u32::MAX);
-        self.items.push(Item {
+        self.items.push(IndexedElement {
             element,
             parent,
             end: 0,
@@ -102,16 +102,16 @@ impl<'a> Document<'a> {
         self.items[item as usize].end = end;
     }
 
-    pub(super) fn evaluate(&self, expr: &Expr) -> Result<Vec<Place>, Failure> {
+    pub(super) fn evaluate(&self, expr: &Expr) -> Result<Vec<NodePosition>, EvalError> {
         let context = Context {
-            place: Place::element(0),
+            place: NodePosition::element(0),
             position: 1,
             size: 1,
         };
-        self.nodes(expr, context)
+        self.evaluate_nodes(expr, context)
     }
 
-    pub(super) fn describe(&self, place: Place) -> Match<'a> {
+    pub(super) fn build_match(&self, place: NodePosition) -> Match<'a> {
         let element = self.items[place.item as usize].element;
         let mut path = Vec::new();
         let mut at = place.item;
@@ -129,40 +129,53 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn burn(&self, amount: usize) -> Result<(), Failure> {
+    fn consume_fuel(&self, amount: usize) -> Result<(), EvalError> {
         let left = self
             .fuel
             .get()
             .checked_sub(amount as u64 + 1)
-            .ok_or(Failure::OutOfFuel)?;
+            .ok_or(EvalError::OutOfFuel)?;
         self.fuel.set(left);
         Ok(())
     }
 
-    fn nodes(&self, expr: &Expr, context: Context) -> Result<Vec<Place>, Failure> {
-        match self.value(expr, context)? {
+    fn evaluate_nodes(
+        &self,
+        expr: &Expr,
+        context: Context,
+    ) -> Result<Vec<NodePosition>, EvalError> {
+        match self.evaluate_value(expr, context)? {
             Value::Nodes(nodes) => Ok(nodes),
-            _ => Err(Failure::NotNodes),
+            _ => Err(EvalError::NotNodes),
         }
     }
 
-    fn value(&self, expr: &Expr, context: Context) -> Result<Value, Failure> {
-        self.burn(0)?;
+    fn evaluate_value(&self, expr: &Expr, context: Context) -> Result<Value, EvalError> {
+        self.consume_fuel(0)?;
         Ok(match expr {
-            Expr::Or(a, b) => Value::Boolean(self.truth(a, context)? || self.truth(b, context)?),
-            Expr::And(a, b) => Value::Boolean(self.truth(a, context)? && self.truth(b, context)?),
+            Expr::Or(a, b) => Value::Boolean(
+                self.evaluate_boolean(a, context)? || self.evaluate_boolean(b, context)?,
+            ),
+            Expr::And(a, b) => Value::Boolean(
+                self.evaluate_boolean(a, context)? && self.evaluate_boolean(b, context)?,
+            ),
             Expr::Compare(comparison, a, b) => {
-                let (a, b) = (self.value(a, context)?, self.value(b, context)?);
+                let (a, b) = (
+                    self.evaluate_value(a, context)?,
+                    self.evaluate_value(b, context)?,
+                );
                 Value::Boolean(self.compare(*comparison, &a, &b)?)
             }
-            Expr::Sum(a, b) => Value::Number(self.number(a, context)? + self.number(b, context)?),
-            Expr::Difference(a, b) => {
-                Value::Number(self.number(a, context)? - self.number(b, context)?)
+            Expr::Sum(a, b) => {
+                Value::Number(self.evaluate_number(a, context)? + self.evaluate_number(b, context)?)
             }
-            Expr::Negative(a) => Value::Number(-self.number(a, context)?),
+            Expr::Difference(a, b) => {
+                Value::Number(self.evaluate_number(a, context)? - self.evaluate_number(b, context)?)
+            }
+            Expr::Negative(a) => Value::Number(-self.evaluate_number(a, context)?),
             Expr::Union(a, b) => {
-                let mut nodes = self.nodes(a, context)?;
-                nodes.extend(self.nodes(b, context)?);
+                let mut nodes = self.evaluate_nodes(a, context)?;
+                nodes.extend(self.evaluate_nodes(b, context)?);
                 nodes.sort_unstable();
                 nodes.dedup();
                 Value::Nodes(nodes)
@@ -171,7 +184,7 @@ impl<'a> Document<'a> {
             Expr::Number(number) => Value::Number(*number),
             Expr::Call(function, arguments) => self.call(*function, arguments, context)?,
             Expr::Filter(primary, predicates, steps) => {
-                let mut nodes = self.nodes(primary, context)?;
+                let mut nodes = self.evaluate_nodes(primary, context)?;
                 for predicate in predicates {
                     nodes = self.filter(nodes, predicate)?;
                 }
@@ -179,7 +192,7 @@ impl<'a> Document<'a> {
             }
             Expr::Path { absolute, steps } => {
                 let start = if *absolute {
-                    Place::element(0)
+                    NodePosition::element(0)
                 } else {
                     context.place
                 };
@@ -188,14 +201,18 @@ impl<'a> Document<'a> {
         })
     }
 
-    fn walk(&self, mut nodes: Vec<Place>, steps: &[Step]) -> Result<Vec<Place>, Failure> {
+    fn walk(
+        &self,
+        mut nodes: Vec<NodePosition>,
+        steps: &[Step],
+    ) -> Result<Vec<NodePosition>, EvalError> {
         let mut steps = steps;
         while let Some((step, rest)) = steps.split_first() {
             steps = rest;
             // `//name` is `descendant-or-self::node()/child::name`. Without a positional predicate,
             // one descendant scan suffices.
             let below = step.axis == Axis::DescendantOrSelf
-                && step.test == Test::Any
+                && step.test == NodeTest::Any
                 && step.predicates.is_empty();
             if below
                 && let Some((next, rest)) = steps.split_first()
@@ -215,7 +232,7 @@ impl<'a> Document<'a> {
         Ok(nodes)
     }
 
-    fn step(&self, from: &[Place], step: &Step) -> Result<Vec<Place>, Failure> {
+    fn step(&self, from: &[NodePosition], step: &Step) -> Result<Vec<NodePosition>, EvalError> {
         let mut out = Vec::new();
         for place in from {
             let mut found = self.candidates(*place, step)?;
@@ -230,23 +247,23 @@ impl<'a> Document<'a> {
     }
 
     /// Nodes on the axis that pass the test; on reverse axes the nearest first.
-    fn candidates(&self, place: Place, step: &Step) -> Result<Vec<Place>, Failure> {
+    fn candidates(&self, place: NodePosition, step: &Step) -> Result<Vec<NodePosition>, EvalError> {
         let item = &self.items[place.item as usize];
         let mut out = Vec::new();
         let mut offer = |at: u32| {
             let candidate = &self.items[at as usize];
             let fits = match &step.test {
-                Test::Any => true,
-                Test::Named => at > 0,
-                Test::Name(name) => at > 0 && candidate.element.is(name),
+                NodeTest::Any => true,
+                NodeTest::Named => at > 0,
+                NodeTest::Name(name) => at > 0 && candidate.element.is(name),
             };
             if fits {
-                out.push(Place::element(at));
+                out.push(NodePosition::element(at));
             }
         };
         if place.attribute > 0 {
             match step.axis {
-                Axis::SelfNode | Axis::DescendantOrSelf if step.test == Test::Any => {
+                Axis::SelfNode | Axis::DescendantOrSelf if step.test == NodeTest::Any => {
                     out.push(place);
                 }
                 Axis::Parent => offer(place.item),
@@ -260,10 +277,10 @@ impl<'a> Document<'a> {
         match step.axis {
             Axis::Attribute => {
                 if place.item > 0 {
-                    self.burn(item.element.attr_count())?;
+                    self.consume_fuel(item.element.attr_count())?;
                     for (index, (name, _)) in (1u32..).zip(item.element.attrs()) {
-                        if !matches!(&step.test, Test::Name(wanted) if wanted != name) {
-                            out.push(Place {
+                        if !matches!(&step.test, NodeTest::Name(wanted) if wanted != name) {
+                            out.push(NodePosition {
                                 item: place.item,
                                 attribute: index,
                             });
@@ -274,7 +291,7 @@ impl<'a> Document<'a> {
             Axis::Child => {
                 let mut at = place.item + 1;
                 while at < item.end {
-                    self.burn(0)?;
+                    self.consume_fuel(0)?;
                     offer(at);
                     at = self.items[at as usize].end;
                 }
@@ -287,7 +304,7 @@ impl<'a> Document<'a> {
             }
             Axis::Descendant | Axis::DescendantOrSelf => {
                 let first = place.item + u32::from(step.axis == Axis::Descendant);
-                self.burn((item.end - place.item) as usize)?;
+                self.consume_fuel((item.end - place.item) as usize)?;
                 (first..item.end).for_each(offer);
             }
             Axis::Ancestor => self.ancestors(place.item, false, &mut offer)?,
@@ -296,7 +313,7 @@ impl<'a> Document<'a> {
                 if place.item > 0 {
                     let mut at = item.end;
                     while at < self.items[item.parent as usize].end {
-                        self.burn(0)?;
+                        self.consume_fuel(0)?;
                         offer(at);
                         at = self.items[at as usize].end;
                     }
@@ -306,7 +323,7 @@ impl<'a> Document<'a> {
                 if place.item > 0 {
                     let mut at = item.parent + 1;
                     while at < place.item {
-                        self.burn(0)?;
+                        self.consume_fuel(0)?;
                         offer(at);
                         at = self.items[at as usize].end;
                     }
@@ -322,20 +339,24 @@ impl<'a> Document<'a> {
         item: u32,
         itself: bool,
         offer: &mut impl FnMut(u32),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), EvalError> {
         let mut at = item;
         if itself {
             offer(at);
         }
         while at > 0 {
-            self.burn(0)?;
+            self.consume_fuel(0)?;
             at = self.items[at as usize].parent;
             offer(at);
         }
         Ok(())
     }
 
-    fn filter(&self, nodes: Vec<Place>, predicate: &Expr) -> Result<Vec<Place>, Failure> {
+    fn filter(
+        &self,
+        nodes: Vec<NodePosition>,
+        predicate: &Expr,
+    ) -> Result<Vec<NodePosition>, EvalError> {
         let size = nodes.len();
         let mut out = Vec::new();
         for (index, place) in nodes.into_iter().enumerate() {
@@ -344,7 +365,7 @@ impl<'a> Document<'a> {
                 position: index + 1,
                 size,
             };
-            let passes = match self.value(predicate, context)? {
+            let passes = match self.evaluate_value(predicate, context)? {
                 Value::Number(number) => number == context.position as f64,
                 other => self.is_true(&other),
             };
@@ -360,27 +381,31 @@ impl<'a> Document<'a> {
         function: Function,
         arguments: &[Expr],
         context: Context,
-    ) -> Result<Value, Failure> {
-        let text = |index: usize| -> Result<String, Failure> {
+    ) -> Result<Value, EvalError> {
+        let text = |index: usize| -> Result<String, EvalError> {
             match arguments.get(index) {
-                Some(argument) => self.value(argument, context).map(|v| self.text_of(&v)),
+                Some(argument) => self
+                    .evaluate_value(argument, context)
+                    .map(|v| self.text_of(&v)),
                 None => Ok(self.text_at(context.place)),
             }
         };
         Ok(match function {
             Function::Last => Value::Number(context.size as f64),
             Function::Position => Value::Number(context.position as f64),
-            Function::Count => Value::Number(self.nodes(&arguments[0], context)?.len() as f64),
+            Function::Count => {
+                Value::Number(self.evaluate_nodes(&arguments[0], context)?.len() as f64)
+            }
             Function::Name => {
                 let place = match arguments.first() {
-                    Some(argument) => self.nodes(argument, context)?.first().copied(),
+                    Some(argument) => self.evaluate_nodes(argument, context)?.first().copied(),
                     None => Some(context.place),
                 };
                 Value::Text(place.map(|place| self.name_at(place)).unwrap_or_default())
             }
             Function::String => Value::Text(text(0)?),
             Function::Concat => {
-                let parts: Result<String, Failure> = (0..arguments.len()).map(text).collect();
+                let parts: Result<String, EvalError> = (0..arguments.len()).map(text).collect();
                 Value::Text(parts?)
             }
             Function::StartsWith => Value::Boolean(text(0)?.starts_with(&text(1)?)),
@@ -408,20 +433,20 @@ impl<'a> Document<'a> {
                 let words: Vec<String> = text(0)?.split_whitespace().map(Into::into).collect();
                 Value::Text(words.join(" "))
             }
-            Function::Not => Value::Boolean(!self.truth(&arguments[0], context)?),
+            Function::Not => Value::Boolean(!self.evaluate_boolean(&arguments[0], context)?),
             Function::True => Value::Boolean(true),
             Function::False => Value::Boolean(false),
-            Function::Boolean => Value::Boolean(self.truth(&arguments[0], context)?),
+            Function::Boolean => Value::Boolean(self.evaluate_boolean(&arguments[0], context)?),
             Function::Number => Value::Number(to_number(&text(0)?)),
         })
     }
 
-    fn truth(&self, expr: &Expr, context: Context) -> Result<bool, Failure> {
-        Ok(self.is_true(&self.value(expr, context)?))
+    fn evaluate_boolean(&self, expr: &Expr, context: Context) -> Result<bool, EvalError> {
+        Ok(self.is_true(&self.evaluate_value(expr, context)?))
     }
 
-    fn number(&self, expr: &Expr, context: Context) -> Result<f64, Failure> {
-        Ok(self.number_of(&self.value(expr, context)?))
+    fn evaluate_number(&self, expr: &Expr, context: Context) -> Result<f64, EvalError> {
+        Ok(self.number_of(&self.evaluate_value(expr, context)?))
     }
 
     fn is_true(&self, value: &Value) -> bool {
@@ -450,7 +475,7 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn text_at(&self, place: Place) -> String {
+    fn text_at(&self, place: NodePosition) -> String {
         let element = self.items[place.item as usize].element;
         match (place.attribute as usize).checked_sub(1) {
             Some(index) => element
@@ -462,7 +487,7 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn name_at(&self, place: Place) -> String {
+    fn name_at(&self, place: NodePosition) -> String {
         let element = self.items[place.item as usize].element;
         match (place.attribute as usize).checked_sub(1) {
             Some(index) => element
@@ -475,14 +500,14 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn compare(&self, how: Comparison, a: &Value, b: &Value) -> Result<bool, Failure> {
+    fn compare(&self, how: Comparison, a: &Value, b: &Value) -> Result<bool, EvalError> {
         let equality = matches!(how, Comparison::Equal | Comparison::Unequal);
         match (a, b) {
             (Value::Nodes(_), Value::Boolean(_)) | (Value::Boolean(_), Value::Nodes(_)) => {
                 Ok(compare_booleans(how, self.is_true(a), self.is_true(b)))
             }
             (Value::Nodes(nodes), other) => {
-                self.burn(nodes.len())?;
+                self.consume_fuel(nodes.len())?;
                 for place in nodes {
                     let text = Value::Text(self.text_at(*place));
                     if self.compare(how, &text, other)? {
@@ -492,7 +517,7 @@ impl<'a> Document<'a> {
                 Ok(false)
             }
             (other, Value::Nodes(nodes)) => {
-                self.burn(nodes.len())?;
+                self.consume_fuel(nodes.len())?;
                 for place in nodes {
                     let text = Value::Text(self.text_at(*place));
                     if self.compare(how, other, &text)? {

@@ -4,7 +4,7 @@
 use super::{
     super::Element,
     Match,
-    parse::{Axis, Comparison, Expr, Function, Step, Test},
+    parse::{Axis, Comparison, Expr, Function, NodeTest, Step},
 };
 
 /// Returns the matches, or `None` if the expression is not such a simple path.
@@ -16,11 +16,11 @@ pub(super) fn select<'a>(expr: &Expr, root: &'a Element) -> Option<Vec<Match<'a>
     else {
         return None;
     };
-    if steps.is_empty() || !steps.iter().all(is_plain) {
+    if steps.is_empty() || !steps.iter().all(is_simple_step) {
         return None;
     }
     let mut found = Vec::new();
-    if passes(root, &steps[0]) {
+    if matches_step(root, &steps[0]) {
         walk(root, &steps[1..], &mut Vec::new(), &mut found);
     }
     Some(found)
@@ -41,7 +41,7 @@ fn walk<'a>(
         return;
     };
     for (index, node) in element.nodes().iter().enumerate() {
-        if let Some(child) = node.as_element().filter(|child| passes(child, step)) {
+        if let Some(child) = node.as_element().filter(|child| matches_step(child, step)) {
             path.push(index);
             walk(child, rest, path, found);
             path.pop();
@@ -49,19 +49,19 @@ fn walk<'a>(
     }
 }
 
-fn is_plain(step: &Step) -> bool {
+fn is_simple_step(step: &Step) -> bool {
     step.axis == Axis::Child
-        && step.test != Test::Any
+        && step.test != NodeTest::Any
         && step
             .predicates
             .iter()
-            .all(|predicate| condition(predicate, &mut |_, _| true).is_some())
+            .all(|predicate| evaluate_predicate(predicate, &mut |_, _| true).is_some())
 }
 
-fn passes(element: &Element, step: &Step) -> bool {
+fn matches_step(element: &Element, step: &Step) -> bool {
     let named = match &step.test {
-        Test::Name(name) => element.is(name),
-        Test::Named | Test::Any => true,
+        NodeTest::Name(name) => element.is(name),
+        NodeTest::Named | NodeTest::Any => true,
     };
     named
         && step.predicates.iter().all(|predicate| {
@@ -69,30 +69,33 @@ fn passes(element: &Element, step: &Step) -> bool {
                 Some(value) => element.get(name) == Some(value),
                 None => element.has(name),
             };
-            condition(predicate, has) == Some(true)
+            evaluate_predicate(predicate, has) == Some(true)
         })
 }
 
 /// Evaluates a predicate, using `has` for attribute tests. Returns `None` for any other kind of
 /// predicate.
-fn condition(expr: &Expr, has: &mut dyn FnMut(&str, Option<&str>) -> bool) -> Option<bool> {
+fn evaluate_predicate(
+    expr: &Expr,
+    has: &mut dyn FnMut(&str, Option<&str>) -> bool,
+) -> Option<bool> {
     match expr {
-        Expr::And(a, b) => Some(condition(a, has)? & condition(b, has)?),
+        Expr::And(a, b) => Some(evaluate_predicate(a, has)? & evaluate_predicate(b, has)?),
         Expr::Call(Function::Not, arguments) => match arguments.as_slice() {
-            [argument] => condition(argument, has).map(|holds| !holds),
+            [argument] => evaluate_predicate(argument, has).map(|holds| !holds),
             _ => None,
         },
         Expr::Compare(Comparison::Equal, a, b) => match (&**a, &**b) {
             (Expr::Literal(value), path) | (path, Expr::Literal(value)) => {
-                Some(has(attribute(path)?, Some(value)))
+                Some(has(attribute_name(path)?, Some(value)))
             }
             _ => None,
         },
-        path => Some(has(attribute(path)?, None)),
+        path => Some(has(attribute_name(path)?, None)),
     }
 }
 
-fn attribute(expr: &Expr) -> Option<&str> {
+fn attribute_name(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Path {
             absolute: false,
@@ -101,7 +104,7 @@ fn attribute(expr: &Expr) -> Option<&str> {
             [
                 Step {
                     axis: Axis::Attribute,
-                    test: Test::Name(name),
+                    test: NodeTest::Name(name),
                     predicates,
                 },
             ] if predicates.is_empty() => Some(name),

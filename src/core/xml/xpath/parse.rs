@@ -33,7 +33,7 @@ pub(super) enum Comparison {
 #[derive(Debug, Clone)]
 pub(super) struct Step {
     pub(super) axis: Axis,
-    pub(super) test: Test,
+    pub(super) test: NodeTest,
     pub(super) predicates: Vec<Expr>,
 }
 
@@ -52,7 +52,7 @@ pub(super) enum Axis {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Test {
+pub(super) enum NodeTest {
     /// `node()`
     Any,
     /// `*`
@@ -116,18 +116,18 @@ const AXES: [(&str, Axis); 10] = [
     ("preceding-sibling", Axis::PrecedingSibling),
 ];
 
-const MOST_BYTES: usize = 16 << 10;
-const DEEPEST: usize = 64;
+const MAX_EXPRESSION_BYTES: usize = 16 << 10;
+const MAX_DEPTH: usize = 64;
 
 /// Character offset and error message.
-pub(super) type Problem = (usize, String);
+pub(super) type ParseError = (usize, String);
 
-pub(super) fn parse(text: &str) -> Result<Expr, Problem> {
-    if text.len() > MOST_BYTES {
-        return Err((0, format!("more than {MOST_BYTES} bytes")));
+pub(super) fn parse(text: &str) -> Result<Expr, ParseError> {
+    if text.len() > MAX_EXPRESSION_BYTES {
+        return Err((0, format!("more than {MAX_EXPRESSION_BYTES} bytes")));
     }
     let mut parser = Parser {
-        tokens: tokens(text)?,
+        tokens: tokenize(text)?,
         next: 0,
         depth: 0,
         end: text.chars().count(),
@@ -152,7 +152,7 @@ const SYMBOLS: [&str; 21] = [
     ",", "+", "-",
 ];
 
-fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Problem> {
+fn tokenize(text: &str) -> Result<Vec<(usize, Token)>, ParseError> {
     let mut out = Vec::new();
     let mut rest = text;
     let mut at = 0;
@@ -208,7 +208,7 @@ impl Parser {
         self.tokens.get(self.next + ahead).map(|(_, token)| token)
     }
 
-    fn at(&self) -> usize {
+    fn offset(&self) -> usize {
         self.tokens.get(self.next).map_or(self.end, |(at, _)| *at)
     }
 
@@ -224,18 +224,18 @@ impl Parser {
         found
     }
 
-    fn expect(&mut self, symbol: &'static str) -> Result<(), Problem> {
+    fn expect(&mut self, symbol: &'static str) -> Result<(), ParseError> {
         if self.take(symbol) {
             Ok(())
         } else {
-            Err((self.at(), format!("`{symbol}` expected")))
+            Err((self.offset(), format!("`{symbol}` expected")))
         }
     }
 
-    fn or(&mut self) -> Result<Expr, Problem> {
+    fn or(&mut self) -> Result<Expr, ParseError> {
         self.depth += 1;
-        if self.depth > DEEPEST {
-            return Err((self.at(), "nested too deep".into()));
+        if self.depth > MAX_DEPTH {
+            return Err((self.offset(), "nested too deep".into()));
         }
         let mut left = self.and()?;
         while self.take_word("or") {
@@ -245,7 +245,7 @@ impl Parser {
         Ok(left)
     }
 
-    fn and(&mut self) -> Result<Expr, Problem> {
+    fn and(&mut self) -> Result<Expr, ParseError> {
         let mut left = self.comparison()?;
         while self.take_word("and") {
             left = Expr::And(Box::new(left), Box::new(self.comparison()?));
@@ -253,7 +253,7 @@ impl Parser {
         Ok(left)
     }
 
-    fn comparison(&mut self) -> Result<Expr, Problem> {
+    fn comparison(&mut self) -> Result<Expr, ParseError> {
         const COMPARISONS: [(&str, Comparison); 6] = [
             ("=", Comparison::Equal),
             ("!=", Comparison::Unequal),
@@ -269,7 +269,7 @@ impl Parser {
         Ok(left)
     }
 
-    fn sum(&mut self) -> Result<Expr, Problem> {
+    fn sum(&mut self) -> Result<Expr, ParseError> {
         let mut left = self.unary()?;
         loop {
             if self.take("+") {
@@ -282,7 +282,7 @@ impl Parser {
         }
     }
 
-    fn unary(&mut self) -> Result<Expr, Problem> {
+    fn unary(&mut self) -> Result<Expr, ParseError> {
         let mut negative = false;
         while self.take("-") {
             negative = !negative;
@@ -295,7 +295,7 @@ impl Parser {
         })
     }
 
-    fn union(&mut self) -> Result<Expr, Problem> {
+    fn union(&mut self) -> Result<Expr, ParseError> {
         let mut left = self.path()?;
         while self.take("|") {
             left = Expr::Union(Box::new(left), Box::new(self.path()?));
@@ -303,7 +303,7 @@ impl Parser {
         Ok(left)
     }
 
-    fn path(&mut self) -> Result<Expr, Problem> {
+    fn path(&mut self) -> Result<Expr, ParseError> {
         let calls = matches!(self.peek(0), Some(Token::Name(name)) if name != "node")
             && self.peek(1) == Some(&Token::Symbol("("));
         let primary = match self.peek(0) {
@@ -329,7 +329,7 @@ impl Parser {
             if self.take("/") {
                 self.steps(&mut steps)?;
             } else if self.take("//") {
-                steps.push(any_below());
+                steps.push(descendant_or_self_step());
                 self.steps(&mut steps)?;
             }
             return Ok(if predicates.is_empty() && steps.is_empty() {
@@ -340,7 +340,7 @@ impl Parser {
         }
         let mut steps = Vec::new();
         let absolute = if self.take("//") {
-            steps.push(any_below());
+            steps.push(descendant_or_self_step());
             self.steps(&mut steps)?;
             true
         } else if self.take("/") {
@@ -362,29 +362,29 @@ impl Parser {
         )
     }
 
-    fn steps(&mut self, steps: &mut Vec<Step>) -> Result<(), Problem> {
+    fn steps(&mut self, steps: &mut Vec<Step>) -> Result<(), ParseError> {
         loop {
             steps.push(self.step()?);
             if self.take("//") {
-                steps.push(any_below());
+                steps.push(descendant_or_self_step());
             } else if !self.take("/") {
                 return Ok(());
             }
         }
     }
 
-    fn step(&mut self) -> Result<Step, Problem> {
+    fn step(&mut self) -> Result<Step, ParseError> {
         if self.take(".") {
             return Ok(Step {
                 axis: Axis::SelfNode,
-                test: Test::Any,
+                test: NodeTest::Any,
                 predicates: Vec::new(),
             });
         }
         if self.take("..") {
             return Ok(Step {
                 axis: Axis::Parent,
-                test: Test::Any,
+                test: NodeTest::Any,
                 predicates: Vec::new(),
             });
         }
@@ -395,12 +395,12 @@ impl Parser {
             && self.peek(1) == Some(&Token::Symbol("::"))
         {
             let known = AXES.iter().find(|(known, _)| known == name);
-            axis = known.ok_or((self.at(), format!("no axis `{name}`")))?.1;
+            axis = known.ok_or((self.offset(), format!("no axis `{name}`")))?.1;
             self.next += 2;
         }
-        let at = self.at();
+        let at = self.offset();
         let test = if self.take("*") {
-            Test::Named
+            NodeTest::Named
         } else if let Some(Token::Name(name)) = self.peek(0).cloned() {
             self.next += 1;
             if self.take("(") {
@@ -408,9 +408,9 @@ impl Parser {
                 if name != "node" {
                     return Err((at, format!("`{name}()` is not supported")));
                 }
-                Test::Any
+                NodeTest::Any
             } else {
-                Test::Name(name)
+                NodeTest::Name(name)
             }
         } else {
             return Err((at, "an element, `*` or `@attribute` expected".into()));
@@ -422,7 +422,7 @@ impl Parser {
         })
     }
 
-    fn predicates(&mut self) -> Result<Vec<Expr>, Problem> {
+    fn predicates(&mut self) -> Result<Vec<Expr>, ParseError> {
         let mut predicates = Vec::new();
         while self.take("[") {
             predicates.push(self.or()?);
@@ -431,8 +431,8 @@ impl Parser {
         Ok(predicates)
     }
 
-    fn call(&mut self) -> Result<Expr, Problem> {
-        let at = self.at();
+    fn call(&mut self) -> Result<Expr, ParseError> {
+        let at = self.offset();
         let Some(Token::Name(name)) = self.peek(0).cloned() else {
             return Err((at, "a function expected".into()));
         };
@@ -457,10 +457,10 @@ impl Parser {
     }
 }
 
-fn any_below() -> Step {
+fn descendant_or_self_step() -> Step {
     Step {
         axis: Axis::DescendantOrSelf,
-        test: Test::Any,
+        test: NodeTest::Any,
         predicates: Vec::new(),
     }
 }
@@ -468,7 +468,7 @@ fn any_below() -> Step {
 impl Expr {
     /// Whether the predicate's value may depend on the context position or size.
     pub(super) fn is_positional(&self) -> bool {
-        self.is_number() || self.asks_position()
+        self.is_number() || self.uses_position()
     }
 
     fn is_number(&self) -> bool {
@@ -486,20 +486,20 @@ impl Expr {
         }
     }
 
-    fn asks_position(&self) -> bool {
+    fn uses_position(&self) -> bool {
         match self {
             Expr::Or(a, b)
             | Expr::And(a, b)
             | Expr::Compare(_, a, b)
             | Expr::Sum(a, b)
             | Expr::Difference(a, b)
-            | Expr::Union(a, b) => a.asks_position() || b.asks_position(),
-            Expr::Negative(a) => a.asks_position(),
+            | Expr::Union(a, b) => a.uses_position() || b.uses_position(),
+            Expr::Negative(a) => a.uses_position(),
             Expr::Call(function, arguments) => {
                 matches!(function, Function::Last | Function::Position)
-                    || arguments.iter().any(Expr::asks_position)
+                    || arguments.iter().any(Expr::uses_position)
             }
-            Expr::Filter(a, ..) => a.asks_position(),
+            Expr::Filter(a, ..) => a.uses_position(),
             Expr::Literal(_) | Expr::Number(_) | Expr::Path { .. } => false,
         }
     }

@@ -3,8 +3,8 @@
 use super::*;
 use crate::terms::AgentName;
 
-fn lease(until: u64) -> Word {
-    Word::Lease(Lease {
+fn lease(until: u64) -> GuardMessage {
+    GuardMessage::Lease(Lease {
         until,
         stop_by: if until == 0 { 0 } else { until + 500 },
         keep: false,
@@ -12,8 +12,8 @@ fn lease(until: u64) -> Word {
     })
 }
 
-fn may_run(rsc: &str) -> Word {
-    Word::MayRun(StopCall {
+fn may_run(rsc: &str) -> GuardMessage {
+    GuardMessage::MayRun(StopCall {
         rsc: rsc.into(),
         agent: AgentName::new("ocf", Some("systole"), "IPaddr2"),
         params: Vec::new(),
@@ -21,18 +21,18 @@ fn may_run(rsc: &str) -> Word {
     })
 }
 
-fn names(watch: &Watch) -> Vec<String> {
-    let stops = watch.stops();
+fn names(watch: &GuardState) -> Vec<String> {
+    let stops = watch.stop_calls();
     stops.iter().map(|stop| stop.rsc.to_string()).collect()
 }
 
 #[test]
 fn acts_when_the_lease_of_a_frozen_daemon_expires() {
-    let mut watch = Watch::default();
-    watch.hear(Mono(1_000), lease(2_000));
-    watch.hear(Mono(1_001), may_run("vip"));
-    assert_eq!(watch.look(Mono(1_900)), Verdict::Wait(Mono(2_000)));
-    assert_eq!(watch.look(Mono(2_000)), Verdict::Act);
+    let mut watch = GuardState::default();
+    watch.handle_message(Mono(1_000), lease(2_000));
+    watch.handle_message(Mono(1_001), may_run("vip"));
+    assert_eq!(watch.decide(Mono(1_900)), GuardDecision::Wait(Mono(2_000)));
+    assert_eq!(watch.decide(Mono(2_000)), GuardDecision::Act);
     assert_eq!(names(&watch), ["vip"]);
 }
 
@@ -40,20 +40,20 @@ fn acts_when_the_lease_of_a_frozen_daemon_expires() {
 /// reset.
 #[test]
 fn keepalives_pause_from_lease_expiry_until_everything_is_stopped() {
-    let mut watch = Watch::default();
+    let mut watch = GuardState::default();
     assert!(watch.may_feed(Mono(500)), "nothing runs yet");
-    watch.hear(Mono(1_000), lease(2_000));
-    watch.hear(Mono(1_001), may_run("vip"));
+    watch.handle_message(Mono(1_000), lease(2_000));
+    watch.handle_message(Mono(1_001), may_run("vip"));
     assert!(watch.may_feed(Mono(1_999)));
     assert!(!watch.may_feed(Mono(2_000)));
-    watch.hear(Mono(2_050), lease(2_000));
+    watch.handle_message(Mono(2_050), lease(2_000));
     assert!(
         !watch.may_feed(Mono(2_050)),
         "that it is at it is not enough"
     );
-    watch.hear(Mono(2_300), Word::Gone("vip".into()));
+    watch.handle_message(Mono(2_300), GuardMessage::Gone("vip".into()));
     assert!(watch.may_feed(Mono(2_300)));
-    watch.hear(Mono(2_400), may_run("vip"));
+    watch.handle_message(Mono(2_400), may_run("vip"));
     assert!(!watch.may_feed(Mono(2_400)));
     let keep = Lease {
         until: 2_000,
@@ -61,77 +61,85 @@ fn keepalives_pause_from_lease_expiry_until_everything_is_stopped() {
         keep: true,
         heard: 0,
     };
-    watch.hear(Mono(2_500), Word::Lease(keep));
+    watch.handle_message(Mono(2_500), GuardMessage::Lease(keep));
     assert!(watch.may_feed(Mono(2_500)));
 }
 
 #[test]
 fn responsive_daemon_has_until_the_stop_deadline() {
-    let mut watch = Watch::default();
-    watch.hear(Mono(1_000), lease(2_000));
-    watch.hear(Mono(1_000), may_run("vip"));
-    watch.hear(Mono(2_050), lease(2_000));
-    assert_eq!(watch.look(Mono(2_100)), Verdict::Wait(Mono(2_300)));
-    watch.hear(Mono(2_480), lease(2_000));
-    assert_eq!(watch.look(Mono(2_500)), Verdict::Act);
+    let mut watch = GuardState::default();
+    watch.handle_message(Mono(1_000), lease(2_000));
+    watch.handle_message(Mono(1_000), may_run("vip"));
+    watch.handle_message(Mono(2_050), lease(2_000));
+    assert_eq!(watch.decide(Mono(2_100)), GuardDecision::Wait(Mono(2_300)));
+    watch.handle_message(Mono(2_480), lease(2_000));
+    assert_eq!(watch.decide(Mono(2_500)), GuardDecision::Act);
 }
 
 #[test]
 fn a_daemon_that_stopped_everything_is_left_alone() {
-    let mut watch = Watch::default();
-    watch.hear(Mono(1_000), lease(2_000));
-    watch.hear(Mono(1_000), may_run("vip"));
-    watch.hear(Mono(2_100), Word::Gone("vip".into()));
-    assert!(matches!(watch.look(Mono(2_600)), Verdict::Wait(_)));
-    assert!(matches!(watch.look(Mono(62_500)), Verdict::Leave));
+    let mut watch = GuardState::default();
+    watch.handle_message(Mono(1_000), lease(2_000));
+    watch.handle_message(Mono(1_000), may_run("vip"));
+    watch.handle_message(Mono(2_100), GuardMessage::Gone("vip".into()));
+    assert!(matches!(watch.decide(Mono(2_600)), GuardDecision::Wait(_)));
+    assert!(matches!(watch.decide(Mono(62_500)), GuardDecision::Leave));
 }
 
 #[test]
 fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
-    let mut watch = Watch::default();
+    let mut watch = GuardState::default();
     let keep = |until| {
-        Word::Lease(Lease {
+        GuardMessage::Lease(Lease {
             until,
             stop_by: until + 500,
             keep: true,
             heard: 0,
         })
     };
-    watch.hear(Mono(1_000), keep(2_000));
-    watch.hear(Mono(1_000), may_run("vip"));
-    assert!(matches!(watch.look(Mono(99_000)), Verdict::Wait(_)));
-    watch.hear(Mono(99_000), Word::Gone("vip".into()));
-    assert!(matches!(watch.look(Mono(100_000)), Verdict::Wait(_)));
-    assert_eq!(watch.look(Mono(159_000)), Verdict::Leave);
+    watch.handle_message(Mono(1_000), keep(2_000));
+    watch.handle_message(Mono(1_000), may_run("vip"));
+    assert!(matches!(watch.decide(Mono(99_000)), GuardDecision::Wait(_)));
+    watch.handle_message(Mono(99_000), GuardMessage::Gone("vip".into()));
+    assert!(matches!(
+        watch.decide(Mono(100_000)),
+        GuardDecision::Wait(_)
+    ));
+    assert_eq!(watch.decide(Mono(159_000)), GuardDecision::Leave);
 }
 
 /// The daemon sends the lease first. If the order were ever reversed, the guard would not intervene
 /// immediately.
 #[test]
 fn start_before_the_first_lease_gets_the_silence_timeout() {
-    let mut watch = Watch::default();
-    watch.hear(Mono(5_000), lease(0));
-    watch.hear(Mono(5_050), may_run("vip"));
-    assert_eq!(watch.look(Mono(5_060)), Verdict::Wait(Mono(5_300)));
-    assert_eq!(watch.look(Mono(5_300)), Verdict::Act);
+    let mut watch = GuardState::default();
+    watch.handle_message(Mono(5_000), lease(0));
+    watch.handle_message(Mono(5_050), may_run("vip"));
+    assert_eq!(watch.decide(Mono(5_060)), GuardDecision::Wait(Mono(5_300)));
+    assert_eq!(watch.decide(Mono(5_300)), GuardDecision::Act);
 }
 
 #[test]
 fn restarted_daemon_inherits_the_lease_and_resources() {
-    let mut watch = Watch::default();
-    watch.hear(Mono(1_000), lease(2_000));
-    watch.hear(Mono(1_000), may_run("a"));
-    watch.hear(Mono(1_000), may_run("b"));
-    watch.hear(Mono(1_500), lease(0));
-    assert_eq!(watch.look(Mono(1_700)), Verdict::Wait(Mono(2_000)));
+    let mut watch = GuardState::default();
+    watch.handle_message(Mono(1_000), lease(2_000));
+    watch.handle_message(Mono(1_000), may_run("a"));
+    watch.handle_message(Mono(1_000), may_run("b"));
+    watch.handle_message(Mono(1_500), lease(0));
+    assert_eq!(watch.decide(Mono(1_700)), GuardDecision::Wait(Mono(2_000)));
     // The new daemon has probed one resource; the state of the other is unknown.
-    watch.hear(Mono(1_800), Word::Gone("a".into()));
+    watch.handle_message(Mono(1_800), GuardMessage::Gone("a".into()));
     assert_eq!(names(&watch), ["b"]);
 }
 
-fn step(rsc: &str, on_loss: OnLoss, budget_ms: u64, short_lease_ms: Option<u64>) -> Word {
+fn step(
+    rsc: &str,
+    on_loss: LeaseExpiryAction,
+    budget_ms: u64,
+    short_lease_ms: Option<u64>,
+) -> GuardMessage {
     let step = StopStep {
-        undertaking: crate::coordinator::ownership::Undertaking {
+        undertaking: crate::coordinator::ownership::ExpiryCommitment {
             on_loss,
             budget_ms,
             short_lease_ms,
@@ -142,40 +150,45 @@ fn step(rsc: &str, on_loss: OnLoss, budget_ms: u64, short_lease_ms: Option<u64>)
         is_incoming: false,
         is_provisional: false,
     };
-    Word::Step(rsc.into(), Some(step))
+    GuardMessage::Step(rsc.into(), Some(step))
 }
 
-fn watching(words: impl IntoIterator<Item = Word>) -> Watch {
-    let mut watch = Watch::default();
-    for word in [lease(6_000), Word::Renewed(6_000, 800)]
+fn watching(words: impl IntoIterator<Item = GuardMessage>) -> GuardState {
+    let mut watch = GuardState::default();
+    for word in [lease(6_000), GuardMessage::Renewed(6_000, 800)]
         .into_iter()
         .chain(words)
     {
-        watch.hear(Mono(1_000), word);
+        watch.handle_message(Mono(1_000), word);
     }
     watch
 }
 
 #[test]
 fn a_responsive_daemon_has_until_the_first_deadline_of_the_plan() {
-    let mut watch = watching([step("db", OnLoss::Stop, 2_200, None), may_run("db")]);
-    watch.hear(Mono(7_900), lease(6_000));
-    assert_eq!(watch.look(Mono(7_999)), Verdict::Wait(Mono(8_000)));
-    assert_eq!(watch.look(Mono(8_000)), Verdict::Act);
+    let mut watch = watching([
+        step("db", LeaseExpiryAction::Stop, 2_200, None),
+        may_run("db"),
+    ]);
+    watch.handle_message(Mono(7_900), lease(6_000));
+    assert_eq!(watch.decide(Mono(7_999)), GuardDecision::Wait(Mono(8_000)));
+    assert_eq!(watch.decide(Mono(8_000)), GuardDecision::Act);
     assert_eq!(watch.tasks(Mono(8_000))[0].kill_at, Some(Mono(8_000)));
 }
 
 #[test]
 fn restarted_daemon_with_an_outdated_cib_cannot_postpone_a_kill() {
     let kill_at = |is_provisional| {
-        let Word::Step(rsc, Some(mut long)) = step("a", OnLoss::Stop, 20_200, None) else {
+        let GuardMessage::Step(rsc, Some(mut long)) =
+            step("a", LeaseExpiryAction::Stop, 20_200, None)
+        else {
             unreachable!()
         };
         long.is_provisional = is_provisional;
         let watch = watching([
             may_run("a"),
-            step("a", OnLoss::Stop, 2_200, None),
-            Word::Step(rsc, Some(long)),
+            step("a", LeaseExpiryAction::Stop, 2_200, None),
+            GuardMessage::Step(rsc, Some(long)),
         ]);
         watch.tasks(Mono(6_000))[0].kill_at
     };
@@ -186,14 +199,17 @@ fn restarted_daemon_with_an_outdated_cib_cannot_postpone_a_kill() {
 #[test]
 fn kept_and_demoted_resources_neither_wake_the_guard_nor_starve_the_watchdog() {
     let mut watch = watching([
-        step("unmanaged", OnLoss::Keep, 0, None),
-        step("db", OnLoss::Demote, 2_200, None),
+        step("unmanaged", LeaseExpiryAction::Keep, 0, None),
+        step("db", LeaseExpiryAction::Demote, 2_200, None),
         may_run("unmanaged"),
         may_run("db"),
     ]);
-    assert!(matches!(watch.look(Mono(99_000)), Verdict::Wait(_)) && watch.may_feed(Mono(99_000)));
-    watch.hear(Mono(1_000), Word::Promoted("db".into(), true));
-    assert!(watch.look(Mono(6_000)) == Verdict::Act && !watch.may_feed(Mono(6_000)));
+    assert!(
+        matches!(watch.decide(Mono(99_000)), GuardDecision::Wait(_))
+            && watch.may_feed(Mono(99_000))
+    );
+    watch.handle_message(Mono(1_000), GuardMessage::Promoted("db".into(), true));
+    assert!(watch.decide(Mono(6_000)) == GuardDecision::Act && !watch.may_feed(Mono(6_000)));
     let tasks = watch.tasks(Mono(6_000));
     assert_eq!(
         (tasks.len(), tasks[0].demote_ms, tasks[0].stops),
@@ -204,40 +220,40 @@ fn kept_and_demoted_resources_neither_wake_the_guard_nor_starve_the_watchdog() {
 #[test]
 fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
     let mut watch = watching([
-        step("vip", OnLoss::Stop, 350, Some(1_100)),
+        step("vip", LeaseExpiryAction::Stop, 350, Some(1_100)),
         may_run("vip"),
         may_run("db"),
     ]);
-    assert_eq!(watch.look(Mono(2_000)), Verdict::Wait(Mono(2_050)));
-    assert_eq!(watch.look(Mono(2_050)), Verdict::RemoveAddresses);
-    assert_eq!(watch.take_addresses().len(), 1);
-    assert_eq!(watch.look(Mono(2_050)), Verdict::Wait(Mono(6_000)));
+    assert_eq!(watch.decide(Mono(2_000)), GuardDecision::Wait(Mono(2_050)));
+    assert_eq!(watch.decide(Mono(2_050)), GuardDecision::RemoveAddresses);
+    assert_eq!(watch.take_address_tasks().len(), 1);
+    assert_eq!(watch.decide(Mono(2_050)), GuardDecision::Wait(Mono(6_000)));
 }
 
 #[test]
 fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
     use crate::guard::Journal;
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut first = Watch::default();
+    let mut first = GuardState::default();
     let mut journal = Journal::open(dir.path(), &mut first, Mono(1_000)).expect("writable");
-    let churn = (0..600).flat_map(|_| [may_run("web"), Word::Gone("web".into())]);
+    let churn = (0..600).flat_map(|_| [may_run("web"), GuardMessage::Gone("web".into())]);
     for word in [
         lease(6_000),
-        step("db", OnLoss::Stop, 2_200, None),
+        step("db", LeaseExpiryAction::Stop, 2_200, None),
         may_run("db"),
     ]
     .into_iter()
     .chain(churn)
     {
-        first.hear(Mono(1_000), word.clone());
+        first.handle_message(Mono(1_000), word.clone());
         journal.record(&word, &first);
     }
-    let mut second = Watch::new(Mono(3_000));
+    let mut second = GuardState::new(Mono(3_000));
     let mut journal = Journal::open(dir.path(), &mut second, Mono(3_000)).expect("writable");
     // A daemon that has no lease of its own does not know the deadline.
-    second.hear(Mono(5_990), lease(0));
-    assert_eq!(second.look(Mono(5_999)), Verdict::Wait(Mono(6_000)));
-    assert_eq!(second.look(Mono(6_000)), Verdict::Act);
+    second.handle_message(Mono(5_990), lease(0));
+    assert_eq!(second.decide(Mono(5_999)), GuardDecision::Wait(Mono(6_000)));
+    assert_eq!(second.decide(Mono(6_000)), GuardDecision::Act);
     assert_eq!(second.tasks(Mono(6_000)), first.tasks(Mono(6_000)));
     journal.remove();
     assert!(!Journal::exists(dir.path()));
@@ -245,15 +261,16 @@ fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
 
 #[test]
 fn the_target_of_a_migration_starves_its_watchdog_though_nothing_runs() {
-    let Word::Step(rsc, Some(settled)) = step("vm", OnLoss::Stop, 20_000, None) else {
+    let GuardMessage::Step(rsc, Some(settled)) = step("vm", LeaseExpiryAction::Stop, 20_000, None)
+    else {
         unreachable!();
     };
     let incoming = StopStep {
         is_incoming: true,
         ..settled.clone()
     };
-    let mut watch = watching([Word::Step(rsc.clone(), Some(incoming))]);
+    let mut watch = watching([GuardMessage::Step(rsc.clone(), Some(incoming))]);
     assert!(watch.may_feed(Mono(5_999)) && !watch.may_feed(Mono(6_000)));
-    watch.hear(Mono(2_000), Word::Step(rsc, Some(settled)));
+    watch.handle_message(Mono(2_000), GuardMessage::Step(rsc, Some(settled)));
     assert!(watch.may_feed(Mono(6_000)));
 }

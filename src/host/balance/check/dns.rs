@@ -5,17 +5,18 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QCLASS, QTYPE, RCODE, TYPE};
 
 use super::socket;
-use super::timeout::{Trouble, within};
-use crate::balance::config::{Question, Target};
+use super::timeout::{CheckError, with_timeout};
+use crate::balance::config::{CheckTarget, DnsCheck};
 
 /// Next query ID, used to discard late responses.
-static NEXT: AtomicU16 = AtomicU16::new(1);
+static NEXT_QUERY_ID: AtomicU16 = AtomicU16::new(1);
 
-pub(super) async fn ask(target: &Target, question: &Question) -> Result<(), Trouble> {
-    let id = NEXT.fetch_add(1, Ordering::Relaxed);
-    let asked = bytes(id, question).map_err(|error| format!("{}: {error}", question.name))?;
-    within(target, "question", async {
-        let socket = socket::datagrams(target)?;
+pub(super) async fn run_check(target: &CheckTarget, question: &DnsCheck) -> Result<(), CheckError> {
+    let id = NEXT_QUERY_ID.fetch_add(1, Ordering::Relaxed);
+    let asked =
+        encode_query(id, question).map_err(|error| format!("{}: {error}", question.name))?;
+    with_timeout(target, "question", async {
+        let socket = socket::connect_udp(target)?;
         socket.send(&asked).await?;
         let mut buffer = [0; 4096];
         loop {
@@ -36,7 +37,7 @@ pub(super) async fn ask(target: &Target, question: &Question) -> Result<(), Trou
     })
 }
 
-fn bytes(id: u16, question: &Question) -> simple_dns::Result<Vec<u8>> {
+fn encode_query(id: u16, question: &DnsCheck) -> simple_dns::Result<Vec<u8>> {
     let name = question.name.trim_end_matches('.');
     let mut packet = Packet::new_query(id);
     packet.set_flags(PacketFlag::RECURSION_DESIRED);

@@ -7,25 +7,31 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::timeout::{Trouble, plain};
-use crate::balance::config::Number;
+use super::timeout::{CheckError, os_error_text};
+use crate::balance::config::FileCheck;
 
-const LIMIT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Files whose last read is still blocked (stalled disk, or a FIFO without a writer). Another read
 /// would block too.
-static WAITS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> = Mutex::new(BTreeMap::new());
+static BLOCKED_READS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> =
+    Mutex::new(BTreeMap::new());
 
-async fn read(path: &str) -> Result<String, Trouble> {
-    let waits = || WAITS.lock().unwrap_or_else(PoisonError::into_inner);
-    let late = || format!("reading {path:?} timed out after {} s", LIMIT.as_secs());
+async fn read(path: &str) -> Result<String, CheckError> {
+    let waits = || BLOCKED_READS.lock().unwrap_or_else(PoisonError::into_inner);
+    let late = || {
+        format!(
+            "reading {path:?} timed out after {} s",
+            READ_TIMEOUT.as_secs()
+        )
+    };
     if waits().get(path).is_some_and(|last| !last.is_finished()) {
         return Err(late());
     }
     let file = path.to_owned();
     let mut reader = tokio::task::spawn_blocking(move || std::fs::read_to_string(file));
-    match tokio::time::timeout(LIMIT, &mut reader).await {
-        Ok(Ok(read)) => read.map_err(|error| plain(&error)),
+    match tokio::time::timeout(READ_TIMEOUT, &mut reader).await {
+        Ok(Ok(read)) => read.map_err(|error| os_error_text(&error)),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => {
             waits().insert(path.to_owned(), reader);
@@ -34,7 +40,7 @@ async fn read(path: &str) -> Result<String, Trouble> {
     }
 }
 
-pub(super) async fn ask(number: &Number) -> Result<i64, Trouble> {
+pub(super) async fn run_check(number: &FileCheck) -> Result<i64, CheckError> {
     let text = read(&number.path).await?;
     let word = text.split_whitespace().next().unwrap_or_default();
     let found: i32 = word

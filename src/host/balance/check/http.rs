@@ -12,31 +12,39 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::timeout::{Trouble, within};
+use super::timeout::{CheckError, with_timeout};
 use super::{socket, tls};
-use crate::balance::config::{HttpVersion, Pages, Target, Url};
-use crate::balance::machine::Part;
+use crate::balance::config::{CheckTarget, HttpCheck, HttpVersion, UrlCheck};
+use crate::balance::machine::CheckScope;
 
 /// Maximum size of a response body.
-const LONGEST: usize = 4 << 20;
+const MAX_BODY_BYTES: usize = 4 << 20;
 /// Total time allowed per URL while data keeps arriving, as a multiple of `connect_timeout`.
-const PATIENCE: u32 = 10;
+const TOTAL_TIMEOUT_FACTOR: u32 = 10;
 
-pub(super) async fn ask(target: &Target, pages: &Pages, part: Part) -> Result<(), Trouble> {
+pub(super) async fn run_check(
+    target: &CheckTarget,
+    pages: &HttpCheck,
+    part: CheckScope,
+) -> Result<(), CheckError> {
     let urls = match part {
-        Part::All => &pages.urls[..],
-        Part::One(one) => pages.urls.get(one..=one).unwrap_or_default(),
+        CheckScope::All => &pages.urls[..],
+        CheckScope::One(one) => pages.urls.get(one..=one).unwrap_or_default(),
     };
     for url in urls {
-        let limit = Duration::from_millis(target.timeout_ms) * PATIENCE;
-        let done = tokio::time::timeout(limit, page(target, pages, url)).await;
+        let limit = Duration::from_millis(target.timeout_ms) * TOTAL_TIMEOUT_FACTOR;
+        let done = tokio::time::timeout(limit, check_url(target, pages, url)).await;
         done.unwrap_or_else(|_| Err("response did not complete in time".into()))
             .map_err(|trouble| format!("{}: {trouble}", url.path))?;
     }
     Ok(())
 }
 
-async fn page(target: &Target, pages: &Pages, url: &Url) -> Result<(), Trouble> {
+async fn check_url(
+    target: &CheckTarget,
+    pages: &HttpCheck,
+    url: &UrlCheck,
+) -> Result<(), CheckError> {
     let stream = socket::connect(target).await?;
     let Some(spoken) = &pages.tls else {
         return exchange(target, pages.version, url, stream).await;
@@ -47,17 +55,17 @@ async fn page(target: &Target, pages: &Pages, url: &Url) -> Result<(), Trouble> 
         // An IP address is never sent as SNI.
         _ => ServerName::from(target.address.ip()),
     };
-    let connector = TlsConnector::from(tls::config(spoken).await?);
-    let stream = within(target, "TLS", connector.connect(name, stream)).await?;
+    let connector = TlsConnector::from(tls::build_client_config(spoken).await?);
+    let stream = with_timeout(target, "TLS", connector.connect(name, stream)).await?;
     exchange(target, pages.version, url, stream).await
 }
 
 async fn exchange<S>(
-    target: &Target,
+    target: &CheckTarget,
     version: HttpVersion,
-    url: &Url,
+    url: &UrlCheck,
     stream: S,
-) -> Result<(), Trouble>
+) -> Result<(), CheckError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -65,12 +73,13 @@ where
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
         .map_err(|e| e.to_string())?;
-    let request = request(target, version, url)?;
+    let request = build_request(target, version, url)?;
     // Drive both in this task, so that dropping it closes the connection.
     let talk = async {
         let answer = sender.send_request(request);
-        let mut response = within(target, "request", async { answer.await.map_err(other) }).await?;
-        judge(target, url, &mut response).await
+        let mut response =
+            with_timeout(target, "request", async { answer.await.map_err(other) }).await?;
+        verify_response(target, url, &mut response).await
     };
     tokio::pin!(talk, connection);
     tokio::select! {
@@ -80,11 +89,11 @@ where
     }
 }
 
-fn request(
-    target: &Target,
+fn build_request(
+    target: &CheckTarget,
     version: HttpVersion,
-    url: &Url,
-) -> Result<Request<Empty<Bytes>>, Trouble> {
+    url: &UrlCheck,
+) -> Result<Request<Empty<Bytes>>, CheckError> {
     let host = url
         .host
         .clone()
@@ -108,11 +117,11 @@ fn request(
         .map_err(|e| e.to_string())
 }
 
-async fn judge(
-    target: &Target,
-    url: &Url,
+async fn verify_response(
+    target: &CheckTarget,
+    url: &UrlCheck,
     response: &mut Response<Incoming>,
-) -> Result<(), Trouble> {
+) -> Result<(), CheckError> {
     let status = response.status().as_u16();
     if !url
         .statuses
@@ -127,14 +136,14 @@ async fn judge(
     let mut body = Vec::new();
     loop {
         let next = response.body_mut().frame();
-        let frame = within(target, "page", async {
+        let frame = with_timeout(target, "page", async {
             next.await.transpose().map_err(std::io::Error::other)
         })
         .await?;
         let Some(frame) = frame else { break };
         body.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
-        if body.len() > LONGEST {
-            return Err(format!("response body exceeds {} MB", LONGEST >> 20));
+        if body.len() > MAX_BODY_BYTES {
+            return Err(format!("response body exceeds {} MB", MAX_BODY_BYTES >> 20));
         }
     }
     if let Some(digest) = url.digest {

@@ -18,41 +18,43 @@ mod timeout;
 mod tls;
 mod udp;
 
-use timeout::Trouble;
+use timeout::CheckError;
 
-use super::config::{Pages, Probe};
-use super::machine::{Answer, Part};
+use super::config::{CheckKind, HttpCheck};
+use super::machine::{CheckResult, CheckScope};
 
 /// Runs the check once.
-pub async fn ask(probe: &Probe, part: Part) -> Answer {
+pub async fn ask(probe: &CheckKind, part: CheckScope) -> CheckResult {
     let answer = match probe {
-        Probe::Tcp(target) => socket::connect(target).await.map(drop),
-        Probe::Http(target, pages) => http::ask(target, pages, part).await,
-        Probe::Smtp(target, name) => smtp::ask(target, name).await,
-        Probe::Dns(target, question) => dns::ask(target, question).await,
-        Probe::Udp(target, datagram) => udp::ask(target, datagram).await,
-        Probe::Ping(target) => ping::ask(target).await,
-        Probe::Program(script) => return answer(script::ask(script).await),
-        Probe::File(number) => return answer(file::ask(number).await),
+        CheckKind::Tcp(target) => socket::connect(target).await.map(drop),
+        CheckKind::Http(target, pages) => http::run_check(target, pages, part).await,
+        CheckKind::Smtp(target, name) => smtp::run_check(target, name).await,
+        CheckKind::Dns(target, question) => dns::run_check(target, question).await,
+        CheckKind::Udp(target, datagram) => udp::run_check(target, datagram).await,
+        CheckKind::Ping(target) => ping::run_check(target).await,
+        CheckKind::Program(script) => return to_check_result(script::run_check(script).await),
+        CheckKind::File(number) => return to_check_result(file::run_check(number).await),
     };
-    self::answer(answer.map(|()| 0))
+    self::to_check_result(answer.map(|()| 0))
 }
 
 /// Verifies that this host has the prerequisites of a check.
 ///
 /// # Errors
 /// Returns what is missing.
-pub async fn is_possible(probe: &Probe) -> Result<(), String> {
+pub async fn is_possible(probe: &CheckKind) -> Result<(), String> {
     match probe {
-        Probe::Http(_, Pages { tls: Some(tls), .. }) => tls::config(tls).await.map(drop),
+        CheckKind::Http(_, HttpCheck { tls: Some(tls), .. }) => {
+            tls::build_client_config(tls).await.map(drop)
+        }
         _ => Ok(()),
     }
 }
 
-fn answer(change: Result<i64, Trouble>) -> Answer {
+fn to_check_result(change: Result<i64, CheckError>) -> CheckResult {
     match change {
-        Ok(change) => Answer::Good(change),
-        Err(reason) => Answer::Bad(reason),
+        Ok(change) => CheckResult::Good(change),
+        Err(reason) => CheckResult::Bad(reason),
     }
 }
 

@@ -13,16 +13,16 @@ use pnet::packet::ipv4::Ipv4Packet;
 use socket2::{Protocol, Type};
 
 use super::socket;
-use super::timeout::{Trouble, within};
-use crate::balance::config::Target;
+use super::timeout::{CheckError, with_timeout};
+use crate::balance::config::CheckTarget;
 
 /// Request counter, encoded in the ICMP identifier and sequence number.
-static NEXT: AtomicU32 = AtomicU32::new(0);
+static NEXT_REQUEST_ID: AtomicU32 = AtomicU32::new(0);
 
-const LENGTH: usize = 8 + 16;
+const ECHO_LEN: usize = 8 + 16;
 
-pub(super) async fn ask(target: &Target) -> Result<(), Trouble> {
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+pub(super) async fn run_check(target: &CheckTarget) -> Result<(), CheckError> {
+    let number = NEXT_REQUEST_ID.fetch_add(1, Ordering::Relaxed);
     // Mix our PID into the identifier, because other local processes send pings too.
     let id = (std::process::id() as u16) ^ (number >> 16) as u16;
     let sequence = number as u16;
@@ -32,13 +32,15 @@ pub(super) async fn ask(target: &Target) -> Result<(), Trouble> {
     } else {
         Protocol::ICMPV6
     };
-    within(target, "echo", async {
-        let socket = socket::connected(target, Type::RAW, Some(protocol))?;
-        socket.send(&request(is_v4, id, sequence)).await?;
+    with_timeout(target, "echo", async {
+        let socket = socket::connect_socket(target, Type::RAW, Some(protocol))?;
+        socket
+            .send(&build_echo_request(is_v4, id, sequence))
+            .await?;
         let mut buffer = [0; 2048];
         loop {
             let length = socket.recv(&mut buffer).await?;
-            if answers(is_v4, &buffer[..length]) == Some((id, sequence)) {
+            if parse_echo_reply(is_v4, &buffer[..length]) == Some((id, sequence)) {
                 return Ok(());
             }
         }
@@ -46,8 +48,8 @@ pub(super) async fn ask(target: &Target) -> Result<(), Trouble> {
     .await
 }
 
-fn request(is_v4: bool, id: u16, sequence: u16) -> Vec<u8> {
-    let mut bytes = vec![0; LENGTH];
+fn build_echo_request(is_v4: bool, id: u16, sequence: u16) -> Vec<u8> {
+    let mut bytes = vec![0; ECHO_LEN];
     if is_v4 {
         if let Some(mut packet) = MutableEchoRequestPacket::new(&mut bytes) {
             packet.set_icmp_type(IcmpTypes::EchoRequest);
@@ -69,7 +71,7 @@ fn request(is_v4: bool, id: u16, sequence: u16) -> Vec<u8> {
 
 /// Returns the identifier and sequence number of an echo reply. For IPv4, the kernel includes the
 /// IP header.
-fn answers(is_v4: bool, bytes: &[u8]) -> Option<(u16, u16)> {
+fn parse_echo_reply(is_v4: bool, bytes: &[u8]) -> Option<(u16, u16)> {
     if is_v4 {
         let ip = Ipv4Packet::new(bytes)?;
         let echo = EchoReplyPacket::new(ip.payload())?;

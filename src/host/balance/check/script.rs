@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-use super::timeout::Trouble;
-use crate::balance::config::Script;
+use super::timeout::CheckError;
+use crate::balance::config::ScriptCheck;
 use crate::balance::script;
-use crate::process::How;
+use crate::process::ProcessExit;
 
-pub(super) async fn ask(script: &Script) -> Result<i64, Trouble> {
+pub(super) async fn run_check(script: &ScriptCheck) -> Result<i64, CheckError> {
     let limit = Duration::from_millis(script.timeout_ms);
     let ended = script::run(&script.program, limit).await?;
     match (ended.how, script.weight) {
-        (How::Exited(0), _) => Ok(0),
-        (How::Exited(status @ 2..), Some(weight)) => Ok(i64::from(status) - 2 - i64::from(weight)),
-        (how, _) => Err(script::text(&how, limit)),
+        (ProcessExit::Exited(0), _) => Ok(0),
+        (ProcessExit::Exited(status @ 2..), Some(weight)) => {
+            Ok(i64::from(status) - 2 - i64::from(weight))
+        }
+        (how, _) => Err(script::describe_exit(&how, limit)),
     }
 }

@@ -6,41 +6,41 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
-use super::timeout::{Trouble, within};
-use crate::balance::config::Target;
+use super::timeout::{CheckError, with_timeout};
+use crate::balance::config::CheckTarget;
 
 /// Opens a TCP connection.
-pub(super) async fn connect(target: &Target) -> Result<TcpStream, Trouble> {
-    within(target, "connect", async {
+pub(super) async fn connect(target: &CheckTarget) -> Result<TcpStream, CheckError> {
+    with_timeout(target, "connect", async {
         let socket = match target.address {
             SocketAddr::V4(_) => TcpSocket::new_v4()?,
             SocketAddr::V6(_) => TcpSocket::new_v6()?,
         };
-        prepare(&SockRef::from(&socket), target)?;
+        configure_socket(&SockRef::from(&socket), target)?;
         socket.connect(target.address).await
     })
     .await
 }
 
 /// Opens a connected UDP socket, which receives only the server's datagrams and ICMP errors.
-pub(super) fn datagrams(target: &Target) -> io::Result<UdpSocket> {
-    connected(target, Type::DGRAM, None)
+pub(super) fn connect_udp(target: &CheckTarget) -> io::Result<UdpSocket> {
+    connect_socket(target, Type::DGRAM, None)
 }
 
 /// Opens a connected socket for any protocol directly above IP.
-pub(super) fn connected(
-    target: &Target,
+pub(super) fn connect_socket(
+    target: &CheckTarget,
     kind: Type,
     protocol: Option<Protocol>,
 ) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(target.address), kind, protocol)?;
-    prepare(&SockRef::from(&socket), target)?;
+    configure_socket(&SockRef::from(&socket), target)?;
     socket.connect(&target.address.into())?;
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket.into())
 }
 
-fn prepare(socket: &SockRef<'_>, target: &Target) -> io::Result<()> {
+fn configure_socket(socket: &SockRef<'_>, target: &CheckTarget) -> io::Result<()> {
     if let Some(interface) = &target.interface {
         socket.bind_device(Some(interface.as_bytes()))?;
     }

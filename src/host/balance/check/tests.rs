@@ -7,21 +7,21 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use super::ask;
 use crate::balance::config::read;
-use crate::balance::machine::{Answer, Part};
+use crate::balance::machine::{CheckResult, CheckScope};
 
 /// Runs a check given in configuration syntax, with a timeout of one second.
-async fn asked(server: SocketAddr, words: &str) -> Answer {
+async fn asked(server: SocketAddr, words: &str) -> CheckResult {
     let config = format!(
         "connect_timeout 1; protocol TCP; real_server {} {} {{ weight 3; {words} }}",
         server.ip(),
         server.port()
     );
     let service = read("192.0.2.1 80", &config).unwrap_or_else(|broken| panic!("{broken}"));
-    ask(&service.servers[0].checks[0].probe, Part::All).await
+    ask(&service.servers[0].checks[0].probe, CheckScope::All).await
 }
 
-fn bad(text: &str) -> Answer {
-    Answer::Bad(text.into())
+fn bad(text: &str) -> CheckResult {
+    CheckResult::Bad(text.into())
 }
 
 /// Starts a server that sends each text in reply to input. With `greeting`, it sends the first
@@ -57,10 +57,10 @@ async fn closed() -> SocketAddr {
 #[tokio::test]
 async fn connections() {
     let open = server(false, &["x"]).await;
-    assert_eq!(asked(open, "TCP_CHECK { }").await, Answer::Good(0));
+    assert_eq!(asked(open, "TCP_CHECK { }").await, CheckResult::Good(0));
     assert_eq!(
         asked(open, "TCP_CHECK { bindto 127.0.0.2 }").await,
-        Answer::Good(0)
+        CheckResult::Good(0)
     );
     assert_eq!(
         asked(closed().await, "TCP_CHECK { }").await,
@@ -74,10 +74,10 @@ async fn pages() {
     // `printf 'all is well' | md5sum`
     let digest = "digest 4409bb950a3826c313c34b46b429ac84".to_owned();
     for (url, expected) in [
-        ("path /x".to_owned(), Answer::Good(0)),
-        (digest, Answer::Good(0)),
+        ("path /x".to_owned(), CheckResult::Good(0)),
+        (digest, CheckResult::Good(0)),
         ("status_code 201-299 404".to_owned(), bad("/: status 200")),
-        ("regex \"is w\"".to_owned(), Answer::Good(0)),
+        ("regex \"is w\"".to_owned(), CheckResult::Good(0)),
         (
             "regex \"is w\"; regex_no_match".to_owned(),
             bad("/: 'is w' found in the response"),
@@ -99,15 +99,15 @@ async fn pages() {
     let silent = server(false, &[]).await;
     assert!(matches!(
         asked(silent, "HTTP_GET { url { } }").await,
-        Answer::Bad(_)
+        CheckResult::Bad(_)
     ));
     let noise = server(false, &["what?\r\n\r\n"]).await;
     assert!(matches!(
         asked(noise, "HTTP_GET { url { } }").await,
-        Answer::Bad(_)
+        CheckResult::Bad(_)
     ));
     assert!(
-        matches!(asked(page, "SSL_GET { url { } }").await, Answer::Bad(text) if text.contains("TLS"))
+        matches!(asked(page, "SSL_GET { url { } }").await, CheckResult::Bad(text) if text.contains("TLS"))
     );
 }
 
@@ -118,7 +118,7 @@ async fn smtp_check_validates_greeting() {
         &["220-lb\r\n220 hello\r\n", "250 yes\r\n", "221 bye\r\n"],
     )
     .await;
-    assert_eq!(asked(well, "SMTP_CHECK { }").await, Answer::Good(0));
+    assert_eq!(asked(well, "SMTP_CHECK { }").await, CheckResult::Good(0));
     let full = server(true, &["421 too busy\r\n"]).await;
     assert_eq!(
         asked(full, "SMTP_CHECK { }").await,
@@ -150,7 +150,7 @@ async fn dns_check_validates_response_code() {
         packet.build_bytes_vec().unwrap()
     })
     .await;
-    assert_eq!(asked(well, "DNS_CHECK { }").await, Answer::Good(0));
+    assert_eq!(asked(well, "DNS_CHECK { }").await, CheckResult::Good(0));
     assert_eq!(
         asked(well, "DNS_CHECK { type AAAA; name gone.example }").await,
         bad("gone.example: NameError")
@@ -171,14 +171,14 @@ async fn udp_check_validates_reply() {
     );
     assert_eq!(
         asked(echo, "UDP_CHECK { payload 01ff; require_reply 01xf }").await,
-        Answer::Good(0)
+        CheckResult::Good(0)
     );
-    assert_eq!(asked(echo, "UDP_CHECK { }").await, Answer::Good(0));
+    assert_eq!(asked(echo, "UDP_CHECK { }").await, CheckResult::Good(0));
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let silent = socket.local_addr().unwrap();
     assert_eq!(
         asked(silent, "UDP_CHECK { }").await,
-        Answer::Good(0),
+        CheckResult::Good(0),
         "silence is health"
     );
     drop(socket);
@@ -195,11 +195,11 @@ async fn ping_check_passes_on_loopback() {
         return;
     }
     let here = SocketAddr::from(([127, 0, 0, 1], 80));
-    assert_eq!(asked(here, "PING_CHECK { }").await, Answer::Good(0));
+    assert_eq!(asked(here, "PING_CHECK { }").await, CheckResult::Good(0));
     let mut six = read("::1 80", "real_server ::1 80 { PING_CHECK { } }").unwrap();
     assert_eq!(
-        ask(&six.servers.remove(0).checks[0].probe, Part::All).await,
-        Answer::Good(0)
+        ask(&six.servers.remove(0).checks[0].probe, CheckScope::All).await,
+        CheckResult::Good(0)
     );
 }
 
@@ -210,7 +210,7 @@ async fn script_and_file_checks_report_result_and_weight() {
         |line: &str| format!("MISC_CHECK {{ misc_timeout 1; misc_path \"/bin/sh -c '{line}'\"");
     assert_eq!(
         asked(here, &format!("{} }}", program("exit 0"))).await,
-        Answer::Good(0)
+        CheckResult::Good(0)
     );
     assert_eq!(
         asked(here, &format!("{} }}", program("exit 7"))).await,
@@ -218,7 +218,7 @@ async fn script_and_file_checks_report_result_and_weight() {
     );
     assert_eq!(
         asked(here, &format!("{}; misc_dynamic }}", program("exit 12"))).await,
-        Answer::Good(7),
+        CheckResult::Good(7),
         "10 in place of 3"
     );
     assert_eq!(
@@ -240,7 +240,7 @@ async fn script_and_file_checks_report_result_and_weight() {
     let words = format!("FILE_CHECK {{ track_file {file}; weight 2; dynamic }}");
     assert_eq!(asked(here, &words).await, bad("no such file or directory"));
     std::fs::write(file.to_string(), "-1\n").unwrap();
-    assert_eq!(asked(here, &words).await, Answer::Good(-2));
+    assert_eq!(asked(here, &words).await, CheckResult::Good(-2));
     assert_eq!(
         asked(here, &words.replace("; dynamic", "")).await,
         bad("file contains -1")
@@ -261,7 +261,7 @@ async fn hung_check_does_not_block_others() {
         })
         .collect();
     for one in all {
-        assert_eq!(one.await.unwrap(), Answer::Good(0));
+        assert_eq!(one.await.unwrap(), CheckResult::Good(0));
     }
     println!(
         "300 pages beside one that hangs: {} ms",

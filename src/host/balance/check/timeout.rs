@@ -3,20 +3,20 @@
 use std::io;
 use std::time::Duration;
 
-use crate::balance::config::Target;
+use crate::balance::config::CheckTarget;
 
 /// Reason for a failed check.
-pub(super) type Trouble = String;
+pub(super) type CheckError = String;
 
 /// Runs one step of a check, limited to `connect_timeout`.
-pub(super) async fn within<T>(
-    target: &Target,
+pub(super) async fn with_timeout<T>(
+    target: &CheckTarget,
     what: &str,
     done: impl Future<Output = io::Result<T>>,
-) -> Result<T, Trouble> {
+) -> Result<T, CheckError> {
     let limit = Duration::from_millis(target.timeout_ms);
     match tokio::time::timeout(limit, done).await {
-        Ok(done) => done.map_err(|error| format!("{what}: {}", plain(&error))),
+        Ok(done) => done.map_err(|error| format!("{what}: {}", os_error_text(&error))),
         Err(_) => Err(format!(
             "{what}: no answer within {} s",
             target.timeout_ms as f64 / 1000.0
@@ -25,7 +25,7 @@ pub(super) async fn within<T>(
 }
 
 /// Returns the OS error message without the error number.
-pub(super) fn plain(error: &io::Error) -> String {
+pub(super) fn os_error_text(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error")
         .next()

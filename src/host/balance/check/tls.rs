@@ -17,14 +17,14 @@ use tokio_rustls::rustls::{
     ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, SignatureScheme,
 };
 
-use super::timeout::{Trouble, plain};
-use crate::balance::config::{Identity, Tls};
+use super::timeout::{CheckError, os_error_text};
+use crate::balance::config::{ClientIdentity, TlsOptions};
 
 /// Builds the TLS client configuration. Files are read each time, so a renewed certificate applies
 /// immediately.
-pub(super) async fn config(tls: &Tls) -> Result<Arc<ClientConfig>, Trouble> {
-    let Some(Identity { certificate, key }) = &tls.identity else {
-        return Ok(Arc::clone(&NAMELESS));
+pub(super) async fn build_client_config(tls: &TlsOptions) -> Result<Arc<ClientConfig>, CheckError> {
+    let Some(ClientIdentity { certificate, key }) = &tls.identity else {
+        return Ok(Arc::clone(&ANONYMOUS_CONFIG));
     };
     let chain = read(certificate).await?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&chain).collect();
@@ -41,17 +41,17 @@ pub(super) async fn config(tls: &Tls) -> Result<Arc<ClientConfig>, Trouble> {
     Ok(Arc::new(config))
 }
 
-async fn read(path: &str) -> Result<Vec<u8>, Trouble> {
+async fn read(path: &str) -> Result<Vec<u8>, CheckError> {
     let read = tokio::fs::read(path).await;
-    read.map_err(|error| format!("{path}: {}", plain(&error)))
+    read.map_err(|error| format!("{path}: {}", os_error_text(&error)))
 }
 
-static NAMELESS: LazyLock<Arc<ClientConfig>> =
+static ANONYMOUS_CONFIG: LazyLock<Arc<ClientConfig>> =
     LazyLock::new(|| Arc::new(builder().with_no_client_auth()));
 
 fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let provider = Arc::new(ring::default_provider());
-    let verifier = Arc::new(Anybody(Arc::clone(&provider)));
+    let verifier = Arc::new(AcceptAnyCertificate(Arc::clone(&provider)));
     ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports TLS 1.2 and 1.3")
@@ -61,9 +61,9 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
 
 /// Accepts any certificate, provided that the server holds its private key.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

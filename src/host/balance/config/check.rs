@@ -4,16 +4,16 @@ use std::net::{IpAddr, SocketAddr};
 
 use regex::bytes::RegexBuilder;
 
-use super::super::table::Front;
+use super::super::table::Frontend;
 use super::service::Defaults;
-use super::values::{self, Read, rest, wrong};
+use super::values::{self, ParseResult, arguments_of, line_error};
 use super::{
-    Check, Datagram, HttpVersion, Number, Pages, Pattern, Probe, Program, Question, Reply, Script,
-    Target, Times, Tls, Url, User,
+    BodyPattern, Check, CheckKind, CheckSchedule, CheckTarget, DnsCheck, ExpectedReply, FileCheck,
+    HttpCheck, HttpVersion, Program, ScriptCheck, TlsOptions, UdpCheck, UrlCheck, User,
 };
 use crate::blocks::Item;
 
-const COMMON: &[&str] = &[
+const COMMON_KEYWORDS: &[&str] = &[
     "connect_ip",
     "connect_port",
     "bindto",
@@ -28,7 +28,7 @@ const COMMON: &[&str] = &[
     "delay_loop",
     "log_all_failures",
 ];
-const URL_WORDS: &[&str] = &[
+const URL_KEYWORDS: &[&str] = &[
     "path",
     "status_code",
     "digest",
@@ -42,16 +42,16 @@ const URL_WORDS: &[&str] = &[
 ];
 
 /// Parses one check of `server`. `weight` is the server's configured weight.
-pub(super) fn read(
+pub(super) fn parse_check(
     item: &Item,
     server: &SocketAddr,
     weight: u32,
     defaults: &Defaults,
-    front: Option<&Front>,
-) -> Read<Check> {
+    front: Option<&Frontend>,
+) -> ParseResult<Check> {
     let kind = item.words[0].as_str();
     let lines = item.block.as_deref().unwrap_or_default();
-    let mut common = Common::new(server, defaults, front);
+    let mut common = CommonOptions::new(server, defaults, front);
     // Older configurations put the SMTP server address in a `host` block.
     let inner = lines
         .iter()
@@ -62,7 +62,7 @@ pub(super) fn read(
         .filter(|line| !line.is("host"))
         .chain(inner.flat_map(|host| host.block.iter().flatten()))
     {
-        if !common.read(line)? {
+        if !common.parse_line(line)? {
             own.push(line);
         }
     }
@@ -70,43 +70,45 @@ pub(super) fn read(
     let target = || common.target(item);
     let probe = match kind {
         "TCP_CHECK" => {
-            none(own, kind)?;
-            Probe::Tcp(target()?)
+            reject_extra_lines(own, kind)?;
+            CheckKind::Tcp(target()?)
         }
         "PING_CHECK" => {
-            none(own, kind)?;
-            Probe::Ping(Target {
+            reject_extra_lines(own, kind)?;
+            CheckKind::Ping(CheckTarget {
                 address: SocketAddr::new(common.address.ip(), 0),
-                ..common.plain()
+                ..common.unchecked_target()
             })
         }
         "HTTP_GET" | "SSL_GET" => {
-            let pages = pages(item, own, kind == "SSL_GET", &common)?;
-            Probe::Http(target()?, pages)
+            let pages = parse_http_check(item, own, kind == "SSL_GET", &common)?;
+            CheckKind::Http(target()?, pages)
         }
         "SMTP_CHECK" => {
             let mut name = "localhost".to_owned();
             for line in own {
                 match line.words[0].as_str() {
-                    "helo_name" => name = values::word(line, "lb1.example.com")?.to_owned(),
-                    _ => return Err(unknown(line, kind, &["helo_name"])),
+                    "helo_name" => {
+                        name = values::single_argument(line, "lb1.example.com")?.to_owned()
+                    }
+                    _ => return Err(unknown_check_keyword(line, kind, &["helo_name"])),
                 }
             }
             if name.contains(|c: char| c.is_whitespace() || c.is_control()) {
-                return Err(wrong(
+                return Err(line_error(
                     item,
                     "helo_name must not contain whitespace",
                     "use a host name",
                 ));
             }
-            Probe::Smtp(target()?, name)
+            CheckKind::Smtp(target()?, name)
         }
-        "DNS_CHECK" => Probe::Dns(target()?, question(own)?),
-        "UDP_CHECK" => Probe::Udp(target()?, datagram(own)?),
-        "MISC_CHECK" => Probe::Program(script(item, own, weight, &common)?),
-        "FILE_CHECK" => Probe::File(number(item, own)?),
+        "DNS_CHECK" => CheckKind::Dns(target()?, parse_dns_check(own)?),
+        "UDP_CHECK" => CheckKind::Udp(target()?, parse_udp_check(own)?),
+        "MISC_CHECK" => CheckKind::Program(parse_script_check(item, own, weight, &common)?),
+        "FILE_CHECK" => CheckKind::File(parse_file_check(item, own)?),
         "BFD_CHECK" => {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 "BFD is not supported",
                 "use PING_CHECK with a short delay_loop, or TCP_CHECK",
@@ -124,11 +126,11 @@ pub(super) fn read(
                 "PING_CHECK",
                 "FILE_CHECK",
             ];
-            return Err(values::unknown(item, "a real server", &known));
+            return Err(values::unknown_keyword(item, "a real server", &known));
         }
     };
     Ok(Check {
-        times: common.times(&probe),
+        times: common.schedule(&probe),
         probe,
         alpha: common.defaults.alpha,
         tell_all: common.tell_all,
@@ -136,7 +138,7 @@ pub(super) fn read(
 }
 
 /// Options common to most checks.
-struct Common {
+struct CommonOptions {
     defaults: Defaults,
     address: SocketAddr,
     from: Option<IpAddr>,
@@ -146,10 +148,10 @@ struct Common {
     tell_all: bool,
 }
 
-impl Common {
-    fn new(server: &SocketAddr, defaults: &Defaults, front: Option<&Front>) -> Self {
+impl CommonOptions {
+    fn new(server: &SocketAddr, defaults: &Defaults, front: Option<&Frontend>) -> Self {
         let mut address = *server;
-        if let (0, Some(Front::Address(_, port))) = (address.port(), front) {
+        if let (0, Some(Frontend::Address(_, port))) = (address.port(), front) {
             address.set_port(*port);
         }
         Self {
@@ -163,24 +165,30 @@ impl Common {
         }
     }
 
-    fn read(&mut self, line: &Item) -> Read<bool> {
+    fn parse_line(&mut self, line: &Item) -> ParseResult<bool> {
         match line.words[0].as_str() {
-            "connect_ip" => self
-                .address
-                .set_ip(values::ip(line, values::word(line, "10.0.1.1")?)?),
-            "connect_port" => self.address.set_port(values::number(line, "80")?),
-            "bindto" => self.from = Some(values::ip(line, values::word(line, "10.0.1.254")?)?),
-            "bind_port" => self.from_port = values::number(line, "1024")?,
-            "bind_if" => self.interface = Some(values::word(line, "eth0")?.to_owned()),
-            "fwmark" => self.mark = Some(values::number(line, "7")?),
-            "log_all_failures" => self.tell_all = values::switch(line)?,
-            _ => return self.defaults.read(line),
+            "connect_ip" => self.address.set_ip(values::parse_ip(
+                line,
+                values::single_argument(line, "10.0.1.1")?,
+            )?),
+            "connect_port" => self.address.set_port(values::parse_number(line, "80")?),
+            "bindto" => {
+                self.from = Some(values::parse_ip(
+                    line,
+                    values::single_argument(line, "10.0.1.254")?,
+                )?)
+            }
+            "bind_port" => self.from_port = values::parse_number(line, "1024")?,
+            "bind_if" => self.interface = Some(values::single_argument(line, "eth0")?.to_owned()),
+            "fwmark" => self.mark = Some(values::parse_number(line, "7")?),
+            "log_all_failures" => self.tell_all = values::parse_bool(line)?,
+            _ => return self.defaults.parse_line(line),
         }
         Ok(true)
     }
 
-    fn plain(&self) -> Target {
-        Target {
+    fn unchecked_target(&self) -> CheckTarget {
+        CheckTarget {
             address: self.address,
             from: self.from,
             from_port: self.from_port,
@@ -191,40 +199,40 @@ impl Common {
     }
 
     /// Returns the connection target, which must have a port.
-    fn target(&self, item: &Item) -> Read<Target> {
+    fn target(&self, item: &Item) -> ParseResult<CheckTarget> {
         if self
             .from
             .is_some_and(|from| from.is_ipv6() != self.address.is_ipv6())
         {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 "bindto and the server have different IP versions",
                 "use an address of the same version",
             ));
         }
         match self.address.port() {
-            0 => Err(wrong(
+            0 => Err(line_error(
                 item,
                 "the server has no port to connect to",
                 "add connect_port 80",
             )),
-            _ => Ok(self.plain()),
+            _ => Ok(self.unchecked_target()),
         }
     }
 
-    fn times(&self, probe: &Probe) -> Times {
+    fn schedule(&self, probe: &CheckKind) -> CheckSchedule {
         let pause_ms = match probe {
             // Reading a file is cheap, and operators expect a change to apply promptly.
-            Probe::File(_) => self.defaults.pause_ms.min(1000),
+            CheckKind::File(_) => self.defaults.pause_ms.min(1000),
             _ => self.defaults.pause_ms,
         };
         let (retries, retry_pause_ms) = match probe {
-            Probe::Dns(..) => (3, pause_ms),
-            Probe::Program(_) | Probe::File(_) => (0, 1000),
-            Probe::Http(..) => (1, 3000),
+            CheckKind::Dns(..) => (3, pause_ms),
+            CheckKind::Program(_) | CheckKind::File(_) => (0, 1000),
+            CheckKind::Http(..) => (1, 3000),
             _ => (1, 1000),
         };
-        Times {
+        CheckSchedule {
             pause_ms,
             warmup_ms: self.defaults.warmup_ms.unwrap_or(pause_ms),
             retries: self.defaults.retries.unwrap_or(retries),
@@ -233,18 +241,23 @@ impl Common {
     }
 }
 
-fn unknown(line: &Item, kind: &str, own: &[&str]) -> crate::blocks::Broken {
-    values::unknown(line, kind, &[own, COMMON].concat())
+fn unknown_check_keyword(line: &Item, kind: &str, own: &[&str]) -> crate::blocks::BlockSyntaxError {
+    values::unknown_keyword(line, kind, &[own, COMMON_KEYWORDS].concat())
 }
 
-fn none(own: &[&Item], kind: &str) -> Read<()> {
+fn reject_extra_lines(own: &[&Item], kind: &str) -> ParseResult<()> {
     own.first()
-        .map_or(Ok(()), |line| Err(unknown(line, kind, &[])))
+        .map_or(Ok(()), |line| Err(unknown_check_keyword(line, kind, &[])))
 }
 
-fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> {
-    let mut pages = Pages {
-        tls: tls.then_some(Tls {
+fn parse_http_check(
+    item: &Item,
+    own: &[&Item],
+    tls: bool,
+    common: &CommonOptions,
+) -> ParseResult<HttpCheck> {
+    let mut pages = HttpCheck {
+        tls: tls.then_some(TlsOptions {
             sni: false,
             identity: None,
         }),
@@ -255,12 +268,12 @@ fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> 
     for line in own {
         match (line.words[0].as_str(), &mut pages.tls) {
             ("http_protocol", _) => {
-                pages.version = match values::word(line, "1.1")? {
+                pages.version = match values::single_argument(line, "1.1")? {
                     "1.0" => HttpVersion::V10,
                     "1.0C" | "1.0c" => HttpVersion::V10Close,
                     "1.1" => HttpVersion::V11,
                     other => {
-                        return Err(wrong(
+                        return Err(line_error(
                             line,
                             format!("HTTP version '{other}' is not supported"),
                             "use 1.0, 1.0C or 1.1",
@@ -268,11 +281,11 @@ fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> 
                     }
                 }
             }
-            ("fast_recovery", _) => pages.fast_recovery = values::switch(line)?,
-            ("enable_sni", Some(tls)) => tls.sni = values::switch(line)?,
-            ("url", _) => pages.urls.push(url(line, common)?),
+            ("fast_recovery", _) => pages.fast_recovery = values::parse_bool(line)?,
+            ("enable_sni", Some(tls)) => tls.sni = values::parse_bool(line)?,
+            ("url", _) => pages.urls.push(parse_url(line, common)?),
             _ => {
-                return Err(unknown(
+                return Err(unknown_check_keyword(
                     line,
                     &item.words[0],
                     &["url", "http_protocol", "fast_recovery", "enable_sni"],
@@ -281,13 +294,13 @@ fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> 
         }
     }
     match pages.urls.is_empty() {
-        true => Err(wrong(item, "no url to check", "add url { path / }")),
+        true => Err(line_error(item, "no url to check", "add url { path / }")),
         false => Ok(pages),
     }
 }
 
-fn url(item: &Item, common: &Common) -> Read<Url> {
-    let mut url = Url {
+fn parse_url(item: &Item, common: &CommonOptions) -> ParseResult<UrlCheck> {
+    let mut url = UrlCheck {
         path: "/".into(),
         host: common.defaults.host.clone(),
         statuses: Vec::new(),
@@ -298,24 +311,26 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
         (None, String::new(), false, 0, None);
     for line in item.block.iter().flatten() {
         match line.words[0].as_str() {
-            "path" => url.path = path(line)?,
-            "status_code" => url.statuses = statuses(line)?,
-            "digest" => url.digest = Some(digest(line)?),
-            "virtualhost" => url.host = Some(values::word(line, "www.example.com")?.to_owned()),
-            "regex" => text = Some((line, values::word(line, "\"all is well\"")?)),
-            "regex_no_match" => absent = values::switch(line)?,
-            "regex_options" => options = flags(line)?,
-            "regex_min_offset" => from = values::number(line, "0")?,
-            "regex_max_offset" => to = Some(values::number(line, "1000")?),
+            "path" => url.path = parse_path(line)?,
+            "status_code" => url.statuses = parse_status_codes(line)?,
+            "digest" => url.digest = Some(parse_digest(line)?),
+            "virtualhost" => {
+                url.host = Some(values::single_argument(line, "www.example.com")?.to_owned())
+            }
+            "regex" => text = Some((line, values::single_argument(line, "\"all is well\"")?)),
+            "regex_no_match" => absent = values::parse_bool(line)?,
+            "regex_options" => options = parse_regex_flags(line)?,
+            "regex_min_offset" => from = values::parse_number(line, "0")?,
+            "regex_max_offset" => to = Some(values::parse_number(line, "1000")?),
             // The regex engine needs no stack.
             "regex_stack" => {}
-            _ => return Err(values::unknown(line, "url", URL_WORDS)),
+            _ => return Err(values::unknown_keyword(line, "url", URL_KEYWORDS)),
         }
     }
     if let Some(host) = &url.host
         && !host.chars().all(|c| c.is_ascii_graphic())
     {
-        return Err(wrong(
+        return Err(line_error(
             item,
             format!("virtualhost '{host}' is not a valid host name"),
             "use letters, digits and dots",
@@ -335,13 +350,13 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
                 .unwrap_or_default()
                 .trim()
                 .to_owned();
-            wrong(
+            line_error(
                 line,
                 format!("invalid regex '{text}': {last}"),
                 "avoid backreferences and lookaround",
             )
         })?;
-        url.pattern = Some(Pattern {
+        url.pattern = Some(BodyPattern {
             text: whole,
             regex,
             absent,
@@ -355,11 +370,11 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
     Ok(url)
 }
 
-fn path(line: &Item) -> Read<String> {
-    let path = values::word(line, "/health")?;
+fn parse_path(line: &Item) -> ParseResult<String> {
+    let path = values::single_argument(line, "/health")?;
     match path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic()) {
         true => Ok(path.to_owned()),
-        false => Err(wrong(
+        false => Err(line_error(
             line,
             format!("'{path}' is not a valid URL path"),
             "start with / and encode spaces as %20",
@@ -367,7 +382,7 @@ fn path(line: &Item) -> Read<String> {
     }
 }
 
-fn statuses(line: &Item) -> Read<Vec<(u16, u16)>> {
+fn parse_status_codes(line: &Item) -> ParseResult<Vec<(u16, u16)>> {
     let one = |text: &String| {
         let (from, to) = text.split_once('-').unwrap_or((text, text));
         let range = (from.parse().ok()?, to.parse().ok()?);
@@ -376,18 +391,18 @@ fn statuses(line: &Item) -> Read<Vec<(u16, u16)>> {
             .then_some(range)
             .filter(|(from, to)| from <= to && *to <= 999)
     };
-    let all: Option<Vec<_>> = rest(line).iter().map(one).collect();
+    let all: Option<Vec<_>> = arguments_of(line).iter().map(one).collect();
     all.filter(|all| !all.is_empty()).ok_or_else(|| {
-        wrong(
+        line_error(
             line,
-            format!("invalid status codes '{}'", rest(line).join(" ")),
+            format!("invalid status codes '{}'", arguments_of(line).join(" ")),
             "use, for example, status_code 200-299 401",
         )
     })
 }
 
-fn digest(line: &Item) -> Read<[u8; 16]> {
-    let text = values::word(line, "9b3a0c85a887a256d6939da88aabd8cd")?;
+fn parse_digest(line: &Item) -> ParseResult<[u8; 16]> {
+    let text = values::single_argument(line, "9b3a0c85a887a256d6939da88aabd8cd")?;
     let byte = |at: usize| {
         text.get(at..at + 2)
             .and_then(|two| u8::from_str_radix(two, 16).ok())
@@ -395,7 +410,7 @@ fn digest(line: &Item) -> Read<[u8; 16]> {
     let bytes: Vec<u8> = (0..32).step_by(2).map_while(byte).collect();
     match (text.len(), bytes.try_into()) {
         (32, Ok(bytes)) => Ok(bytes),
-        _ => Err(wrong(
+        _ => Err(line_error(
             line,
             format!("'{text}' is not an MD5 digest"),
             "use the 32 hex digits that md5sum prints for the response body",
@@ -404,9 +419,9 @@ fn digest(line: &Item) -> Read<[u8; 16]> {
 }
 
 /// Converts PCRE options to inline regex flags.
-fn flags(line: &Item) -> Read<String> {
+fn parse_regex_flags(line: &Item) -> ParseResult<String> {
     let mut flags = String::new();
-    for option in rest(line) {
+    for option in arguments_of(line) {
         match option.as_str() {
             "caseless" => flags.push('i'),
             "multiline" => flags.push('m'),
@@ -419,7 +434,7 @@ fn flags(line: &Item) -> Read<String> {
             | "no_auto_capture" | "no_auto_possess" | "no_dotstar_anchor" | "no_start_optimize"
             | "ucp" | "utf" | "use_offset_limit" => {}
             other => {
-                return Err(wrong(
+                return Err(line_error(
                     line,
                     format!("regex option '{other}' is not supported"),
                     "rewrite the expression without it",
@@ -433,15 +448,18 @@ fn flags(line: &Item) -> Read<String> {
     })
 }
 
-fn question(own: &[&Item]) -> Read<Question> {
-    let mut question = Question {
+fn parse_dns_check(own: &[&Item]) -> ParseResult<DnsCheck> {
+    let mut question = DnsCheck {
         kind: 6,
         name: ".".into(),
     };
     for line in own {
         match line.words[0].as_str() {
             "type" => {
-                question.kind = match values::word(line, "A")?.to_ascii_uppercase().as_str() {
+                question.kind = match values::single_argument(line, "A")?
+                    .to_ascii_uppercase()
+                    .as_str()
+                {
                     "A" => 1,
                     "NS" => 2,
                     "CNAME" => 5,
@@ -450,7 +468,7 @@ fn question(own: &[&Item]) -> Read<Question> {
                     "TXT" => 16,
                     "AAAA" => 28,
                     other => {
-                        return Err(wrong(
+                        return Err(line_error(
                             line,
                             format!("query type '{other}' is not supported"),
                             "use A, NS, CNAME, SOA, MX, TXT or AAAA",
@@ -459,12 +477,12 @@ fn question(own: &[&Item]) -> Read<Question> {
                 }
             }
             "name" => {
-                let name = values::word(line, "example.com")?;
+                let name = values::single_argument(line, "example.com")?;
                 let labels = name.trim_end_matches('.').split('.');
                 let fits =
                     name == "." || labels.clone().all(|label| (1..=63).contains(&label.len()));
                 if !fits || name.len() > 253 || !name.is_ascii() {
-                    return Err(wrong(
+                    return Err(line_error(
                         line,
                         format!("'{name}' is not a valid domain name"),
                         "use, for example, name example.com",
@@ -472,23 +490,24 @@ fn question(own: &[&Item]) -> Read<Question> {
                 }
                 question.name = name.to_owned();
             }
-            _ => return Err(unknown(line, "DNS_CHECK", &["type", "name"])),
+            _ => return Err(unknown_check_keyword(line, "DNS_CHECK", &["type", "name"])),
         }
     }
     Ok(question)
 }
 
-fn datagram(own: &[&Item]) -> Read<Datagram> {
+fn parse_udp_check(own: &[&Item]) -> ParseResult<UdpCheck> {
     let mut payload = None;
     let mut reply: Option<Vec<Option<u8>>> = None;
     let mut length = (0, 255);
     for line in own {
         match line.words[0].as_str() {
             "payload" => {
-                let digits: Option<Vec<u8>> =
-                    values::digits(line, rest(line))?.into_iter().collect();
+                let digits: Option<Vec<u8>> = values::parse_hex_digits(line, arguments_of(line))?
+                    .into_iter()
+                    .collect();
                 let digits = digits.ok_or_else(|| {
-                    wrong(
+                    line_error(
                         line,
                         "the wildcard x is only valid in require_reply",
                         "specify the exact bytes to send",
@@ -496,9 +515,9 @@ fn datagram(own: &[&Item]) -> Read<Datagram> {
                 })?;
                 payload = Some(digits.chunks(2).map(|two| two[0] << 4 | two[1]).collect());
             }
-            "require_reply" => reply = Some(values::digits(line, rest(line))?),
-            "min_reply_length" => length.0 = values::number(line, "1")?,
-            "max_reply_length" => length.1 = values::number(line, "255")?,
+            "require_reply" => reply = Some(values::parse_hex_digits(line, arguments_of(line))?),
+            "min_reply_length" => length.0 = values::parse_number(line, "1")?,
+            "max_reply_length" => length.1 = values::parse_number(line, "255")?,
             _ => {
                 let known = [
                     "payload",
@@ -506,28 +525,33 @@ fn datagram(own: &[&Item]) -> Read<Datagram> {
                     "min_reply_length",
                     "max_reply_length",
                 ];
-                return Err(unknown(line, "UDP_CHECK", &known));
+                return Err(unknown_check_keyword(line, "UDP_CHECK", &known));
             }
         }
     }
-    Ok(Datagram {
+    Ok(UdpCheck {
         payload,
-        reply: reply.map(|digits| Reply { digits, length }),
+        reply: reply.map(|digits| ExpectedReply { digits, length }),
     })
 }
 
-fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Script> {
+fn parse_script_check(
+    item: &Item,
+    own: &[&Item],
+    weight: u32,
+    common: &CommonOptions,
+) -> ParseResult<ScriptCheck> {
     let mut program: Option<Program> = None;
     let mut user = None;
     let mut timeout_ms = common.defaults.pause_ms;
     let mut dynamic = false;
     for line in own {
         match line.words[0].as_str() {
-            "misc_path" => program = Some(values::program(line)?),
-            "misc_timeout" => timeout_ms = values::millis(line, 1)?,
-            "misc_dynamic" => dynamic = values::switch(line)?,
+            "misc_path" => program = Some(values::parse_program(line)?),
+            "misc_timeout" => timeout_ms = values::parse_millis(line, 1)?,
+            "misc_dynamic" => dynamic = values::parse_bool(line)?,
             "user" => {
-                user = match rest(line) {
+                user = match arguments_of(line) {
                     [name] => Some(User {
                         name: name.clone(),
                         group: None,
@@ -537,7 +561,7 @@ fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Scri
                         group: Some(group.clone()),
                     }),
                     _ => {
-                        return Err(wrong(
+                        return Err(line_error(
                             line,
                             "expected a user and an optional group",
                             "use, for example, user nobody",
@@ -546,7 +570,7 @@ fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Scri
                 }
             }
             _ => {
-                return Err(unknown(
+                return Err(unknown_check_keyword(
                     line,
                     "MISC_CHECK",
                     &["misc_path", "misc_timeout", "misc_dynamic", "user"],
@@ -555,29 +579,29 @@ fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Scri
         }
     }
     let Some(mut program) = program else {
-        return Err(wrong(
+        return Err(line_error(
             item,
             "misc_path is missing",
             "add misc_path \"/usr/local/bin/check 10.0.1.1\"",
         ));
     };
     program.user = user.or(program.user);
-    Ok(Script {
+    Ok(ScriptCheck {
         program,
         timeout_ms,
         weight: dynamic.then_some(weight),
     })
 }
 
-fn number(item: &Item, own: &[&Item]) -> Read<Number> {
+fn parse_file_check(item: &Item, own: &[&Item]) -> ParseResult<FileCheck> {
     let mut path = None;
     let (mut factor, mut dynamic) = (1, false);
     for line in own {
         match line.words[0].as_str() {
             "track_file" => {
-                let file = values::word(line, "/run/web.weight")?;
+                let file = values::single_argument(line, "/run/web.weight")?;
                 if !file.starts_with('/') {
-                    return Err(wrong(
+                    return Err(line_error(
                         line,
                         format!(
                             "'{file}' names a track_file block, which is not supported in a \
@@ -588,13 +612,13 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
                 }
                 path = Some(file.to_owned());
             }
-            "dynamic" => dynamic = values::switch(line)?,
+            "dynamic" => dynamic = values::parse_bool(line)?,
             "weight" => {
-                let (text, sign) = match rest(line) {
+                let (text, sign) = match arguments_of(line) {
                     [number] => (number, 1),
                     [number, word] if word == "reverse" => (number, -1),
                     _ => {
-                        return Err(wrong(
+                        return Err(line_error(
                             line,
                             "expected a number, optionally followed by reverse",
                             "use, for example, weight 1",
@@ -602,7 +626,7 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
                     }
                 };
                 let number: i32 = text.parse().map_err(|_| {
-                    wrong(
+                    line_error(
                         line,
                         format!("'{text}' is not a number"),
                         "use, for example, weight 1",
@@ -611,7 +635,7 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
                 factor = i64::from(number) * sign;
             }
             _ => {
-                return Err(values::unknown(
+                return Err(values::unknown_keyword(
                     line,
                     "FILE_CHECK",
                     &["track_file", "weight", "dynamic"],
@@ -620,11 +644,11 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
         }
     }
     match path {
-        Some(path) => Ok(Number {
+        Some(path) => Ok(FileCheck {
             path,
             factor: dynamic.then_some(factor).filter(|factor| *factor != 0),
         }),
-        None => Err(wrong(
+        None => Err(line_error(
             item,
             "track_file is missing",
             "add track_file /run/web.weight",

@@ -3,7 +3,7 @@
 //!
 //! Inputs: text.
 //!
-//! Outputs: [`Service`].
+//! Outputs: [`VirtualServerConfig`].
 //!
 //! Side effects: none; pure.
 
@@ -16,19 +16,21 @@ use std::net::{IpAddr, SocketAddr};
 
 pub use service::read;
 
-use super::table::{Flags, Front, Method, Persistence, Protocol, Scheduler, Timeouts};
+use super::table::{
+    ForwardingMethod, Frontend, Persistence, Protocol, Scheduler, SchedulerFlags, Timeouts,
+};
 
 /// Configuration of a virtual server.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Service {
+pub struct VirtualServerConfig {
     /// Virtual addresses or firewall marks that clients connect to.
-    pub fronts: Vec<Front>,
+    pub fronts: Vec<Frontend>,
     /// Transport protocol.
     pub protocol: Protocol,
     /// Scheduling algorithm for new connections.
     pub scheduler: Scheduler,
     /// Scheduler flags.
-    pub flags: Flags,
+    pub flags: SchedulerFlags,
     /// Session persistence.
     pub persistence: Option<Persistence>,
     /// One-packet scheduling: each packet is balanced separately.
@@ -42,7 +44,7 @@ pub struct Service {
     /// Script run when quorum is lost.
     pub quorum_down: Option<Program>,
     /// Fallback server used without quorum.
-    pub sorry: Option<Sorry>,
+    pub sorry: Option<SorryServer>,
     /// Whether to run the down scripts when the virtual server stops.
     pub omega: bool,
     /// Whether to suspend checks while the address is on another node.
@@ -52,27 +54,31 @@ pub struct Service {
     /// FIFOs that receive a line for each state change.
     pub pipes: Vec<String>,
     /// Real servers.
-    pub servers: Vec<Real>,
+    pub servers: Vec<RealServerConfig>,
     /// Warnings about keywords that are accepted but have no effect.
     pub without_effect: Vec<String>,
 }
 
-impl Service {
+impl VirtualServerConfig {
     /// Whether the behaviour depends on this host's addresses.
     pub fn needs_addresses(&self) -> bool {
-        self.suspend || self.servers.iter().any(|real| real.method != Method::Nat)
+        self.suspend
+            || self
+                .servers
+                .iter()
+                .any(|real| real.method != ForwardingMethod::Nat)
     }
 }
 
 /// Configuration of a real server.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Real {
+pub struct RealServerConfig {
     /// Address and port. Port 0 keeps the client's destination port.
     pub address: SocketAddr,
     /// Relative share of new connections.
     pub weight: u32,
     /// Forwarding method.
-    pub method: Method,
+    pub method: ForwardingMethod,
     /// Connection count at which new connections stop; 0 is unlimited.
     pub upper: u32,
     /// Connection count below which new connections resume.
@@ -89,11 +95,11 @@ pub struct Real {
 
 /// Fallback server used without quorum.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Sorry {
+pub struct SorryServer {
     /// Address and port.
     pub address: SocketAddr,
     /// Forwarding method.
-    pub method: Method,
+    pub method: ForwardingMethod,
     /// Whether it keeps its connections when quorum returns.
     pub inhibit: bool,
 }
@@ -120,9 +126,9 @@ pub struct User {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Check {
     /// Check type and its parameters.
-    pub probe: Probe,
+    pub probe: CheckKind,
     /// Intervals and retries.
-    pub times: Times,
+    pub times: CheckSchedule,
     /// Whether the server starts as down until the first success.
     pub alpha: bool,
     /// Whether to log every failure, even one that changes no state.
@@ -131,7 +137,7 @@ pub struct Check {
 
 /// Schedule of a check. Durations are in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Times {
+pub struct CheckSchedule {
     /// Interval between checks.
     pub pause_ms: u64,
     /// Maximum delay before the first check.
@@ -144,70 +150,70 @@ pub struct Times {
 
 /// Type and parameters of a health check.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Probe {
+pub enum CheckKind {
     /// A TCP connection succeeds.
-    Tcp(Target),
+    Tcp(CheckTarget),
     /// HTTP responses match the expectations.
-    Http(Target, Pages),
+    Http(CheckTarget, HttpCheck),
     /// The SMTP handshake succeeds.
-    Smtp(Target, /* how we call ourselves */ String),
+    Smtp(CheckTarget, /* how we call ourselves */ String),
     /// A DNS query succeeds.
-    Dns(Target, Question),
+    Dns(CheckTarget, DnsCheck),
     /// The UDP port is not reported closed, or a matching reply arrives.
-    Udp(Target, Datagram),
+    Udp(CheckTarget, UdpCheck),
     /// The server answers an ICMP echo request.
-    Ping(Target),
+    Ping(CheckTarget),
     /// A script exits successfully.
-    Program(Script),
+    Program(ScriptCheck),
     /// A number is read from a file.
-    File(Number),
+    File(FileCheck),
 }
 
-impl Probe {
+impl CheckKind {
     /// Returns the configuration keyword.
     pub fn word(&self) -> &'static str {
         match self {
-            Probe::Tcp(_) => "TCP_CHECK",
-            Probe::Http(_, pages) if pages.tls.is_some() => "SSL_GET",
-            Probe::Http(..) => "HTTP_GET",
-            Probe::Smtp(..) => "SMTP_CHECK",
-            Probe::Dns(..) => "DNS_CHECK",
-            Probe::Udp(..) => "UDP_CHECK",
-            Probe::Ping(_) => "PING_CHECK",
-            Probe::Program(_) => "MISC_CHECK",
-            Probe::File(_) => "FILE_CHECK",
+            CheckKind::Tcp(_) => "TCP_CHECK",
+            CheckKind::Http(_, pages) if pages.tls.is_some() => "SSL_GET",
+            CheckKind::Http(..) => "HTTP_GET",
+            CheckKind::Smtp(..) => "SMTP_CHECK",
+            CheckKind::Dns(..) => "DNS_CHECK",
+            CheckKind::Udp(..) => "UDP_CHECK",
+            CheckKind::Ping(_) => "PING_CHECK",
+            CheckKind::Program(_) => "MISC_CHECK",
+            CheckKind::File(_) => "FILE_CHECK",
         }
     }
 
     /// Returns the number of parts, which are checked one at a time while a server recovers.
     pub fn parts(&self) -> usize {
         match self {
-            Probe::Http(_, pages) if !pages.fast_recovery => pages.urls.len(),
+            CheckKind::Http(_, pages) if !pages.fast_recovery => pages.urls.len(),
             _ => 1,
         }
     }
 }
 
-impl fmt::Display for Probe {
+impl fmt::Display for CheckKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Probe::Tcp(target)
-            | Probe::Http(target, _)
-            | Probe::Smtp(target, _)
-            | Probe::Dns(target, _)
-            | Probe::Udp(target, _) => write!(f, "{} of {}", self.word(), target.address),
-            Probe::Ping(target) => write!(f, "{} of {}", self.word(), target.address.ip()),
-            Probe::Program(script) => {
+            CheckKind::Tcp(target)
+            | CheckKind::Http(target, _)
+            | CheckKind::Smtp(target, _)
+            | CheckKind::Dns(target, _)
+            | CheckKind::Udp(target, _) => write!(f, "{} of {}", self.word(), target.address),
+            CheckKind::Ping(target) => write!(f, "{} of {}", self.word(), target.address.ip()),
+            CheckKind::Program(script) => {
                 write!(f, "{} {}", self.word(), script.program.words.join(" "))
             }
-            Probe::File(number) => write!(f, "{} {}", self.word(), number.path),
+            CheckKind::File(number) => write!(f, "{} {}", self.word(), number.path),
         }
     }
 }
 
 /// Destination and source of a check's connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct CheckTarget {
     /// Destination address and port.
     pub address: SocketAddr,
     /// Source address.
@@ -224,29 +230,29 @@ pub struct Target {
 
 /// Parameters of an HTTP check.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Pages {
+pub struct HttpCheck {
     /// TLS options, for HTTPS.
-    pub tls: Option<Tls>,
+    pub tls: Option<TlsOptions>,
     /// HTTP version.
     pub version: HttpVersion,
     /// Whether a recovering server is checked on all URLs at once.
     pub fast_recovery: bool,
     /// URLs that must all pass.
-    pub urls: Vec<Url>,
+    pub urls: Vec<UrlCheck>,
 }
 
 /// TLS options of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsOptions {
     /// Whether to send the server name (SNI).
     pub sni: bool,
     /// Client certificate, for servers that request one.
-    pub identity: Option<Identity>,
+    pub identity: Option<ClientIdentity>,
 }
 
 /// Client certificate files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct ClientIdentity {
     /// Path of the certificate chain.
     pub certificate: String,
     /// Path of the private key; defaults to the certificate file.
@@ -266,7 +272,7 @@ pub enum HttpVersion {
 
 /// One URL and its expected response.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Url {
+pub struct UrlCheck {
     /// Path and query.
     pub path: String,
     /// `Host` header; defaults to the server address.
@@ -276,12 +282,12 @@ pub struct Url {
     /// Expected MD5 digest of the body.
     pub digest: Option<[u8; 16]>,
     /// Pattern that must, or must not, match the body.
-    pub pattern: Option<Pattern>,
+    pub pattern: Option<BodyPattern>,
 }
 
 /// Regular expression applied to a response body.
 #[derive(Debug, Clone)]
-pub struct Pattern {
+pub struct BodyPattern {
     /// Source text, including flags.
     pub text: String,
     /// Compiled expression.
@@ -294,16 +300,16 @@ pub struct Pattern {
     pub to: Option<usize>,
 }
 
-impl PartialEq for Pattern {
+impl PartialEq for BodyPattern {
     fn eq(&self, other: &Self) -> bool {
-        let key = |p: &Pattern| (p.text.clone(), p.absent, p.from, p.to);
+        let key = |p: &BodyPattern| (p.text.clone(), p.absent, p.from, p.to);
         key(self) == key(other)
     }
 }
 
 /// A DNS query.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Question {
+pub struct DnsCheck {
     /// Numeric record type.
     pub kind: u16,
     /// Domain name.
@@ -312,16 +318,16 @@ pub struct Question {
 
 /// Payload and expected reply of a UDP check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Datagram {
+pub struct UdpCheck {
     /// Payload; arbitrary if not given.
     pub payload: Option<Vec<u8>>,
     /// Required reply.
-    pub reply: Option<Reply>,
+    pub reply: Option<ExpectedReply>,
 }
 
 /// Expected UDP reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reply {
+pub struct ExpectedReply {
     /// Expected nibbles; `None` matches any.
     pub digits: Vec<Option<u8>>,
     /// Minimum and maximum length.
@@ -330,7 +336,7 @@ pub struct Reply {
 
 /// A check script.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Script {
+pub struct ScriptCheck {
     /// Command line and user.
     pub program: Program,
     /// Timeout after which the script is killed.
@@ -341,13 +347,47 @@ pub struct Script {
 
 /// Parameters of a `FILE_CHECK`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Number {
+pub struct FileCheck {
     /// Path of the file.
     pub path: String,
     /// The number times this factor is added to the server's weight. If `None`, any nonzero number
     /// fails the check.
     pub factor: Option<i64>,
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::BodyPattern as Pattern;
+#[doc(hidden)]
+pub use self::CheckKind as Probe;
+#[doc(hidden)]
+pub use self::CheckSchedule as Times;
+#[doc(hidden)]
+pub use self::CheckTarget as Target;
+#[doc(hidden)]
+pub use self::ClientIdentity as Identity;
+#[doc(hidden)]
+pub use self::DnsCheck as Question;
+#[doc(hidden)]
+pub use self::ExpectedReply as Reply;
+#[doc(hidden)]
+pub use self::FileCheck as Number;
+#[doc(hidden)]
+pub use self::HttpCheck as Pages;
+#[doc(hidden)]
+pub use self::RealServerConfig as Real;
+#[doc(hidden)]
+pub use self::ScriptCheck as Script;
+#[doc(hidden)]
+pub use self::SorryServer as Sorry;
+#[doc(hidden)]
+pub use self::TlsOptions as Tls;
+#[doc(hidden)]
+pub use self::UdpCheck as Datagram;
+#[doc(hidden)]
+pub use self::UrlCheck as Url;
+#[doc(hidden)]
+pub use self::VirtualServerConfig as Service;
 
 #[cfg(test)]
 mod tests;

@@ -5,12 +5,14 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::super::table::{Flags, Front, Method, Persistence, Protocol, Scheduler, Timeouts};
-use super::values::{self, Read, rest, wrong};
-use super::{Real, Service, Sorry, check};
-use crate::blocks::{Broken, Item, Place, read_parameter};
+use super::super::table::{
+    ForwardingMethod, Frontend, Persistence, Protocol, Scheduler, SchedulerFlags, Timeouts,
+};
+use super::values::{self, ParseResult, arguments_of, line_error};
+use super::{RealServerConfig, SorryServer, VirtualServerConfig, check};
+use crate::blocks::{BlockSyntaxError, Item, SourceLocation, read_parameter};
 
-const WORDS: &[&str] = &[
+const SERVICE_KEYWORDS: &[&str] = &[
     "lvs_sched",
     "lb_algo",
     "lvs_method",
@@ -49,7 +51,7 @@ const WORDS: &[&str] = &[
     "snmp_name",
     "real_server",
 ];
-const SERVER_WORDS: &[&str] = &[
+const SERVER_KEYWORDS: &[&str] = &[
     "weight",
     "lvs_method",
     "uthreshold",
@@ -88,7 +90,7 @@ pub(super) struct Defaults {
     pub(super) alpha: bool,
     pub(super) host: Option<String>,
     inhibit: bool,
-    method: Method,
+    method: ForwardingMethod,
 }
 
 impl Defaults {
@@ -102,23 +104,25 @@ impl Defaults {
             alpha: false,
             host: None,
             inhibit: false,
-            method: Method::Nat,
+            method: ForwardingMethod::Nat,
         }
     }
 
     /// Parses a line if its keyword is valid in every block.
-    pub(super) fn read(&mut self, item: &Item) -> Read<bool> {
+    pub(super) fn parse_line(&mut self, item: &Item) -> ParseResult<bool> {
         match item.words[0].as_str() {
-            "connect_timeout" => self.connect_timeout_ms = values::millis(item, 1)?,
+            "connect_timeout" => self.connect_timeout_ms = values::parse_millis(item, 1)?,
             "retry" | "nb_get_retry" | "nb_sock_retry" => {
-                self.retries = Some(values::number(item, "2")?)
+                self.retries = Some(values::parse_number(item, "2")?)
             }
-            "delay_before_retry" => self.retry_pause_ms = Some(values::millis(item, 0)?),
-            "warmup" => self.warmup_ms = Some(values::millis(item, 0)?),
+            "delay_before_retry" => self.retry_pause_ms = Some(values::parse_millis(item, 0)?),
+            "warmup" => self.warmup_ms = Some(values::parse_millis(item, 0)?),
             // Without a minimum interval, checks would run back to back.
-            "delay_loop" => self.pause_ms = values::millis(item, 10)?,
-            "alpha" => self.alpha = values::switch(item)?,
-            "virtualhost" => self.host = Some(values::word(item, "www.example.com")?.to_owned()),
+            "delay_loop" => self.pause_ms = values::parse_millis(item, 10)?,
+            "alpha" => self.alpha = values::parse_bool(item)?,
+            "virtualhost" => {
+                self.host = Some(values::single_argument(item, "www.example.com")?.to_owned())
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -129,14 +133,14 @@ impl Defaults {
 ///
 /// # Errors
 /// Returns the invalid keyword, its line and a hint.
-pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
+pub fn read(address: &str, config: &str) -> Result<VirtualServerConfig, BlockSyntaxError> {
     let items = read_parameter("config", config)?;
     let mut defaults = Defaults::new();
-    let mut service = Service {
+    let mut service = VirtualServerConfig {
         fronts: Vec::new(),
         protocol: Protocol::Udp,
         scheduler: Scheduler::Wlc,
-        flags: Flags::default(),
+        flags: SchedulerFlags::default(),
         persistence: None,
         one_packet: false,
         quorum: 1,
@@ -151,29 +155,29 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
         servers: Vec::new(),
         without_effect: Vec::new(),
     };
-    let mut lines = Lines::default();
+    let mut lines = DeferredSettings::default();
     for item in &items {
-        if !defaults.read(item)? {
-            line(item, &mut service, &mut defaults, &mut lines)?;
+        if !defaults.parse_line(item)? {
+            parse_service_line(item, &mut service, &mut defaults, &mut lines)?;
         }
     }
     let by_family = lines.v6.or_else(|| {
         lines
             .reals
             .first()
-            .and_then(|item| values::socket(item).ok())
+            .and_then(|item| values::parse_socket_addr(item).ok())
             .map(|a| a.is_ipv6())
     });
-    service.fronts = fronts(address, by_family.unwrap_or(false))?;
+    service.fronts = parse_frontends(address, by_family.unwrap_or(false))?;
     service.persistence = lines.persistence(&service.fronts)?;
     if let Some((item, address)) = &lines.sorry {
-        same_family(
+        check_same_family(
             item,
             address,
             &service,
             lines.sorry_method.unwrap_or(defaults.method),
         )?;
-        service.sorry = Some(Sorry {
+        service.sorry = Some(SorryServer {
             address: *address,
             method: lines.sorry_method.unwrap_or(defaults.method),
             inhibit: lines.sorry_inhibit,
@@ -187,13 +191,13 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
         );
     }
     for item in &lines.reals {
-        let real = server(item, &defaults, &mut service)?;
+        let real = parse_real_server(item, &defaults, &mut service)?;
         if service
             .servers
             .iter()
             .any(|other| other.address == real.address)
         {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 format!("{} is listed twice", real.address),
                 "remove one and give the other their combined weight",
@@ -201,16 +205,16 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
         }
         service.servers.push(real);
     }
-    whole(&service)?;
+    validate_service(&service)?;
     Ok(service)
 }
 
 /// Settings that can only be resolved after all lines are parsed.
 #[derive(Default)]
-struct Lines<'i> {
+struct DeferredSettings<'i> {
     reals: Vec<&'i Item>,
     sorry: Option<(&'i Item, SocketAddr)>,
-    sorry_method: Option<Method>,
+    sorry_method: Option<ForwardingMethod>,
     sorry_inhibit: bool,
     protocol: Option<Protocol>,
     persistent_s: Option<u32>,
@@ -219,17 +223,17 @@ struct Lines<'i> {
     v6: Option<bool>,
 }
 
-impl Lines<'_> {
-    fn persistence(&self, fronts: &[Front]) -> Read<Option<Persistence>> {
+impl DeferredSettings<'_> {
+    fn persistence(&self, fronts: &[Frontend]) -> ParseResult<Option<Persistence>> {
         let v6 = fronts.iter().any(|front| match front {
-            Front::Address(ip, _) => ip.is_ipv6(),
-            Front::Mark { v6, .. } => *v6,
+            Frontend::Address(ip, _) => ip.is_ipv6(),
+            Frontend::Mark { v6, .. } => *v6,
         });
         let longest = if v6 { 128 } else { 32 };
         if let Some((item, length)) = self.granularity
             && length > longest
         {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 format!("prefix /{length} is longer than the address"),
                 format!("use a length up to {longest}"),
@@ -246,57 +250,59 @@ impl Lines<'_> {
     }
 }
 
-fn line<'i>(
+fn parse_service_line<'i>(
     item: &'i Item,
-    service: &mut Service,
+    service: &mut VirtualServerConfig,
     defaults: &mut Defaults,
-    lines: &mut Lines<'i>,
-) -> Read<()> {
+    lines: &mut DeferredSettings<'i>,
+) -> ParseResult<()> {
     match item.words[0].as_str() {
-        "lvs_sched" | "lb_algo" => service.scheduler = scheduler(item)?,
-        "lvs_method" | "lb_kind" => defaults.method = values::method(item)?,
+        "lvs_sched" | "lb_algo" => service.scheduler = parse_scheduler(item)?,
+        "lvs_method" | "lb_kind" => defaults.method = values::parse_method(item)?,
         "protocol" => {
-            service.protocol = protocol(item)?;
+            service.protocol = parse_protocol(item)?;
             lines.protocol = Some(service.protocol);
         }
-        "flag-1" | "sh-fallback" | "mh-fallback" => service.flags.fallback = values::switch(item)?,
-        "flag-2" | "sh-port" | "mh-port" => service.flags.port = values::switch(item)?,
-        "flag-3" => service.flags.third = values::switch(item)?,
-        "ops" => service.one_packet = values::switch(item)?,
+        "flag-1" | "sh-fallback" | "mh-fallback" => {
+            service.flags.fallback = values::parse_bool(item)?
+        }
+        "flag-2" | "sh-port" | "mh-port" => service.flags.port = values::parse_bool(item)?,
+        "flag-3" => service.flags.third = values::parse_bool(item)?,
+        "ops" => service.one_packet = values::parse_bool(item)?,
         "persistence_timeout" => {
-            let is_bare = rest(item).is_empty();
+            let is_bare = arguments_of(item).is_empty();
             lines.persistent_s = Some(if is_bare {
                 360
             } else {
-                values::number(item, "360")?
+                values::parse_number(item, "360")?
             });
         }
-        "persistence_granularity" => lines.granularity = Some((item, granularity(item)?)),
-        "persistence_engine" => match values::word(item, "sip")? {
+        "persistence_granularity" => lines.granularity = Some((item, parse_granularity(item)?)),
+        "persistence_engine" => match values::single_argument(item, "sip")? {
             "sip" => lines.engine = Some("sip".into()),
             other => {
-                return Err(wrong(
+                return Err(line_error(
                     item,
                     format!("unknown persistence engine '{other}'"),
                     "use persistence_engine sip",
                 ));
             }
         },
-        "quorum" => service.quorum = values::number(item, "1")?,
-        "hysteresis" => service.hysteresis = values::number(item, "0")?,
-        "quorum_up" => service.quorum_up = Some(values::program(item)?),
-        "quorum_down" => service.quorum_down = Some(values::program(item)?),
-        "omega" => service.omega = values::switch(item)?,
-        "ha_suspend" => service.suspend = values::switch(item)?,
-        "inhibit_on_failure" => defaults.inhibit = values::switch(item)?,
-        "sorry_server" => lines.sorry = Some((item, values::socket(item)?)),
-        "sorry_server_inhibit" => lines.sorry_inhibit = values::switch(item)?,
-        "sorry_server_lvs_method" => lines.sorry_method = Some(values::method(item)?),
-        "ip_family" => match values::word(item, "inet6")? {
+        "quorum" => service.quorum = values::parse_number(item, "1")?,
+        "hysteresis" => service.hysteresis = values::parse_number(item, "0")?,
+        "quorum_up" => service.quorum_up = Some(values::parse_program(item)?),
+        "quorum_down" => service.quorum_down = Some(values::parse_program(item)?),
+        "omega" => service.omega = values::parse_bool(item)?,
+        "ha_suspend" => service.suspend = values::parse_bool(item)?,
+        "inhibit_on_failure" => defaults.inhibit = values::parse_bool(item)?,
+        "sorry_server" => lines.sorry = Some((item, values::parse_socket_addr(item)?)),
+        "sorry_server_inhibit" => lines.sorry_inhibit = values::parse_bool(item)?,
+        "sorry_server_lvs_method" => lines.sorry_method = Some(values::parse_method(item)?),
+        "ip_family" => match values::single_argument(item, "inet6")? {
             "inet" => lines.v6 = Some(false),
             "inet6" => lines.v6 = Some(true),
             other => {
-                return Err(wrong(
+                return Err(line_error(
                     item,
                     format!("unknown address family '{other}'"),
                     "use inet or inet6",
@@ -304,13 +310,19 @@ fn line<'i>(
             }
         },
         "real_server" => lines.reals.push(item),
-        "smtp_alert" | "snmp_name" => service.without_effect.push(elsewhere(item)),
-        _ => return Err(values::unknown(item, "a virtual server", WORDS)),
+        "smtp_alert" | "snmp_name" => service.without_effect.push(ignored_keyword_warning(item)),
+        _ => {
+            return Err(values::unknown_keyword(
+                item,
+                "a virtual server",
+                SERVICE_KEYWORDS,
+            ));
+        }
     }
     Ok(())
 }
 
-fn elsewhere(item: &Item) -> String {
+fn ignored_keyword_warning(item: &Item) -> String {
     match item.words[0].as_str() {
         "smtp_alert" => {
             "smtp_alert has no effect: use cluster alerts to send mail (agent alert_mail)".into()
@@ -319,10 +331,14 @@ fn elsewhere(item: &Item) -> String {
     }
 }
 
-fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real> {
+fn parse_real_server(
+    item: &Item,
+    defaults: &Defaults,
+    service: &mut VirtualServerConfig,
+) -> ParseResult<RealServerConfig> {
     let mut defaults = defaults.clone();
-    let address = values::socket(item)?;
-    let mut real = Real {
+    let address = values::parse_socket_addr(item)?;
+    let mut real = RealServerConfig {
         address,
         weight: 1,
         method: defaults.method,
@@ -336,22 +352,30 @@ fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real>
     let mut checks = Vec::new();
     for item in item.block.iter().flatten() {
         match item.words[0].as_str() {
-            _ if defaults.read(item)? => {}
-            "weight" => real.weight = weight(item)?,
-            "lvs_method" | "lb_kind" => real.method = values::method(item)?,
-            "uthreshold" => real.upper = values::number(item, "100")?,
-            "lthreshold" => real.lower = values::number(item, "80")?,
-            "notify_up" => real.up = Some(values::program(item)?),
-            "notify_down" => real.down = Some(values::program(item)?),
-            "inhibit_on_failure" => real.inhibit = values::switch(item)?,
-            "smtp_alert" | "snmp_name" => service.without_effect.push(elsewhere(item)),
+            _ if defaults.parse_line(item)? => {}
+            "weight" => real.weight = parse_weight(item)?,
+            "lvs_method" | "lb_kind" => real.method = values::parse_method(item)?,
+            "uthreshold" => real.upper = values::parse_number(item, "100")?,
+            "lthreshold" => real.lower = values::parse_number(item, "80")?,
+            "notify_up" => real.up = Some(values::parse_program(item)?),
+            "notify_down" => real.down = Some(values::parse_program(item)?),
+            "inhibit_on_failure" => real.inhibit = values::parse_bool(item)?,
+            "smtp_alert" | "snmp_name" => {
+                service.without_effect.push(ignored_keyword_warning(item))
+            }
             word if word.ends_with("_CHECK") || word.ends_with("_GET") => checks.push(item),
-            _ => return Err(values::unknown(item, "a real server", SERVER_WORDS)),
+            _ => {
+                return Err(values::unknown_keyword(
+                    item,
+                    "a real server",
+                    SERVER_KEYWORDS,
+                ));
+            }
         }
     }
-    same_family(item, &address, service, real.method)?;
+    check_same_family(item, &address, service, real.method)?;
     if real.lower > real.upper {
-        return Err(wrong(
+        return Err(line_error(
             item,
             format!(
                 "lthreshold {} is above uthreshold {}",
@@ -362,7 +386,7 @@ fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real>
         ));
     }
     for item in checks {
-        real.checks.push(check::read(
+        real.checks.push(check::parse_check(
             item,
             &address,
             real.weight,
@@ -374,11 +398,11 @@ fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real>
 }
 
 /// Parses a weight. IPVS allows at most 65535.
-fn weight(item: &Item) -> Read<u32> {
-    let weight: u32 = values::number(item, "1")?;
+fn parse_weight(item: &Item) -> ParseResult<u32> {
+    let weight: u32 = values::parse_number(item, "1")?;
     match weight {
         0..=65_535 => Ok(weight),
-        _ => Err(wrong(
+        _ => Err(line_error(
             item,
             format!("{weight} is too large"),
             "use a weight up to 65535",
@@ -386,14 +410,19 @@ fn weight(item: &Item) -> Read<u32> {
     }
 }
 
-fn same_family(item: &Item, address: &SocketAddr, service: &Service, method: Method) -> Read<()> {
+fn check_same_family(
+    item: &Item,
+    address: &SocketAddr,
+    service: &VirtualServerConfig,
+    method: ForwardingMethod,
+) -> ParseResult<()> {
     let differs = service.fronts.iter().all(|front| match front {
-        Front::Address(ip, _) => ip.is_ipv6() != address.is_ipv6(),
-        Front::Mark { v6, .. } => *v6 != address.is_ipv6(),
+        Frontend::Address(ip, _) => ip.is_ipv6() != address.is_ipv6(),
+        Frontend::Mark { v6, .. } => *v6 != address.is_ipv6(),
     });
     match method {
-        Method::Tunnel(_) => Ok(()),
-        _ if differs => Err(wrong(
+        ForwardingMethod::Tunnel(_) => Ok(()),
+        _ if differs => Err(line_error(
             item,
             format!(
                 "{} and the virtual address have different IP versions",
@@ -405,8 +434,8 @@ fn same_family(item: &Item, address: &SocketAddr, service: &Service, method: Met
     }
 }
 
-fn scheduler(item: &Item) -> Read<Scheduler> {
-    Ok(match values::word(item, "wrr")? {
+fn parse_scheduler(item: &Item) -> ParseResult<Scheduler> {
+    Ok(match values::single_argument(item, "wrr")? {
         "rr" => Scheduler::Rr,
         "wrr" => Scheduler::Wrr,
         "lc" => Scheduler::Lc,
@@ -422,7 +451,7 @@ fn scheduler(item: &Item) -> Read<Scheduler> {
         "ovf" => Scheduler::Ovf,
         "twos" => Scheduler::Twos,
         other => {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 format!("unknown scheduler '{other}'"),
                 "use rr, wrr, lc, wlc, sh, dh, mh, sed, nq, lblc, lblcr, fo, ovf or twos",
@@ -431,12 +460,15 @@ fn scheduler(item: &Item) -> Read<Scheduler> {
     })
 }
 
-fn protocol(item: &Item) -> Read<Protocol> {
-    match values::word(item, "TCP")?.to_ascii_uppercase().as_str() {
+fn parse_protocol(item: &Item) -> ParseResult<Protocol> {
+    match values::single_argument(item, "TCP")?
+        .to_ascii_uppercase()
+        .as_str()
+    {
         "TCP" => Ok(Protocol::Tcp),
         "UDP" => Ok(Protocol::Udp),
         "SCTP" => Ok(Protocol::Sctp),
-        other => Err(wrong(
+        other => Err(line_error(
             item,
             format!("unknown protocol '{other}'"),
             "use TCP, UDP or SCTP",
@@ -445,8 +477,8 @@ fn protocol(item: &Item) -> Read<Protocol> {
 }
 
 /// Parses a netmask or prefix length.
-fn granularity(item: &Item) -> Read<u8> {
-    let text = values::word(item, "255.255.255.0")?;
+fn parse_granularity(item: &Item) -> ParseResult<u8> {
+    let text = values::single_argument(item, "255.255.255.0")?;
     let from_mask = text.parse::<std::net::Ipv4Addr>().ok().map(u32::from);
     let length = match from_mask {
         Some(mask) => {
@@ -457,7 +489,7 @@ fn granularity(item: &Item) -> Read<u8> {
     length
         .filter(|length| (1..=128).contains(length))
         .ok_or_else(|| {
-            wrong(
+            line_error(
                 item,
                 format!("'{text}' is not a netmask or prefix length"),
                 "use, for example, 255.255.255.0, or 64 for IPv6",
@@ -466,9 +498,9 @@ fn granularity(item: &Item) -> Read<u8> {
 }
 
 /// Parses a comma-separated list of `ADDRESS PORT` or `fwmark N`.
-fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
-    let place = Place::new("address", 1);
-    let bad = |what: String, cure: &str| Broken::at(&place, what).cure(cure);
+fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>> {
+    let place = SourceLocation::new("address", 1);
+    let bad = |what: String, cure: &str| BlockSyntaxError::at(&place, what).cure(cure);
     let mut fronts = Vec::new();
     for part in text
         .split(',')
@@ -476,8 +508,8 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
         .filter(|part| !part.is_empty())
     {
         let words: Vec<&str> = part.split_whitespace().collect();
-        let address = |ip: &str, port: &str| -> Option<Front> {
-            Some(Front::Address(
+        let address = |ip: &str, port: &str| -> Option<Frontend> {
+            Some(Frontend::Address(
                 ip.parse::<IpAddr>().ok()?,
                 port.parse().ok()?,
             ))
@@ -487,7 +519,7 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
                 mark.parse()
                     .ok()
                     .filter(|mark| *mark != 0)
-                    .map(|mark| Front::Mark {
+                    .map(|mark| Frontend::Mark {
                         mark,
                         v6: marks_are_v6,
                     })
@@ -496,7 +528,7 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
             [one] => address(one, "0").or_else(|| {
                 one.parse::<SocketAddr>()
                     .ok()
-                    .map(|a| Front::Address(a.ip(), a.port()))
+                    .map(|a| Frontend::Address(a.ip(), a.port()))
             }),
             _ => None,
         };
@@ -506,7 +538,7 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
                 "use, for example, 192.0.2.100 80 or fwmark 7; separate entries with commas",
             )
         })?;
-        if let Front::Address(ip, _) = front
+        if let Frontend::Address(ip, _) = front
             && (ip.is_unspecified() || ip.is_multicast())
         {
             return Err(bad(
@@ -529,14 +561,14 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
 }
 
 /// Validates constraints that span several lines.
-fn whole(service: &Service) -> Read<()> {
+fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
     let bad = |word: &str, what: String, cure: &str| {
-        Err(Broken::new("config", 1, format!("{word}: {what}")).cure(cure))
+        Err(BlockSyntaxError::new("config", 1, format!("{word}: {what}")).cure(cure))
     };
     let is_open = service
         .fronts
         .iter()
-        .any(|front| matches!(front, Front::Address(_, 0)));
+        .any(|front| matches!(front, Frontend::Address(_, 0)));
     if is_open && service.persistence.is_none() {
         return bad(
             "address",

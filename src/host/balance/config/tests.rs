@@ -1,11 +1,13 @@
 use std::net::SocketAddr;
 
-use super::super::table::{Checksum, Flags, Front, Method, Protocol, Scheduler, Tunnel};
-use super::{Check, HttpVersion, Probe, Service, Times, read};
+use super::super::table::{
+    Checksum, ForwardingMethod, Frontend, Protocol, Scheduler, SchedulerFlags, Tunnel,
+};
+use super::{Check, CheckKind, CheckSchedule, HttpVersion, VirtualServerConfig, read};
 
 const ADDRESS: &str = "192.0.2.100 80";
 
-fn service(config: &str) -> Service {
+fn service(config: &str) -> VirtualServerConfig {
     read(ADDRESS, config).unwrap_or_else(|broken| panic!("{broken}"))
 }
 
@@ -30,7 +32,7 @@ fn parses_example_from_manual() {
     );
     assert_eq!(
         service.fronts,
-        [Front::Address("192.0.2.100".parse().unwrap(), 80)]
+        [Frontend::Address("192.0.2.100".parse().unwrap(), 80)]
     );
     assert_eq!(
         (service.protocol, service.scheduler, service.quorum),
@@ -40,7 +42,7 @@ fn parses_example_from_manual() {
         panic!("two servers")
     };
     assert_eq!((first.weight, second.weight), (3, 1));
-    let Probe::Http(_, pages) = &first.checks[0].probe else {
+    let CheckKind::Http(_, pages) = &first.checks[0].probe else {
         panic!("a page")
     };
     assert_eq!(
@@ -48,7 +50,7 @@ fn parses_example_from_manual() {
         ("/health", &[(200, 200)][..])
     );
     assert_eq!(pages.version, HttpVersion::V10);
-    let Probe::Tcp(target) = &second.checks[0].probe else {
+    let CheckKind::Tcp(target) = &second.checks[0].probe else {
         panic!("a connection")
     };
     assert_eq!(
@@ -69,7 +71,7 @@ fn settings_are_inherited_regardless_of_order() {
          real_server 10.0.2.1 80 { DNS_CHECK { } ; MISC_CHECK { misc_path /bin/true } };\
          delay_loop 7; delay_before_retry 2; inhibit_on_failure; alpha; lb_kind DR; lb_algo rr; persistence_timeout",
     );
-    let times = |pause_ms, retries| Times {
+    let times = |pause_ms, retries| CheckSchedule {
         pause_ms,
         warmup_ms: pause_ms,
         retries,
@@ -89,7 +91,7 @@ fn settings_are_inherited_regardless_of_order() {
     assert!(first.checks[0].alpha && !first.inhibit && second.inhibit);
     assert_eq!(
         (first.method, service.scheduler),
-        (Method::Direct, Scheduler::Rr)
+        (ForwardingMethod::Direct, Scheduler::Rr)
     );
     let kept = service.persistence.unwrap();
     assert_eq!((kept.timeout_s, kept.prefix), (360, 32));
@@ -112,7 +114,7 @@ fn parses_all_virtual_server_keywords() {
     );
     assert_eq!(
         service.flags,
-        Flags {
+        SchedulerFlags {
             fallback: true,
             port: true,
             third: true
@@ -127,13 +129,13 @@ fn parses_all_virtual_server_keywords() {
     let real = &service.servers[0];
     assert_eq!(
         real.method,
-        Method::Tunnel(Tunnel::Gre {
+        ForwardingMethod::Tunnel(Tunnel::Gre {
             checksum: Checksum::No
         })
     );
     assert_eq!((real.upper, real.lower), (10, 5));
     assert_eq!(service.persistence.map(|kept| kept.prefix), Some(24));
-    let Probe::Http(_, pages) = &real.checks[0].probe else {
+    let CheckKind::Http(_, pages) = &real.checks[0].probe else {
         panic!("a page")
     };
     assert_eq!(pages.urls[0].host.as_deref(), Some("a.example"));
@@ -156,7 +158,7 @@ fn parses_all_check_keywords() {
     );
     assert!(tls.tell_all);
     assert_eq!(tls.times.retries, 5);
-    let Probe::Http(target, pages) = &tls.probe else {
+    let CheckKind::Http(target, pages) = &tls.probe else {
         panic!("pages")
     };
     assert_eq!(target.address.to_string(), "10.0.1.7:443");
@@ -170,7 +172,7 @@ fn parses_all_check_keywords() {
     assert_eq!(pages.urls[0].digest.unwrap()[..2], [0x9b, 0x3a]);
     assert_eq!(pages.urls[0].statuses, [(200, 299), (401, 401)]);
 
-    let Probe::Udp(_, udp) =
+    let CheckKind::Udp(_, udp) =
         check("UDP_CHECK { payload Ab12f 3 456; require_reply 1x; min_reply_length 4 }").probe
     else {
         panic!("a datagram")
@@ -185,31 +187,32 @@ fn parses_all_check_keywords() {
         (vec![Some(1), None], (4, 255))
     );
 
-    let Probe::Smtp(target, name) =
+    let CheckKind::Smtp(target, name) =
         check("SMTP_CHECK { helo_name lb1; host { connect_port 25 } }").probe
     else {
         panic!("a greeting")
     };
     assert_eq!((target.address.port(), name.as_str()), (25, "lb1"));
-    let Probe::Dns(_, question) = check("DNS_CHECK { type AAAA; name example.com }").probe else {
+    let CheckKind::Dns(_, question) = check("DNS_CHECK { type AAAA; name example.com }").probe
+    else {
         panic!("a question")
     };
     assert_eq!((question.kind, question.name.as_str()), (28, "example.com"));
-    let Probe::Program(script) =
+    let CheckKind::Program(script) =
         check("MISC_CHECK { misc_path \"/bin/x y\"; misc_timeout 3; misc_dynamic; user nobody }")
             .probe
     else {
         panic!("a program")
     };
     assert_eq!((script.timeout_ms, script.weight), (3000, Some(1)));
-    let Probe::File(number) =
+    let CheckKind::File(number) =
         check("FILE_CHECK { track_file /run/w; weight 2 reverse; dynamic }").probe
     else {
         panic!("a file")
     };
     assert_eq!(number.factor, Some(-2));
     assert!(
-        matches!(check("PING_CHECK { }").probe, Probe::Ping(target) if target.address.port() == 0)
+        matches!(check("PING_CHECK { }").probe, CheckKind::Ping(target) if target.address.port() == 0)
     );
 }
 

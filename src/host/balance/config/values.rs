@@ -3,21 +3,25 @@
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use super::super::table::{Checksum, Method, Tunnel};
+use super::super::table::{Checksum, ForwardingMethod, Tunnel};
 use super::{Program, User};
-use crate::blocks::{Broken, Item};
+use crate::blocks::{BlockSyntaxError, Item};
 use crate::language::meant;
 
-pub(super) type Read<T> = Result<T, Broken>;
+pub(super) type ParseResult<T> = Result<T, BlockSyntaxError>;
 
 /// Builds an error for a line, prefixed with its keyword.
-pub(super) fn wrong(item: &Item, what: impl std::fmt::Display, cure: impl Into<String>) -> Broken {
+pub(super) fn line_error(
+    item: &Item,
+    what: impl std::fmt::Display,
+    cure: impl Into<String>,
+) -> BlockSyntaxError {
     let word = item.words.first().map_or("{", String::as_str);
-    Broken::at(&item.at, format!("{word}: {what}")).cure(cure)
+    BlockSyntaxError::at(&item.at, format!("{word}: {what}")).cure(cure)
 }
 
 /// Builds the error for an unknown keyword.
-pub(super) fn unknown(item: &Item, block: &str, known: &[&str]) -> Broken {
+pub(super) fn unknown_keyword(item: &Item, block: &str, known: &[&str]) -> BlockSyntaxError {
     let word = item.words.first().map_or("", String::as_str);
     let cure = match meant(word, known.iter().copied()) {
         Some(meant) => format!("did you mean {meant}?"),
@@ -26,24 +30,24 @@ pub(super) fn unknown(item: &Item, block: &str, known: &[&str]) -> Broken {
             known.join(", ")
         ),
     };
-    Broken::at(&item.at, format!("{word}: unknown keyword in {block}")).cure(cure)
+    BlockSyntaxError::at(&item.at, format!("{word}: unknown keyword in {block}")).cure(cure)
 }
 
 /// Returns the arguments after the keyword.
-pub(super) fn rest(item: &Item) -> &[String] {
+pub(super) fn arguments_of(item: &Item) -> &[String] {
     item.words.get(1..).unwrap_or_default()
 }
 
 /// Returns the single argument after the keyword.
-pub(super) fn word<'i>(item: &'i Item, example: &str) -> Read<&'i str> {
-    match rest(item) {
+pub(super) fn single_argument<'i>(item: &'i Item, example: &str) -> ParseResult<&'i str> {
+    match arguments_of(item) {
         [one] => Ok(one),
-        [] => Err(wrong(
+        [] => Err(line_error(
             item,
             "value is missing",
             format!("use, for example, {} {example}", item.words[0]),
         )),
-        [_, more, ..] => Err(wrong(
+        [_, more, ..] => Err(line_error(
             item,
             format!("unexpected argument '{more}'"),
             "separate statements with ; and quote values that contain spaces",
@@ -52,10 +56,10 @@ pub(super) fn word<'i>(item: &'i Item, example: &str) -> Read<&'i str> {
 }
 
 /// Parses a number.
-pub(super) fn number<T: FromStr>(item: &Item, example: &str) -> Read<T> {
-    let text = word(item, example)?;
+pub(super) fn parse_number<T: FromStr>(item: &Item, example: &str) -> ParseResult<T> {
+    let text = single_argument(item, example)?;
     text.parse().map_err(|_| {
-        wrong(
+        line_error(
             item,
             format!("'{text}' is not a number in the valid range"),
             format!("use, for example, {} {example}", item.words[0]),
@@ -64,8 +68,8 @@ pub(super) fn number<T: FromStr>(item: &Item, example: &str) -> Read<T> {
 }
 
 /// Parses seconds, possibly fractional, into milliseconds.
-pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
-    let text = word(item, "2")?;
+pub(super) fn parse_millis(item: &Item, least_ms: u64) -> ParseResult<u64> {
+    let text = single_argument(item, "2")?;
     let seconds: Option<f64> = text.parse().ok();
     // One day is ample and keeps sums far from overflow.
     let ms = seconds
@@ -73,7 +77,7 @@ pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
         .map(|s| (s * 1000.0).round() as u64);
     ms.filter(|ms| *ms >= least_ms).ok_or_else(|| {
         let least = least_ms as f64 / 1000.0;
-        wrong(
+        line_error(
             item,
             format!("'{text}' is not a number of seconds from {least} to 86400"),
             format!("use, for example, {} 2", item.words[0]),
@@ -82,14 +86,14 @@ pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
 }
 
 /// Parses a boolean. A keyword without a value means on.
-pub(super) fn switch(item: &Item) -> Read<bool> {
-    let Some(text) = rest(item).first() else {
+pub(super) fn parse_bool(item: &Item) -> ParseResult<bool> {
+    let Some(text) = arguments_of(item).first() else {
         return Ok(true);
     };
     match text.to_ascii_lowercase().as_str() {
         "on" | "true" | "yes" | "1" => Ok(true),
         "off" | "false" | "no" | "0" => Ok(false),
-        _ => Err(wrong(
+        _ => Err(line_error(
             item,
             format!("'{text}' is neither on nor off"),
             format!("use, for example, {} on", item.words[0]),
@@ -98,9 +102,9 @@ pub(super) fn switch(item: &Item) -> Read<bool> {
 }
 
 /// Parses an IP address. Host names are rejected so that a check cannot hang on DNS.
-pub(super) fn ip(item: &Item, text: &str) -> Read<IpAddr> {
+pub(super) fn parse_ip(item: &Item, text: &str) -> ParseResult<IpAddr> {
     text.parse().map_err(|_| {
-        wrong(
+        line_error(
             item,
             format!("'{text}' is not an IPv4 or IPv6 address"),
             "use an IP address: a host name would have to be resolved during an outage",
@@ -109,9 +113,9 @@ pub(super) fn ip(item: &Item, text: &str) -> Read<IpAddr> {
 }
 
 /// Parses a port.
-pub(super) fn port(item: &Item, text: &str) -> Read<u16> {
+pub(super) fn parse_port(item: &Item, text: &str) -> ParseResult<u16> {
     text.parse().map_err(|_| {
-        wrong(
+        line_error(
             item,
             format!("'{text}' is not a port from 0 to 65535"),
             "use, for example, 80",
@@ -120,16 +124,19 @@ pub(super) fn port(item: &Item, text: &str) -> Read<u16> {
 }
 
 /// Parses `ADDRESS [PORT]`.
-pub(super) fn socket(item: &Item) -> Read<SocketAddr> {
-    match rest(item) {
-        [address] => Ok(SocketAddr::new(ip(item, address)?, 0)),
-        [address, number] => Ok(SocketAddr::new(ip(item, address)?, port(item, number)?)),
-        [] => Err(wrong(
+pub(super) fn parse_socket_addr(item: &Item) -> ParseResult<SocketAddr> {
+    match arguments_of(item) {
+        [address] => Ok(SocketAddr::new(parse_ip(item, address)?, 0)),
+        [address, number] => Ok(SocketAddr::new(
+            parse_ip(item, address)?,
+            parse_port(item, number)?,
+        )),
+        [] => Err(line_error(
             item,
             "address is missing",
             format!("use, for example, {} 10.0.1.1 80", item.words[0]),
         )),
-        [_, _, more, ..] => Err(wrong(
+        [_, _, more, ..] => Err(line_error(
             item,
             format!("unexpected argument '{more}'"),
             "specify only an address and a port",
@@ -138,37 +145,37 @@ pub(super) fn socket(item: &Item) -> Read<SocketAddr> {
 }
 
 /// Parses a forwarding method: `NAT`, `DR` or `TUN ...`.
-pub(super) fn method(item: &Item) -> Read<Method> {
-    let words: Vec<&str> = rest(item).iter().map(String::as_str).collect();
+pub(super) fn parse_method(item: &Item) -> ParseResult<ForwardingMethod> {
+    let words: Vec<&str> = arguments_of(item).iter().map(String::as_str).collect();
     let sum = |word: Option<&&str>| match word {
         None | Some(&"nocsum") => Ok(Checksum::No),
         Some(&"csum") => Ok(Checksum::Yes),
         Some(&"remcsum") => Ok(Checksum::Remote),
-        Some(other) => Err(wrong(
+        Some(other) => Err(line_error(
             item,
             format!("unknown checksum mode '{other}'"),
             "use nocsum, csum or remcsum",
         )),
     };
     match words.as_slice() {
-        ["NAT"] => Ok(Method::Nat),
-        ["DR"] => Ok(Method::Direct),
-        ["TUN"] | ["TUN", "type", "ipip"] => Ok(Method::Tunnel(Tunnel::Ipip)),
+        ["NAT"] => Ok(ForwardingMethod::Nat),
+        ["DR"] => Ok(ForwardingMethod::Direct),
+        ["TUN"] | ["TUN", "type", "ipip"] => Ok(ForwardingMethod::Tunnel(Tunnel::Ipip)),
         ["TUN", "type", "gue", "port", number, more @ ..] if more.len() < 2 => {
-            Ok(Method::Tunnel(Tunnel::Gue {
-                port: port(item, number)?,
+            Ok(ForwardingMethod::Tunnel(Tunnel::Gue {
+                port: parse_port(item, number)?,
                 checksum: sum(more.first())?,
             }))
         }
         ["TUN", "type", "gre", more @ ..] if more.len() < 2 => match sum(more.first())? {
-            Checksum::Remote => Err(wrong(
+            Checksum::Remote => Err(line_error(
                 item,
                 "gre does not support remcsum",
                 "use csum or nocsum",
             )),
-            checksum => Ok(Method::Tunnel(Tunnel::Gre { checksum })),
+            checksum => Ok(ForwardingMethod::Tunnel(Tunnel::Gre { checksum })),
         },
-        _ => Err(wrong(
+        _ => Err(line_error(
             item,
             format!("unknown forwarding method '{}'", words.join(" ")),
             "use NAT, DR, TUN, TUN type gue port 6080, or TUN type gre",
@@ -177,8 +184,8 @@ pub(super) fn method(item: &Item) -> Read<Method> {
 }
 
 /// Parses a quoted command line with an optional user and group.
-pub(super) fn program(item: &Item) -> Read<Program> {
-    let (text, user) = match rest(item) {
+pub(super) fn parse_program(item: &Item) -> ParseResult<Program> {
+    let (text, user) = match arguments_of(item) {
         [text] => (text, None),
         [text, name] => (
             text,
@@ -195,7 +202,7 @@ pub(super) fn program(item: &Item) -> Read<Program> {
             }),
         ),
         _ => {
-            return Err(wrong(
+            return Err(line_error(
                 item,
                 "expected a quoted command line, optionally followed by a user and group",
                 format!(
@@ -205,8 +212,8 @@ pub(super) fn program(item: &Item) -> Read<Program> {
             ));
         }
     };
-    let words = split(text).ok_or_else(|| {
-        wrong(
+    let words = split_quoted(text).ok_or_else(|| {
+        line_error(
             item,
             format!("unterminated quote in '{text}'"),
             "add the closing quote",
@@ -214,7 +221,7 @@ pub(super) fn program(item: &Item) -> Read<Program> {
     })?;
     match words.first() {
         Some(first) if first.starts_with('/') => Ok(Program { words, user }),
-        _ => Err(wrong(
+        _ => Err(line_error(
             item,
             format!("'{text}' does not start with an absolute path"),
             "specify the full path of the program",
@@ -223,7 +230,7 @@ pub(super) fn program(item: &Item) -> Read<Program> {
 }
 
 /// Splits at whitespace outside quotes. No shell is involved.
-fn split(text: &str) -> Option<Vec<String>> {
+fn split_quoted(text: &str) -> Option<Vec<String>> {
     let mut words: Vec<String> = Vec::new();
     let mut open: Option<String> = None;
     let mut quote = None;
@@ -245,7 +252,7 @@ fn split(text: &str) -> Option<Vec<String>> {
 
 /// Parses keepalived's free-form hex: spaces separate groups, a lone digit is a byte, and `x`
 /// matches any digit.
-pub(super) fn digits(item: &Item, words: &[String]) -> Read<Vec<Option<u8>>> {
+pub(super) fn parse_hex_digits(item: &Item, words: &[String]) -> ParseResult<Vec<Option<u8>>> {
     let mut found = Vec::new();
     for word in words {
         let begin = found.len();
@@ -254,7 +261,7 @@ pub(super) fn digits(item: &Item, words: &[String]) -> Read<Vec<Option<u8>>> {
                 (_, Some(digit)) => found.push(Some(digit as u8)),
                 ('x' | 'X', None) => found.push(None),
                 _ => {
-                    return Err(wrong(
+                    return Err(line_error(
                         item,
                         format!("'{word}' is not hexadecimal"),
                         "specify bytes, for example 01ff 20",

@@ -9,12 +9,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-use super::{Plane, Roles, SyncDaemon, Wanted};
+use super::{DataPlane, DataPlaneChoice, SyncDaemon, SyncRoles};
 use crate::balance::table::{
-    Flags, Front, Method, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
+    ForwardingMethod, Frontend, Persistence, Protocol, Scheduler, SchedulerFlags, Server, Table,
+    Timeouts,
 };
 use crate::fixtures::skip;
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 
 const VIP: &str = "192.0.2.100";
 const SERVERS: [&str; 3] = ["10.0.1.1", "10.0.2.1", "10.0.3.1"];
@@ -48,12 +49,17 @@ fn alone<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
 
 /// Runs a shell command and returns its output.
 async fn shell(line: &str) -> String {
-    let spec = Spec::new("/bin/sh")
+    let spec = ProcessSpec::new("/bin/sh")
         .arg("-c")
         .arg(line)
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     let ended = process::run(spec, std::future::pending()).await;
-    assert_eq!(ended.how, How::Exited(0), "{line}: {}", ended.stderr.text());
+    assert_eq!(
+        ended.how,
+        ProcessExit::Exited(0),
+        "{line}: {}",
+        ended.stderr.text()
+    );
     ended.stdout.text()
 }
 
@@ -115,7 +121,7 @@ fn server(ip: &str, weight: u32) -> Server {
         ip: ip.parse().unwrap(),
         port: 80,
         weight,
-        method: Method::Nat,
+        method: ForwardingMethod::Nat,
         upper: 0,
         lower: 0,
     }
@@ -125,10 +131,10 @@ fn table(weights: &[u32]) -> Table {
     let servers = SERVERS.iter().zip(weights);
     Table {
         name: "web".to_owned(),
-        fronts: vec![Front::Address(VIP.parse::<IpAddr>().unwrap(), 80)],
+        fronts: vec![Frontend::Address(VIP.parse::<IpAddr>().unwrap(), 80)],
         protocol: Protocol::Tcp,
         scheduler: Scheduler::Wrr,
-        flags: Flags::default(),
+        flags: SchedulerFlags::default(),
         persistence: None,
         one_packet: false,
         timeouts: Timeouts::default(),
@@ -136,11 +142,11 @@ fn table(weights: &[u32]) -> Table {
     }
 }
 
-async fn plane() -> Plane {
+async fn plane() -> DataPlane {
     for ip in SERVERS {
         serve(&format!("{ip}:80")).await;
     }
-    Plane::find(Wanted::Auto).await.unwrap()
+    DataPlane::find(DataPlaneChoice::Auto).await.unwrap()
 }
 
 #[test]
@@ -303,7 +309,7 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
             table.scheduler = scheduler;
             table
                 .fronts
-                .push(Front::Address("fd00::100".parse().unwrap(), 80));
+                .push(Frontend::Address("fd00::100".parse().unwrap(), 80));
             table.servers.push(server("fd00::1", 1));
             match plane.put(&table).await {
                 Ok(_) => {}
@@ -339,7 +345,7 @@ fn external_changes_are_detected_and_repaired() {
         let plane = plane().await;
         let (web, mut mail) = (table(&[1, 1]), table(&[1]));
         mail.name = "mail \u{e9}".to_owned();
-        mail.fronts = vec![Front::Address(VIP.parse().unwrap(), 25)];
+        mail.fronts = vec![Frontend::Address(VIP.parse().unwrap(), 25)];
         plane.put(&web).await.unwrap();
         plane.put(&mail).await.unwrap();
         shell(match plane.name() {
@@ -360,7 +366,7 @@ fn external_changes_are_detected_and_repaired() {
 #[test]
 fn ipvsadm_shows_configured_table() {
     alone(|| async {
-        let plane = Plane::find(Wanted::Auto).await.unwrap();
+        let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
         if plane.name() != "ipvs" {
             skip("this kernel has no IPVS");
             return;
@@ -368,12 +374,12 @@ fn ipvsadm_shows_configured_table() {
         let mut table = table(&[3, 0]);
         table.scheduler = Scheduler::Sh;
         table.flags.port = true;
-        table.servers[0].method = Method::Direct;
+        table.servers[0].method = ForwardingMethod::Direct;
         table.servers[0].ip = "10.7.0.1".parse().unwrap();
         table.servers[1].ip = "10.7.0.2".parse().unwrap();
         table.servers[1].port = 8080;
         table.servers[1].upper = 100;
-        table.fronts.push(Front::Mark { mark: 7, v6: false });
+        table.fronts.push(Frontend::Mark { mark: 7, v6: false });
         table.persistence = Some(Persistence {
             timeout_s: 120,
             prefix: 24,
@@ -395,7 +401,7 @@ fn ipvsadm_shows_configured_table() {
 #[test]
 fn sync_daemons_follow_configuration() {
     alone(|| async {
-        let plane = Plane::find(Wanted::Auto).await.unwrap();
+        let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
         let mut sync = SyncDaemon {
             interface: "lo".to_owned(),
             id: 51,
@@ -405,7 +411,7 @@ fn sync_daemons_follow_configuration() {
             ttl: None,
         };
         if plane.name() != "ipvs" {
-            let told = plane.share(&sync, Roles::default()).await;
+            let told = plane.share(&sync, SyncRoles::default()).await;
             let error = told.unwrap_err().to_string();
             assert!(
                 error.contains("nftables can't share connections"),
@@ -415,11 +421,11 @@ fn sync_daemons_follow_configuration() {
         }
         shell("ip link add sync0 type dummy; ip link set sync0 up; ip address add 10.8.0.1/24 dev sync0").await;
         sync.interface = "sync0".to_owned();
-        let both = Roles {
+        let both = SyncRoles {
             tells: true,
             listens: true,
         };
-        let tells = Roles {
+        let tells = SyncRoles {
             listens: false,
             ..both
         };
@@ -435,7 +441,7 @@ fn sync_daemons_follow_configuration() {
                 .await
                 .starts_with("master sync daemon")
         );
-        plane.share(&sync, Roles::default()).await.unwrap();
+        plane.share(&sync, SyncRoles::default()).await.unwrap();
         assert_eq!(shell("ipvsadm -Ln --daemon").await, "");
     });
 }
@@ -466,7 +472,7 @@ impl Host {
     fn has(&self, table: &Table) -> Vec<u32> {
         let table = table.clone();
         self.run(async move {
-            let plane = Plane::find(Wanted::Auto).await.unwrap();
+            let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
             plane.put(&table).await.unwrap();
             assert!(plane.holds(&table).await.unwrap());
             plane.connections(&table).await.unwrap()
@@ -500,10 +506,10 @@ fn lan<const N: usize>(servers: usize) -> Option<(Host, [Host; N])> {
 /// Direct routing to hosts of the [`lan`].
 fn direct(numbers: [u8; 2]) -> Table {
     let mut table = table(&[1, 1]);
-    table.fronts = vec![Front::Address("10.9.0.100".parse().unwrap(), 80)];
+    table.fronts = vec![Frontend::Address("10.9.0.100".parse().unwrap(), 80)];
     for (server, number) in table.servers.iter_mut().zip(numbers) {
         server.ip = IpAddr::from([10, 9, 0, number]);
-        server.method = Method::Direct;
+        server.method = ForwardingMethod::Direct;
     }
     table
 }
@@ -589,7 +595,7 @@ fn synchronized_connections_survive_director_failover() {
     for (host, tells) in [(&old, true), (&new, false)] {
         host.has(&table);
         let shared = host.run(async move {
-            let plane = Plane::find(Wanted::Auto).await.unwrap();
+            let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
             let sync = SyncDaemon {
                 interface: "eth0".to_owned(),
                 id: 51,
@@ -599,7 +605,7 @@ fn synchronized_connections_survive_director_failover() {
                 ttl: None,
             };
             let listens = !tells;
-            let shared = plane.share(&sync, Roles { tells, listens }).await;
+            let shared = plane.share(&sync, SyncRoles { tells, listens }).await;
             plane.shares().then(|| shared.unwrap())
         });
         if shared.is_none() {

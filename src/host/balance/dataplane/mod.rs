@@ -22,11 +22,11 @@ use std::net::IpAddr;
 
 use super::table::Table;
 use ipvs::Ipvs;
-use nft::Nft;
+use nft::NftPlane;
 
 /// Choice of data plane.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Wanted {
+pub enum DataPlaneChoice {
     /// IPVS if the kernel supports it, otherwise nftables.
     #[default]
     Auto,
@@ -56,7 +56,7 @@ pub struct SyncDaemon {
 
 /// This host's roles in connection synchronization.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Roles {
+pub struct SyncRoles {
     /// Whether it sends its connection state.
     pub tells: bool,
     /// Whether it receives connection state.
@@ -65,7 +65,7 @@ pub struct Roles {
 
 /// Error from the data plane.
 #[derive(Debug, thiserror::Error)]
-pub enum PlaneError {
+pub enum DataPlaneError {
     /// A prerequisite is missing; the text says which and how to get it.
     #[error("{0}")]
     Missing(String),
@@ -88,33 +88,33 @@ pub const UNSHARED: &str = "parameter sync: nftables can't share connections bet
 
 /// A data plane available on this host.
 #[derive(Debug)]
-pub struct Plane {
-    way: Way,
+pub struct DataPlane {
+    way: PlaneBackend,
 }
 
 #[derive(Debug)]
-enum Way {
+enum PlaneBackend {
     Ipvs(Ipvs),
-    Nftables(Nft),
+    Nftables(NftPlane),
 }
 
-impl Plane {
+impl DataPlane {
     /// Detects the data plane.
     ///
     /// # Errors
-    /// [`PlaneError::Missing`] if the requested one is unavailable.
-    pub async fn find(wanted: Wanted) -> Result<Self, PlaneError> {
+    /// [`DataPlaneError::Missing`] if the requested one is unavailable.
+    pub async fn find(wanted: DataPlaneChoice) -> Result<Self, DataPlaneError> {
         let ipvs = match wanted {
-            Wanted::Nftables => None,
-            Wanted::Auto | Wanted::Ipvs => Ipvs::find().await?,
+            DataPlaneChoice::Nftables => None,
+            DataPlaneChoice::Auto | DataPlaneChoice::Ipvs => Ipvs::detect().await?,
         };
         let way = match (ipvs, wanted) {
-            (Some(ipvs), _) => Way::Ipvs(ipvs),
-            (None, Wanted::Ipvs) => {
+            (Some(ipvs), _) => PlaneBackend::Ipvs(ipvs),
+            (None, DataPlaneChoice::Ipvs) => {
                 let missing = "plane=ipvs: this kernel has no IPVS; install its module ip_vs, or set plane=auto";
-                return Err(PlaneError::Missing(missing.to_owned()));
+                return Err(DataPlaneError::Missing(missing.to_owned()));
             }
-            (None, _) => Way::Nftables(Nft::find().await?),
+            (None, _) => PlaneBackend::Nftables(NftPlane::detect().await?),
         };
         Ok(Self { way })
     }
@@ -122,16 +122,16 @@ impl Plane {
     /// `ipvs` or `nftables`.
     pub fn name(&self) -> &'static str {
         match &self.way {
-            Way::Ipvs(_) => "ipvs",
-            Way::Nftables(_) => "nftables",
+            PlaneBackend::Ipvs(_) => "ipvs",
+            PlaneBackend::Nftables(_) => "nftables",
         }
     }
 
     /// Describes the table's unsupported features and the fallback for each.
     pub fn unsupported(&self, table: &Table) -> Vec<String> {
-        let mut said = warnings::said(table);
-        if let Way::Nftables(_) = &self.way {
-            said.extend(nft::unsupported(table));
+        let mut said = warnings::table_warnings(table);
+        if let PlaneBackend::Nftables(_) = &self.way {
+            said.extend(nft::unsupported_features(table));
         }
         said
     }
@@ -140,10 +140,10 @@ impl Plane {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub async fn put(&self, table: &Table) -> Result<bool, PlaneError> {
+    pub async fn put(&self, table: &Table) -> Result<bool, DataPlaneError> {
         match &self.way {
-            Way::Ipvs(ipvs) => ipvs.put(table).await,
-            Way::Nftables(nft) => nft.put(table).await,
+            PlaneBackend::Ipvs(ipvs) => ipvs.apply(table).await,
+            PlaneBackend::Nftables(nft) => nft.apply(table).await,
         }
     }
 
@@ -151,10 +151,10 @@ impl Plane {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub async fn remove(&self, table: &Table) -> Result<(), PlaneError> {
+    pub async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
         match &self.way {
-            Way::Ipvs(ipvs) => ipvs.remove(table).await,
-            Way::Nftables(nft) => nft.remove(table).await,
+            PlaneBackend::Ipvs(ipvs) => ipvs.remove(table).await,
+            PlaneBackend::Nftables(nft) => nft.remove(table).await,
         }
     }
 
@@ -162,10 +162,10 @@ impl Plane {
     ///
     /// # Errors
     /// Fails if the kernel cannot be queried.
-    pub async fn holds(&self, table: &Table) -> Result<bool, PlaneError> {
+    pub async fn holds(&self, table: &Table) -> Result<bool, DataPlaneError> {
         match &self.way {
-            Way::Ipvs(ipvs) => ipvs.holds(table).await,
-            Way::Nftables(nft) => nft.holds(table).await,
+            PlaneBackend::Ipvs(ipvs) => ipvs.is_applied(table).await,
+            PlaneBackend::Nftables(nft) => nft.is_applied(table).await,
         }
     }
 
@@ -173,16 +173,16 @@ impl Plane {
     ///
     /// # Errors
     /// Fails if the kernel cannot be queried.
-    pub async fn connections(&self, table: &Table) -> Result<Vec<u32>, PlaneError> {
+    pub async fn connections(&self, table: &Table) -> Result<Vec<u32>, DataPlaneError> {
         match &self.way {
-            Way::Ipvs(ipvs) => ipvs.connections(table).await,
-            Way::Nftables(nft) => nft.connections(table).await,
+            PlaneBackend::Ipvs(ipvs) => ipvs.connections(table).await,
+            PlaneBackend::Nftables(nft) => nft.connections(table).await,
         }
     }
 
     /// Whether connection synchronization is supported.
     pub fn shares(&self) -> bool {
-        matches!(self.way, Way::Ipvs(_))
+        matches!(self.way, PlaneBackend::Ipvs(_))
     }
 
     /// Configures connection synchronization for the given roles; with no role, stops it. The
@@ -190,10 +190,20 @@ impl Plane {
     ///
     /// # Errors
     /// Returns the kernel's error. Always fails with nftables.
-    pub async fn share(&self, sync: &SyncDaemon, roles: Roles) -> Result<(), PlaneError> {
+    pub async fn share(&self, sync: &SyncDaemon, roles: SyncRoles) -> Result<(), DataPlaneError> {
         match &self.way {
-            Way::Ipvs(ipvs) => ipvs.share(sync, roles).await,
-            Way::Nftables(_) => Err(PlaneError::Missing(UNSHARED.to_owned())),
+            PlaneBackend::Ipvs(ipvs) => ipvs.configure_sync(sync, roles).await,
+            PlaneBackend::Nftables(_) => Err(DataPlaneError::Missing(UNSHARED.to_owned())),
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::DataPlane as Plane;
+#[doc(hidden)]
+pub use self::DataPlaneChoice as Wanted;
+#[doc(hidden)]
+pub use self::DataPlaneError as PlaneError;
+#[doc(hidden)]
+pub use self::SyncRoles as Roles;

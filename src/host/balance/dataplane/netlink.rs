@@ -14,9 +14,9 @@ use netlink_proto::{ConnectionHandle, new_connection};
 
 /// A socket for one netlink protocol.
 #[derive(Debug)]
-pub(super) struct Line<T: Debug>(ConnectionHandle<T>);
+pub(super) struct NetlinkSocket<T: Debug>(ConnectionHandle<T>);
 
-impl<T> Line<T>
+impl<T> NetlinkSocket<T>
 where
     T: Debug + NetlinkSerializable + NetlinkDeserializable + Unpin + Send + 'static,
 {
@@ -27,17 +27,17 @@ where
     }
 
     /// Sends a command and waits for the acknowledgement.
-    pub(super) async fn tell(&self, message: T) -> io::Result<()> {
+    pub(super) async fn execute(&self, message: T) -> io::Result<()> {
         self.exchange(message, NLM_F_ACK).await.map(drop)
     }
 
     /// Queries a single object.
-    pub(super) async fn ask(&self, message: T) -> io::Result<Vec<T>> {
+    pub(super) async fn query(&self, message: T) -> io::Result<Vec<T>> {
         self.exchange(message, NLM_F_ACK).await
     }
 
     /// Dumps all objects.
-    pub(super) async fn list(&self, message: T) -> io::Result<Vec<T>> {
+    pub(super) async fn dump(&self, message: T) -> io::Result<Vec<T>> {
         self.exchange(message, NLM_F_DUMP).await
     }
 

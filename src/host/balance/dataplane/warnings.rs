@@ -2,16 +2,16 @@
 
 use std::net::SocketAddr;
 
-use crate::balance::table::{Front, Method, Server, Table};
+use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
 
 /// Describes the servers that will not receive traffic as configured.
-pub(super) fn said(table: &Table) -> Vec<String> {
+pub(super) fn table_warnings(table: &Table) -> Vec<String> {
     let said = |server: &Server| {
         let name = SocketAddr::new(server.ip, server.port);
-        let tunnels = matches!(server.method, Method::Tunnel(_));
-        let same_family = |front: &Front| match front {
-            Front::Address(ip, _) => ip.is_ipv6() == server.ip.is_ipv6(),
-            Front::Mark { v6, .. } => *v6 == server.ip.is_ipv6(),
+        let tunnels = matches!(server.method, ForwardingMethod::Tunnel(_));
+        let same_family = |front: &Frontend| match front {
+            Frontend::Address(ip, _) => ip.is_ipv6() == server.ip.is_ipv6(),
+            Frontend::Mark { v6, .. } => *v6 == server.ip.is_ipv6(),
         };
         if !tunnels && !table.fronts.iter().any(same_family) {
             return Some(format!(
@@ -19,8 +19,8 @@ pub(super) fn said(table: &Table) -> Vec<String> {
                  a tunnel"
             ));
         }
-        let other_port = |front: &Front| matches!(front, Front::Address(_, port) if ![0, *port].contains(&server.port));
-        let keeps_port = server.method != Method::Nat;
+        let other_port = |front: &Frontend| matches!(front, Frontend::Address(_, port) if ![0, *port].contains(&server.port));
+        let keeps_port = server.method != ForwardingMethod::Nat;
         (keeps_port && table.fronts.iter().any(other_port)).then(|| {
             format!(
                 "server {name} receives packets on the virtual server's port: only NAT can change \
@@ -34,7 +34,7 @@ pub(super) fn said(table: &Table) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balance::table::{Flags, Protocol, Scheduler, Timeouts};
+    use crate::balance::table::{Protocol, Scheduler, SchedulerFlags, Timeouts};
 
     #[test]
     fn warns_about_family_and_port_mismatch() {
@@ -48,21 +48,21 @@ mod tests {
         };
         let table = Table {
             name: "web".to_owned(),
-            fronts: vec![Front::Address("192.0.2.100".parse().unwrap(), 80)],
+            fronts: vec![Frontend::Address("192.0.2.100".parse().unwrap(), 80)],
             protocol: Protocol::Tcp,
             scheduler: Scheduler::Rr,
-            flags: Flags::default(),
+            flags: SchedulerFlags::default(),
             persistence: None,
             one_packet: false,
             timeouts: Timeouts::default(),
             servers: vec![
-                server("10.0.0.1", Method::Nat),
-                server("10.0.0.2", Method::Direct),
-                server("fd00::1", Method::Nat),
+                server("10.0.0.1", ForwardingMethod::Nat),
+                server("10.0.0.2", ForwardingMethod::Direct),
+                server("fd00::1", ForwardingMethod::Nat),
             ],
         };
         assert_eq!(
-            said(&table),
+            table_warnings(&table),
             [
                 "server 10.0.0.2:8080 receives packets on the virtual server's port: only NAT can change the port",
                 "server [fd00::1]:8080 gets no traffic: clients use the other IP version, which requires a tunnel",

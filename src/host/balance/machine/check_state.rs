@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use super::{Answer, Part};
+use super::{CheckResult, CheckScope};
 use crate::balance::config::Check;
 use crate::clock::Mono;
 
@@ -24,7 +24,7 @@ pub(super) enum Verdict {
 }
 
 #[derive(Debug)]
-pub(super) struct Pulse {
+pub(super) struct CheckState {
     pub(super) check: Arc<Check>,
     pub(super) verdict: Verdict,
     /// Consecutive failures tolerated so far.
@@ -35,7 +35,7 @@ pub(super) struct Pulse {
     due: Option<Mono>,
 }
 
-impl Pulse {
+impl CheckState {
     /// Creates a check. `number` staggers the first run. `was` is the previous process's result:
     /// healthy with a weight adjustment, or unhealthy.
     pub(super) fn new(now: Mono, check: Check, number: u64, was: Option<Option<i64>>) -> Self {
@@ -68,21 +68,21 @@ impl Pulse {
     }
 
     /// Moves the next run forward to `due`.
-    pub(super) fn hurry(&mut self, due: Mono) {
+    pub(super) fn expedite(&mut self, due: Mono) {
         self.due = Some(due);
     }
 
     /// Starts a run: all parts for a healthy server, one at a time for a recovering one.
-    pub(super) fn begin(&mut self) -> Part {
+    pub(super) fn start_run(&mut self) -> CheckScope {
         self.due = None;
-        match self.comes_back() && self.check.probe.parts() > 1 {
-            true => Part::One(self.passed),
-            false => Part::All,
+        match self.is_recovering() && self.check.probe.parts() > 1 {
+            true => CheckScope::One(self.passed),
+            false => CheckScope::All,
         }
     }
 
     /// Whether this check considers the server down.
-    pub(super) fn comes_back(&self) -> bool {
+    pub(super) fn is_recovering(&self) -> bool {
         match self.verdict {
             Verdict::Unknown => self.check.alpha,
             Verdict::Good(_) => false,
@@ -91,13 +91,13 @@ impl Pulse {
     }
 
     /// Records a result. Returns whether the verdict changed.
-    pub(super) fn answered(&mut self, now: Mono, answer: Answer) -> bool {
+    pub(super) fn record_result(&mut self, now: Mono, answer: CheckResult) -> bool {
         let times = self.check.times;
         self.due = Some(now.plus(times.pause_ms));
         let verdict = match answer {
-            Answer::Good(change) => {
+            CheckResult::Good(change) => {
                 self.forgiven = 0;
-                if self.comes_back() {
+                if self.is_recovering() {
                     self.passed += 1;
                     if self.passed < self.check.probe.parts() {
                         return false;
@@ -106,9 +106,9 @@ impl Pulse {
                 self.passed = 0;
                 Verdict::Good(change)
             }
-            Answer::Bad(reason) => {
+            CheckResult::Bad(reason) => {
                 self.passed = 0;
-                if !self.comes_back() && self.forgiven < times.retries {
+                if !self.is_recovering() && self.forgiven < times.retries {
                     self.forgiven += 1;
                     self.due = Some(now.plus(times.retry_pause_ms));
                     return false;

@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use check_state::Pulse;
+use check_state::CheckState;
 use pool::Pool;
 
-use super::config::{Check, Program, Service};
+use super::config::{Check, Program, VirtualServerConfig};
 use super::status::Picture;
 use super::table::Table;
 use crate::clock::Mono;
@@ -40,11 +40,11 @@ pub enum Event {
         /// Resource name.
         name: String,
         /// New configuration.
-        service: Arc<Service>,
+        service: Arc<VirtualServerConfig>,
         /// Servers that get no new connections.
         drained: Vec<SocketAddr>,
         /// State saved by the previous process.
-        known: Option<Known>,
+        known: Option<PersistedState>,
     },
     /// A virtual server was removed.
     Unwanted {
@@ -56,17 +56,17 @@ pub enum Event {
         /// ID of the check.
         check: CheckId,
         /// Result of the check.
-        answer: Answer,
+        answer: CheckResult,
     },
     /// The local addresses changed.
-    Addresses(Vec<Address>),
+    Addresses(Vec<LocalAddress>),
     /// The deadline returned by [`Machine::wake`] has passed.
     Woke,
 }
 
 /// A local address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Address {
+pub struct LocalAddress {
     /// The IP address.
     pub ip: IpAddr,
     /// Whether it is on the loopback interface.
@@ -77,7 +77,7 @@ pub struct Address {
 
 /// Result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum CheckResult {
     /// The check passed, with this adjustment to the server's weight.
     Good(i64),
     /// The check failed for this reason.
@@ -86,7 +86,7 @@ pub enum Answer {
 
 /// Virtual server state that persists across process restarts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Known {
+pub struct PersistedState {
     /// Servers that were up.
     pub up: Vec<SocketAddr>,
     /// Servers that were down.
@@ -100,7 +100,7 @@ pub struct Known {
 
 /// Which parts of a check to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum CheckScope {
     /// All parts.
     All,
     /// The part with this index.
@@ -117,7 +117,7 @@ pub enum Effect {
         /// The check to run.
         what: Arc<Check>,
         /// Which parts to run.
-        part: Part,
+        part: CheckScope,
     },
     /// Cancel a check whose result is no longer needed.
     Forget(CheckId),
@@ -153,7 +153,7 @@ pub enum Effect {
         /// Each server with its weight or failed check.
         servers: String,
         /// State to save for the next process.
-        known: Known,
+        known: PersistedState,
         /// Detailed status for operators.
         picture: Picture,
     },
@@ -165,12 +165,12 @@ pub enum Effect {
 #[derive(Debug, Default)]
 pub struct Machine {
     pools: BTreeMap<String, Pool>,
-    pulses: BTreeMap<CheckId, Pulse>,
+    pulses: BTreeMap<CheckId, CheckState>,
     /// Virtual servers that use each check.
     users: BTreeMap<CheckId, Vec<String>>,
     /// Next run time of each check that is not in progress.
     turns: BTreeSet<(Mono, CheckId)>,
-    addresses: Vec<Address>,
+    addresses: Vec<LocalAddress>,
     last: u64,
 }
 
@@ -184,28 +184,28 @@ impl Machine {
                 drained,
                 known,
             } => {
-                self.wanted(now, &name, service, drained, known);
-                self.settle(&name, effects);
-                self.forget(effects);
+                self.configure(now, &name, service, drained, known);
+                self.reevaluate(&name, effects);
+                self.drop_unused_checks(effects);
             }
             Event::Unwanted { name } => {
                 if let Some(pool) = self.pools.remove(&name) {
-                    pool.end(&name, effects);
-                    self.forget(effects);
+                    pool.shut_down(&name, effects);
+                    self.drop_unused_checks(effects);
                 }
             }
-            Event::Answered { check, answer } => self.answered(now, check, answer, effects),
+            Event::Answered { check, answer } => self.on_check_result(now, check, answer, effects),
             Event::Addresses(addresses) => {
                 let before = std::mem::replace(&mut self.addresses, addresses);
                 self.resume(now, &before);
                 let names: Vec<String> = self.pools.keys().cloned().collect();
                 for name in names {
-                    self.settle(&name, effects);
+                    self.reevaluate(&name, effects);
                 }
             }
             Event::Woke => {}
         }
-        self.ask(now, effects);
+        self.start_due_checks(now, effects);
     }
 
     /// Returns the next timer deadline.
@@ -224,16 +224,16 @@ impl Machine {
         self.pools.keys().map(String::as_str)
     }
 
-    fn wanted(
+    fn configure(
         &mut self,
         now: Mono,
         name: &str,
-        service: Arc<Service>,
+        service: Arc<VirtualServerConfig>,
         drained: Vec<SocketAddr>,
-        known: Option<Known>,
+        known: Option<PersistedState>,
     ) {
         let old = self.pools.remove(name);
-        let known = old.as_ref().map(Pool::known).or(known);
+        let known = old.as_ref().map(Pool::persisted_state).or(known);
         let mut checks = Vec::new();
         for real in &service.servers {
             let was_up = known.as_ref().and_then(|known| {
@@ -247,10 +247,10 @@ impl Machine {
                 .iter()
                 .map(|check| {
                     let change = known.as_ref().and_then(|known| {
-                        let name = change_name(&real.address, check);
+                        let name = weight_adjustment_key(&real.address, check);
                         known.changes.get(&name).copied()
                     });
-                    self.pulse(now, check, was_up, change.unwrap_or_default())
+                    self.find_or_add_check(now, check, was_up, change.unwrap_or_default())
                 })
                 .collect();
             checks.push(ids);
@@ -260,7 +260,7 @@ impl Machine {
     }
 
     /// Reruns the checks of resumed virtual servers, whose results are stale.
-    fn resume(&mut self, now: Mono, before: &[Address]) {
+    fn resume(&mut self, now: Mono, before: &[LocalAddress]) {
         let resumes =
             |pool: &&Pool| pool.is_suspended(before) && !pool.is_suspended(&self.addresses);
         let pools = self.pools.values().filter(resumes);
@@ -273,14 +273,20 @@ impl Machine {
                 && let Some(due) = pulse.due()
             {
                 self.turns.remove(&(due, id));
-                pulse.hurry(soon);
+                pulse.expedite(soon);
                 self.turns.insert((soon, id));
             }
         }
     }
 
     /// Returns the ID of an identical existing check, or creates one.
-    fn pulse(&mut self, now: Mono, check: &Check, was_up: Option<bool>, change: i64) -> CheckId {
+    fn find_or_add_check(
+        &mut self,
+        now: Mono,
+        check: &Check,
+        was_up: Option<bool>,
+        change: i64,
+    ) -> CheckId {
         let there = self.pulses.iter().find(|(_, pulse)| *pulse.check == *check);
         if let Some((id, _)) = there {
             return *id;
@@ -288,39 +294,45 @@ impl Machine {
         self.last += 1;
         let id = CheckId(self.last);
         let was = was_up.map(|is_up| is_up.then_some(change));
-        let pulse = Pulse::new(now, check.clone(), self.last, was);
+        let pulse = CheckState::new(now, check.clone(), self.last, was);
         self.turns.extend(pulse.due().map(|due| (due, id)));
         self.pulses.insert(id, pulse);
         id
     }
 
-    fn answered(&mut self, now: Mono, check: CheckId, answer: Answer, effects: &mut Vec<Effect>) {
+    fn on_check_result(
+        &mut self,
+        now: Mono,
+        check: CheckId,
+        answer: CheckResult,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(pulse) = self.pulses.get_mut(&check) else {
             return;
         };
-        if let Answer::Bad(reason) = &answer
+        if let CheckResult::Bad(reason) = &answer
             && pulse.check.tell_all
         {
             effects.push(Effect::Note(format!("{}: {reason}", pulse.check.probe)));
         }
-        let differs = pulse.answered(now, answer);
+        let differs = pulse.record_result(now, answer);
         self.turns.extend(pulse.due().map(|due| (due, check)));
         if !differs {
             return;
         }
         for name in self.users.get(&check).cloned().unwrap_or_default() {
-            self.settle(&name, effects);
+            self.reevaluate(&name, effects);
         }
     }
 
-    fn settle(&mut self, name: &str, effects: &mut Vec<Effect>) {
+    fn reevaluate(&mut self, name: &str, effects: &mut Vec<Effect>) {
         if let Some(pool) = self.pools.get_mut(name) {
-            pool.settle(name, &self.pulses, &self.addresses, effects);
+            pool.reevaluate(name, &self.pulses, &self.addresses, effects);
         }
     }
 
     /// Drops unused checks.
-    fn forget(&mut self, effects: &mut Vec<Effect>) {
+    fn drop_unused_checks(&mut self, effects: &mut Vec<Effect>) {
         self.users.clear();
         for (name, pool) in &self.pools {
             for check in pool.checks() {
@@ -343,7 +355,7 @@ impl Machine {
     }
 
     /// Starts the checks that are due, unless all their virtual servers are suspended.
-    fn ask(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+    fn start_due_checks(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let later = self.turns.split_off(&(now.plus(1), CheckId(0)));
         for (_, id) in std::mem::replace(&mut self.turns, later) {
             let Some(pulse) = self.pulses.get_mut(&id) else {
@@ -352,7 +364,7 @@ impl Machine {
             let users = self.users.get(&id).into_iter().flatten();
             let mut pools = users.filter_map(|name| self.pools.get(name));
             if pools.any(|pool| !pool.is_suspended(&self.addresses)) {
-                let part = pulse.begin();
+                let part = pulse.start_run();
                 effects.push(Effect::Ask {
                     check: id,
                     what: Arc::clone(&pulse.check),
@@ -367,9 +379,19 @@ impl Machine {
 }
 
 /// Returns the key under which a check's weight adjustment is persisted.
-fn change_name(server: &SocketAddr, check: &Check) -> String {
+fn weight_adjustment_key(server: &SocketAddr, check: &Check) -> String {
     format!("{server} {}", check.probe)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::CheckResult as Answer;
+#[doc(hidden)]
+pub use self::CheckScope as Part;
+#[doc(hidden)]
+pub use self::LocalAddress as Address;
+#[doc(hidden)]
+pub use self::PersistedState as Known;
 
 #[cfg(test)]
 mod tests;

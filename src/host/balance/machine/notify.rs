@@ -4,35 +4,40 @@
 use std::net::IpAddr;
 
 use super::Effect;
-use crate::balance::config::{Program, Real, Service};
-use crate::balance::table::{Front, Protocol};
+use crate::balance::config::{Program, RealServerConfig, VirtualServerConfig};
+use crate::balance::table::{Frontend, Protocol};
 
 /// Reports that a real server went up or down.
-pub(super) fn one_changed(
+pub(super) fn real_server_changed(
     name: &str,
-    service: &Service,
-    real: &Real,
+    service: &VirtualServerConfig,
+    real: &RealServerConfig,
     is_up: bool,
     effects: &mut Vec<Effect>,
 ) {
-    call(name, if is_up { &real.up } else { &real.down }, effects);
+    push_script_call(name, if is_up { &real.up } else { &real.down }, effects);
     let (ip, port) = (real.address.ip(), real.address.port());
-    let server = place(service.protocol, ip, port);
-    write(name, service, &format!("RS {server} "), is_up, effects);
+    let server = format_endpoint(service.protocol, ip, port);
+    push_fifo_lines(name, service, &format!("RS {server} "), is_up, effects);
 }
 
 /// Reports that quorum was gained or lost.
-pub(super) fn all_changed(name: &str, service: &Service, is_up: bool, effects: &mut Vec<Effect>) {
+pub(super) fn quorum_changed(
+    name: &str,
+    service: &VirtualServerConfig,
+    is_up: bool,
+    effects: &mut Vec<Effect>,
+) {
     let program = if is_up {
         &service.quorum_up
     } else {
         &service.quorum_down
     };
-    call(name, program, effects);
-    write(name, service, "VS ", is_up, effects);
+    push_script_call(name, program, effects);
+    push_fifo_lines(name, service, "VS ", is_up, effects);
 }
 
-fn call(name: &str, program: &Option<Program>, effects: &mut Vec<Effect>) {
+fn push_script_call(name: &str, program: &Option<Program>, effects: &mut Vec<Effect>) {
     effects.extend(program.clone().map(|program| Effect::Call {
         name: name.to_owned(),
         program,
@@ -40,15 +45,21 @@ fn call(name: &str, program: &Option<Program>, effects: &mut Vec<Effect>) {
 }
 
 /// Writes one line per virtual address.
-fn write(name: &str, service: &Service, what: &str, is_up: bool, effects: &mut Vec<Effect>) {
+fn push_fifo_lines(
+    name: &str,
+    service: &VirtualServerConfig,
+    what: &str,
+    is_up: bool,
+    effects: &mut Vec<Effect>,
+) {
     if service.pipes.is_empty() {
         return;
     }
     let state = if is_up { "UP" } else { "DOWN" };
     effects.extend(service.fronts.iter().map(|front| {
         let front = match front {
-            Front::Address(ip, port) => place(service.protocol, *ip, *port),
-            Front::Mark { mark, .. } => format!("FWM {mark}"),
+            Frontend::Address(ip, port) => format_endpoint(service.protocol, *ip, *port),
+            Frontend::Mark { mark, .. } => format!("FWM {mark}"),
         };
         Effect::Write {
             name: name.to_owned(),
@@ -58,7 +69,7 @@ fn write(name: &str, service: &Service, what: &str, is_up: bool, effects: &mut V
     }));
 }
 
-fn place(protocol: Protocol, ip: IpAddr, port: u16) -> String {
+fn format_endpoint(protocol: Protocol, ip: IpAddr, port: u16) -> String {
     let protocol = match protocol {
         Protocol::Tcp => "tcp",
         Protocol::Udp => "udp",

@@ -6,33 +6,33 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::check_state::{Pulse, Verdict};
-use super::notify::{all_changed, one_changed};
-use super::{Address, CheckId, Effect, Known, change_name};
-use crate::balance::config::{Real, Service};
-use crate::balance::status::{self, Picture, Trouble};
-use crate::balance::table::{Front, Method, Server, Table};
+use super::check_state::{CheckState, Verdict};
+use super::notify::{quorum_changed, real_server_changed};
+use super::{CheckId, Effect, LocalAddress, PersistedState, weight_adjustment_key};
+use crate::balance::config::{RealServerConfig, VirtualServerConfig};
+use crate::balance::status::{self, Picture, ServerProblem};
+use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
 
 /// Maximum weight supported by the kernel.
-const HEAVIEST: i64 = 65_535;
+const MAX_WEIGHT: i64 = 65_535;
 
 #[derive(Debug)]
 pub(super) struct Pool {
-    service: Arc<Service>,
+    service: Arc<VirtualServerConfig>,
     drained: Vec<SocketAddr>,
     /// In the order of `service.servers`.
-    states: Vec<State>,
+    states: Vec<RealServerState>,
     quorum: bool,
     /// Whether no process has reported on this virtual server yet.
     is_new: bool,
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
-    told: Option<(bool, String, Known, Picture)>,
+    told: Option<(bool, String, PersistedState, Picture)>,
 }
 
 /// One real server.
 #[derive(Debug)]
-struct State {
+struct RealServerState {
     checks: Vec<CheckId>,
     is_up: bool,
     weight: u32,
@@ -44,16 +44,16 @@ struct State {
 
 impl Pool {
     pub(super) fn new(
-        service: Arc<Service>,
+        service: Arc<VirtualServerConfig>,
         drained: Vec<SocketAddr>,
         checks: Vec<Vec<CheckId>>,
-        known: Option<&Known>,
+        known: Option<&PersistedState>,
     ) -> Self {
         let states = service
             .servers
             .iter()
             .zip(checks)
-            .map(|(real, checks)| State {
+            .map(|(real, checks)| RealServerState {
                 checks,
                 is_up: known.is_some_and(|known| known.up.contains(&real.address)),
                 weight: real.weight,
@@ -79,16 +79,17 @@ impl Pool {
     }
 
     /// Returns the state to carry over to a new configuration or process.
-    pub(super) fn known(&self) -> Known {
+    pub(super) fn persisted_state(&self) -> PersistedState {
         let (up, down): (Vec<_>, Vec<_>) = self
             .service
             .servers
             .iter()
             .zip(&self.states)
             .partition(|(_, state)| state.is_up);
-        let addresses =
-            |list: Vec<(&Real, &State)>| list.into_iter().map(|(real, _)| real.address).collect();
-        Known {
+        let addresses = |list: Vec<(&RealServerConfig, &RealServerState)>| {
+            list.into_iter().map(|(real, _)| real.address).collect()
+        };
+        PersistedState {
             up: addresses(up),
             down: addresses(down),
             quorum: self.quorum,
@@ -101,11 +102,11 @@ impl Pool {
     }
 
     /// Reevaluates all check results and emits effects for any changes.
-    pub(super) fn settle(
+    pub(super) fn reevaluate(
         &mut self,
         name: &str,
-        pulses: &BTreeMap<CheckId, Pulse>,
-        addresses: &[Address],
+        pulses: &BTreeMap<CheckId, CheckState>,
+        addresses: &[LocalAddress],
         effects: &mut Vec<Effect>,
     ) {
         let service = Arc::clone(&self.service);
@@ -114,7 +115,7 @@ impl Pool {
         self.is_new = false;
         for (real, state) in service.servers.iter().zip(&mut self.states) {
             let was_up = state.is_up;
-            state.judge(real, pulses);
+            state.update_health(real, pulses);
             if state.is_up != was_up && is_news {
                 let word = match &state.trouble {
                     Some((check, reason)) => {
@@ -123,11 +124,11 @@ impl Pool {
                     None => format!("{name}: {} is up", real.address),
                 };
                 effects.push(Effect::Note(word));
-                one_changed(name, &service, real, state.is_up, effects);
+                real_server_changed(name, &service, real, state.is_up, effects);
             }
         }
         let had_quorum = self.quorum;
-        self.count();
+        self.update_quorum();
         if self.quorum != had_quorum {
             let word = if self.quorum {
                 "quorum gained"
@@ -135,9 +136,9 @@ impl Pool {
                 "quorum lost"
             };
             effects.push(Effect::Note(format!("{name}: {word}")));
-            all_changed(name, &service, self.quorum, effects);
+            quorum_changed(name, &service, self.quorum, effects);
         }
-        let wanted = (self.wanted(name), !self.is_withheld(addresses));
+        let wanted = (self.desired_table(name), !self.is_withheld(addresses));
         // The contents of an unwanted table do not matter.
         let is_same = |last: &(Table, bool)| *last == wanted || !last.1 && !wanted.1;
         if !self.table.as_ref().is_some_and(is_same) {
@@ -147,7 +148,12 @@ impl Pool {
             });
             self.table = Some(wanted);
         }
-        let told = (self.quorum, self.text(), self.known(), self.picture());
+        let told = (
+            self.quorum,
+            self.format_servers(),
+            self.persisted_state(),
+            self.status(),
+        );
         if self.told.as_ref() != Some(&told) {
             effects.push(Effect::Tell {
                 name: name.to_owned(),
@@ -161,38 +167,42 @@ impl Pool {
     }
 
     /// Shuts the virtual server down. With `omega`, runs the down scripts.
-    pub(super) fn end(&self, name: &str, effects: &mut Vec<Effect>) {
+    pub(super) fn shut_down(&self, name: &str, effects: &mut Vec<Effect>) {
         if self.service.omega {
             let servers = self.service.servers.iter().zip(&self.states);
             for (real, _) in servers.filter(|(_, state)| state.is_up) {
-                one_changed(name, &self.service, real, false, effects);
+                real_server_changed(name, &self.service, real, false, effects);
             }
             if self.quorum {
-                all_changed(name, &self.service, false, effects);
+                quorum_changed(name, &self.service, false, effects);
             }
         }
         effects.push(Effect::Table {
-            table: self.wanted(name),
+            table: self.desired_table(name),
             is_wanted: false,
         });
     }
 
     /// Whether checks are suspended by `ha_suspend` because this node lacks the address.
-    pub(super) fn is_suspended(&self, addresses: &[Address]) -> bool {
-        let is_here = self.is_on(addresses, |here| !here.is_on_loopback);
+    pub(super) fn is_suspended(&self, addresses: &[LocalAddress]) -> bool {
+        let is_here = self.has_address_matching(addresses, |here| !here.is_on_loopback);
         self.service.suspend && is_here == Some(false)
     }
 
     /// Whether client traffic arrives at this host. `None` if a firewall mark leaves that unknown.
-    pub(super) fn has_address(&self, addresses: &[Address]) -> Option<bool> {
-        self.is_on(addresses, |here| !here.is_silent)
+    pub(super) fn has_address(&self, addresses: &[LocalAddress]) -> Option<bool> {
+        self.has_address_matching(addresses, |here| !here.is_silent)
     }
 
     /// Whether a virtual address is on an interface that satisfies `counts`.
-    fn is_on(&self, addresses: &[Address], counts: impl Fn(&Address) -> bool) -> Option<bool> {
-        let is_here = |front: &Front| match front {
-            Front::Address(ip, _) => Some(addresses.iter().any(|it| it.ip == *ip && counts(it))),
-            Front::Mark { .. } => None,
+    fn has_address_matching(
+        &self,
+        addresses: &[LocalAddress],
+        counts: impl Fn(&LocalAddress) -> bool,
+    ) -> Option<bool> {
+        let is_here = |front: &Frontend| match front {
+            Frontend::Address(ip, _) => Some(addresses.iter().any(|it| it.ip == *ip && counts(it))),
+            Frontend::Mark { .. } => None,
         };
         let found: Vec<Option<bool>> = self.service.fronts.iter().map(is_here).collect();
         match found.contains(&Some(true)) {
@@ -204,14 +214,15 @@ impl Pool {
     /// Whether to withhold the table. With DR or TUN, packets keep the virtual address, so a
     /// standby director that is also a real server would forward them again if it had its own
     /// table. // spec keepalived §9.3
-    fn is_withheld(&self, addresses: &[Address]) -> bool {
-        let is_own = |real: &Real| {
-            real.method != Method::Nat && addresses.iter().any(|here| here.ip == real.address.ip())
+    fn is_withheld(&self, addresses: &[LocalAddress]) -> bool {
+        let is_own = |real: &RealServerConfig| {
+            real.method != ForwardingMethod::Nat
+                && addresses.iter().any(|here| here.ip == real.address.ip())
         };
         self.service.servers.iter().any(is_own) && self.has_address(addresses) == Some(false)
     }
 
-    fn count(&mut self) {
+    fn update_quorum(&mut self) {
         let servers = self.service.servers.iter().zip(&self.states);
         let serving =
             servers.filter(|(real, state)| state.is_up && !self.drained.contains(&real.address));
@@ -227,7 +238,7 @@ impl Pool {
         };
     }
 
-    fn wanted(&self, name: &str) -> Table {
+    fn desired_table(&self, name: &str) -> Table {
         let service = &self.service;
         let sorry = service.sorry.as_ref();
         // The sorry server replaces all others, which may only keep existing connections.
@@ -282,7 +293,7 @@ impl Pool {
     }
 
     /// Formats the server list: `10.0.1.1:80=3 10.0.2.1:80=down:TCP_CHECK`.
-    fn text(&self) -> String {
+    fn format_servers(&self) -> String {
         let mut text = String::new();
         for (real, state) in self.service.servers.iter().zip(&self.states) {
             let space = if text.is_empty() { "" } else { " " };
@@ -300,7 +311,7 @@ impl Pool {
     }
 
     /// Returns the detailed status for operators.
-    fn picture(&self) -> Picture {
+    fn status(&self) -> Picture {
         let servers = self.service.servers.iter().zip(&self.states);
         let servers = servers.map(|(real, state)| {
             let drained = self.drained.contains(&real.address);
@@ -315,7 +326,7 @@ impl Pool {
                 of: real.weight,
                 drained,
                 connections: None,
-                trouble: trouble.map(|(check, why)| Trouble::new(check, why)),
+                trouble: trouble.map(|(check, why)| ServerProblem::new(check, why)),
             }
         });
         Picture {
@@ -328,10 +339,10 @@ impl Pool {
     }
 }
 
-impl State {
+impl RealServerState {
     /// Updates health and weight. The server is up while all checks pass; each may adjust the
     /// weight.
-    fn judge(&mut self, real: &Real, pulses: &BTreeMap<CheckId, Pulse>) {
+    fn update_health(&mut self, real: &RealServerConfig, pulses: &BTreeMap<CheckId, CheckState>) {
         self.trouble = None;
         self.changes.clear();
         let mut weight = i64::from(real.weight);
@@ -340,7 +351,7 @@ impl State {
                 Verdict::Good(0) => {}
                 Verdict::Good(change) => {
                     weight = weight.saturating_add(*change);
-                    let name = change_name(&real.address, &pulse.check);
+                    let name = weight_adjustment_key(&real.address, &pulse.check);
                     self.changes.insert(name, *change);
                 }
                 Verdict::Bad(reason) => {
@@ -353,6 +364,6 @@ impl State {
             }
         }
         self.is_up = self.trouble.is_none();
-        self.weight = weight.clamp(0, HEAVIEST) as u32;
+        self.weight = weight.clamp(0, MAX_WEIGHT) as u32;
     }
 }

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use super::{Address, Answer, Effect, Event, Known, Machine, Part};
-use crate::balance::config::{Probe, read};
+use super::{CheckResult, CheckScope, Effect, Event, LocalAddress, Machine, PersistedState};
+use crate::balance::config::{CheckKind, read};
 use crate::clock::Mono;
 
 struct World {
@@ -15,7 +15,7 @@ struct World {
     change: i64,
     asked: Vec<(u64, String)>,
     said: Vec<String>,
-    known: Known,
+    known: PersistedState,
 }
 
 impl World {
@@ -27,13 +27,13 @@ impl World {
             change: 0,
             asked: Vec::new(),
             said: Vec::new(),
-            known: Known::default(),
+            known: PersistedState::default(),
         };
         world.want("web", config, &[], None);
         world
     }
 
-    fn want(&mut self, name: &str, config: &str, drained: &[&str], known: Option<Known>) {
+    fn want(&mut self, name: &str, config: &str, drained: &[&str], known: Option<PersistedState>) {
         let service = read("192.0.2.100 80", config).unwrap_or_else(|broken| panic!("{broken}"));
         self.event(Event::Wanted {
             name: name.into(),
@@ -53,18 +53,18 @@ impl World {
                 match effect {
                     Effect::Ask { check, what, part } => {
                         let text = what.probe.to_string();
-                        let part = if let Part::One(n) = part {
+                        let part = if let CheckScope::One(n) = part {
                             format!("#{n}")
                         } else {
                             String::new()
                         };
                         self.asked.push((self.now.0, format!("{text}{part}")));
                         let answer = match self.bad.iter().any(|bad| text.contains(bad)) {
-                            true => Answer::Bad("refused".into()),
-                            false if matches!(what.probe, Probe::Program(_)) => {
-                                Answer::Good(self.change)
+                            true => CheckResult::Bad("refused".into()),
+                            false if matches!(what.probe, CheckKind::Program(_)) => {
+                                CheckResult::Good(self.change)
                             }
-                            false => Answer::Good(0),
+                            false => CheckResult::Good(0),
                         };
                         events.push(Event::Answered { check, answer });
                     }
@@ -343,14 +343,14 @@ fn reconfiguration_preserves_server_state() {
 
 #[test]
 fn new_process_resumes_saved_state() {
-    let known = Known {
+    let known = PersistedState {
         up: vec![
             "10.0.0.1:80".parse().unwrap(),
             "10.0.0.2:80".parse().unwrap(),
         ],
         down: vec!["10.0.0.3:80".parse().unwrap()],
         quorum: true,
-        ..Known::default()
+        ..PersistedState::default()
     };
     let mut world = World::new("real_server 10.0.0.8 80");
     world.said();
@@ -385,7 +385,7 @@ fn new_process_restores_dynamic_weights() {
         "before any check"
     );
     let older = r#"{"up":["10.0.0.1:80"],"down":[],"quorum":true}"#;
-    assert!(serde_json::from_str::<Known>(older).is_ok());
+    assert!(serde_json::from_str::<PersistedState>(older).is_ok());
 }
 
 #[test]
@@ -432,8 +432,8 @@ fn omega_runs_down_scripts_on_stop() {
     );
 }
 
-fn address(text: &str, is_on_loopback: bool) -> Address {
-    Address {
+fn address(text: &str, is_on_loopback: bool) -> LocalAddress {
+    LocalAddress {
         ip: text.parse().unwrap(),
         is_on_loopback,
         is_silent: is_on_loopback,

@@ -6,15 +6,15 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use rtnetlink::MulticastGroup;
 use tokio::sync::mpsc;
 
-use super::Happening;
-use crate::balance::machine::{Address, Event};
-use crate::net::Seen;
-use crate::net::link::Kernel;
+use super::LoopEvent;
+use crate::balance::machine::{Event, LocalAddress};
+use crate::net::NetworkSnapshot;
+use crate::net::link::RouteNetlink;
 
 /// Poll interval in the absence of netlink notifications, and after a failed query.
-const AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
+pub(super) async fn watch(sender: mpsc::Sender<LoopEvent>) {
     let groups = [MulticastGroup::Ipv4Ifaddr, MulticastGroup::Ipv6Ifaddr];
     let changes =
         rtnetlink::new_multicast_connection(&groups).map(|(connection, handle, changes)| {
@@ -23,9 +23,9 @@ pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
         });
     let mut changes = changes.ok();
     loop {
-        if let Some(addresses) = look().await
+        if let Some(addresses) = query_addresses().await
             && sender
-                .send(Happening::Machine(Event::Addresses(addresses)))
+                .send(LoopEvent::Machine(Event::Addresses(addresses)))
                 .await
                 .is_err()
         {
@@ -33,24 +33,24 @@ pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
         }
         match &mut changes {
             Some((_, changes)) => {
-                let _ = tokio::time::timeout(AGAIN, changes.next()).await;
+                let _ = tokio::time::timeout(POLL_INTERVAL, changes.next()).await;
                 // Notifications come in bursts; one query covers them all.
                 while let Some(Some(_)) = changes.next().now_or_never() {}
             }
-            None => tokio::time::sleep(AGAIN).await,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
 /// Returns the current addresses, or `None` if the query fails.
-pub(super) async fn look() -> Option<Vec<Address>> {
-    let seen = Kernel::connect().ok()?.seen(None).await.ok()?;
+pub(super) async fn query_addresses() -> Option<Vec<LocalAddress>> {
+    let seen = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
     Some(addresses(&seen))
 }
 
-fn addresses(seen: &Seen) -> Vec<Address> {
+fn addresses(seen: &NetworkSnapshot) -> Vec<LocalAddress> {
     let link = |index| seen.links.iter().find(|link| link.index == index);
-    let one = |address: &crate::net::SeenAddress| Address {
+    let one = |address: &crate::net::AddressInfo| LocalAddress {
         ip: address.ip,
         is_on_loopback: link(address.link).is_some_and(|link| link.name == "lo"),
         is_silent: link(address.link).is_some_and(|link| !link.broadcast),

@@ -9,15 +9,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 
-const LIMIT: Duration = Duration::from_secs(10);
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying a failed update.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Interval for resending all attributes, since a restarted daemon may have lost them.
-const REFRESH: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum retries of pending updates at shutdown.
-const LAST_TRIES: u32 = 5;
+const SHUTDOWN_RETRIES: u32 = 5;
 
 /// Attribute values by name; `None` deletes the attribute.
 pub(super) type Attributes = BTreeMap<String, Option<String>>;
@@ -26,12 +26,12 @@ pub(super) type Attributes = BTreeMap<String, Option<String>>;
 pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) {
     let mut said = Attributes::new();
     let mut tries = 0;
-    let mut refresh = Instant::now() + REFRESH;
+    let mut refresh = Instant::now() + REFRESH_INTERVAL;
     loop {
         if Instant::now() >= refresh {
             // Deletions need no refresh.
             said.retain(|_, value| value.is_none());
-            refresh = Instant::now() + REFRESH;
+            refresh = Instant::now() + REFRESH_INTERVAL;
         }
         let is_over = wants.has_changed().is_err();
         let news: Attributes = wants
@@ -45,28 +45,32 @@ pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) 
                 return;
             }
             let _ = tokio::time::timeout_at(refresh, wants.changed()).await;
-        } else if say(&news).await {
+        } else if send_updates(&news).await {
             said.extend(news);
         } else {
             tries += u32::from(is_over);
-            if tries > LAST_TRIES {
+            if tries > SHUTDOWN_RETRIES {
                 return;
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
 /// Sends all updates in one invocation, because spawning a process delays the checks.
-async fn say(news: &Attributes) -> bool {
-    let Some(program) = find() else { return false };
-    let mut spec = Spec::new(program).arg("--lines").timeout(LIMIT);
+async fn send_updates(news: &Attributes) -> bool {
+    let Some(program) = find_attrd_updater() else {
+        return false;
+    };
+    let mut spec = ProcessSpec::new(program)
+        .arg("--lines")
+        .timeout(UPDATE_TIMEOUT);
     spec.env = std::env::vars_os().collect();
-    spec.stdin = Some(lines(news).into_bytes());
-    process::run(spec, std::future::pending()).await.how == How::Exited(0)
+    spec.stdin = Some(format_updates(news).into_bytes());
+    process::run(spec, std::future::pending()).await.how == ProcessExit::Exited(0)
 }
 
-fn lines(news: &Attributes) -> String {
+fn format_updates(news: &Attributes) -> String {
     // Attributes that rules depend on go first.
     let (rest, first): (Vec<_>, Vec<_>) = news.iter().partition(|(name, _)| name.starts_with('#'));
     let line = |(name, value): (&String, &Option<String>)| match value {
@@ -77,7 +81,7 @@ fn lines(news: &Attributes) -> String {
     first.into_iter().chain(rest).map(line).collect()
 }
 
-fn find() -> Option<PathBuf> {
+fn find_attrd_updater() -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path)
         .map(|dir| dir.join("attrd_updater"))
@@ -93,8 +97,14 @@ mod tests {
         let value = |text: &str| Some(text.to_owned());
         let news = [("#lb-a", value("{}")), ("lb-a", value("1")), ("lb-b", None)];
         let news = news.map(|(name, value)| (name.to_owned(), value));
-        assert_eq!(lines(&Attributes::from(news)), "lb-a=1\nlb-b\n#lb-a={}\n");
+        assert_eq!(
+            format_updates(&Attributes::from(news)),
+            "lb-a=1\nlb-b\n#lb-a={}\n"
+        );
         let news = [("lb-a-servers".to_owned(), value("x=no\nanswer"))];
-        assert_eq!(lines(&Attributes::from(news)), "lb-a-servers=x=no answer\n");
+        assert_eq!(
+            format_updates(&Attributes::from(news)),
+            "lb-a-servers=x=no answer\n"
+        );
     }
 }

@@ -10,45 +10,45 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::balance::dataplane::{Plane, Roles, SyncDaemon};
+use crate::balance::dataplane::{DataPlane, SyncDaemon, SyncRoles};
 
 /// Retry delay after a kernel error; the interface may appear later.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Synchronization request of one virtual server.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wish<'a> {
+pub(super) struct SyncRequest<'a> {
     pub(super) name: &'a str,
     pub(super) sync: &'a SyncDaemon,
     /// Whether its address is on this node; `None` if unknown.
     pub(super) is_here: Option<bool>,
 }
 
-type Wanted = Option<(SyncDaemon, Roles)>;
+type DesiredSync = Option<(SyncDaemon, SyncRoles)>;
 
 /// Synchronization state of the node.
 #[derive(Debug, Default)]
-pub(super) struct Sharing {
-    wanted: Wanted,
+pub(super) struct ConnectionSync {
+    wanted: DesiredSync,
     /// The virtual server whose settings apply, and those with conflicting settings.
     first: String,
     others: Vec<String>,
-    hand: Option<(watch::Sender<Wanted>, watch::Receiver<Option<String>>)>,
+    hand: Option<(watch::Sender<DesiredSync>, watch::Receiver<Option<String>>)>,
 }
 
-impl Sharing {
+impl ConnectionSync {
     /// Applies the combined requests. `busy` is held until the kernel is updated.
-    pub(super) fn want<'a>(
+    pub(super) fn apply_requests<'a>(
         &mut self,
-        wishes: impl Iterator<Item = Wish<'a>>,
-        plane: Option<&Arc<Plane>>,
+        wishes: impl Iterator<Item = SyncRequest<'a>>,
+        plane: Option<&Arc<DataPlane>>,
         busy: &Arc<()>,
     ) {
-        let wishes: Vec<Wish<'_>> = wishes.collect();
-        let wanted = all(&wishes);
+        let wishes: Vec<SyncRequest<'_>> = wishes.collect();
+        let wanted = merge_requests(&wishes);
         let first = wishes.first();
         self.first = first.map_or_else(String::new, |wish| wish.name.to_owned());
-        let differs = |wish: &&Wish<'_>| first.is_some_and(|first| first.sync != wish.sync);
+        let differs = |wish: &&SyncRequest<'_>| first.is_some_and(|first| first.sync != wish.sync);
         let others = wishes.iter().filter(differs);
         self.others = others.map(|wish| wish.name.to_owned()).collect();
         if self.wanted == wanted {
@@ -59,19 +59,24 @@ impl Sharing {
         let (sender, _) = self.hand.get_or_insert_with(|| {
             let (sender, wants) = watch::channel(None);
             let (tell, trouble) = watch::channel(None);
-            tokio::spawn(carry(Arc::clone(plane), wants, tell, Arc::clone(busy)));
+            tokio::spawn(run_sync_task(
+                Arc::clone(plane),
+                wants,
+                tell,
+                Arc::clone(busy),
+            ));
             (sender, trouble)
         });
         let _ = sender.send(wanted);
     }
 
     /// Returns the number of tasks that hold `busy` even when idle.
-    pub(super) fn hands(&self) -> usize {
+    pub(super) fn idle_task_count(&self) -> usize {
         usize::from(self.hand.is_some())
     }
 
     /// Returns why a virtual server's connections are not synchronized as configured.
-    pub(super) fn trouble(&self, name: &str) -> Option<String> {
+    pub(super) fn problem(&self, name: &str) -> Option<String> {
         if self.others.iter().any(|other| other == name) {
             return Some(format!(
                 "parameter sync: a node has only one sync configuration, and {} has different \
@@ -85,18 +90,18 @@ impl Sharing {
 }
 
 /// Combines the requests. The settings of the first apply to all.
-fn all(wishes: &[Wish<'_>]) -> Wanted {
+fn merge_requests(wishes: &[SyncRequest<'_>]) -> DesiredSync {
     let first = wishes.first()?;
-    let roles = Roles {
+    let roles = SyncRoles {
         tells: wishes.iter().any(|wish| wish.is_here != Some(false)),
         listens: wishes.iter().any(|wish| wish.is_here != Some(true)),
     };
     Some((first.sync.clone(), roles))
 }
 
-async fn carry(
-    plane: Arc<Plane>,
-    mut wants: watch::Receiver<Wanted>,
+async fn run_sync_task(
+    plane: Arc<DataPlane>,
+    mut wants: watch::Receiver<DesiredSync>,
     tell: watch::Sender<Option<String>>,
     _busy: Arc<()>,
 ) {
@@ -105,7 +110,7 @@ async fn carry(
         let wanted = wants.borrow_and_update().clone();
         let done = match (&wanted, &last) {
             (Some((sync, roles)), _) => plane.share(sync, *roles).await,
-            (None, Some(sync)) => plane.share(sync, Roles::default()).await,
+            (None, Some(sync)) => plane.share(sync, SyncRoles::default()).await,
             (None, None) => Ok(()),
         };
         last = wanted.map(|(sync, _)| sync).or(last);
@@ -117,7 +122,7 @@ async fn carry(
         drop(tell.send_replace(trouble));
         tokio::select! {
             changed = wants.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(AGAIN), if failed => {}
+            () = tokio::time::sleep(RETRY_DELAY), if failed => {}
         }
     }
 }
@@ -143,13 +148,13 @@ mod tests {
         let roles = |places: &[Option<bool>]| {
             let wishes: Vec<_> = places
                 .iter()
-                .map(|is_here| Wish {
+                .map(|is_here| SyncRequest {
                     name: "web",
                     sync: &one,
                     is_here: *is_here,
                 })
                 .collect();
-            all(&wishes).map(|(_, roles)| (roles.tells, roles.listens))
+            merge_requests(&wishes).map(|(_, roles)| (roles.tells, roles.listens))
         };
         assert_eq!(roles(&[]), None);
         assert_eq!(roles(&[Some(true)]), Some((true, false)));
@@ -157,16 +162,16 @@ mod tests {
         assert_eq!(roles(&[Some(false), Some(true)]), Some((true, true)));
         assert_eq!(roles(&[None]), Some((true, true)), "a mark has no address");
 
-        let wish = |name, sync| Wish {
+        let wish = |name, sync| SyncRequest {
             name,
             sync,
             is_here: Some(true),
         };
-        let mut sharing = Sharing::default();
+        let mut sharing = ConnectionSync::default();
         let wishes = [wish("mail", &one), wish("web", &two)];
-        sharing.want(wishes.into_iter(), None, &Arc::new(()));
-        assert_eq!(sharing.trouble("mail"), None);
-        let said = sharing.trouble("web").unwrap();
+        sharing.apply_requests(wishes.into_iter(), None, &Arc::new(()));
+        assert_eq!(sharing.problem("mail"), None);
+        let said = sharing.problem("web").unwrap();
         assert!(said.contains("mail has different settings"), "{said}");
     }
 }

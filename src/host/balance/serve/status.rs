@@ -4,25 +4,25 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use crate::balance::dataplane::Plane;
+use crate::balance::dataplane::DataPlane;
 use crate::balance::status::Picture;
-use crate::balance::table::{Front, Method, Table};
+use crate::balance::table::{ForwardingMethod, Frontend, Table};
 use crate::clock::{self, Mono};
 use crate::net::garp;
-use crate::net::link::Kernel;
+use crate::net::link::RouteNetlink;
 
 /// Minimum interval between duplicate address probes.
-const RIVALS_MS: u64 = 300_000;
+const DUPLICATE_PROBE_INTERVAL_MS: u64 = 300_000;
 
 /// Result of a status query. Fields that were not queried are `None`.
-pub(super) struct Answer {
+pub(super) struct StatusQueryResult {
     connections: Option<Vec<(SocketAddr, u32)>>,
     rival: Option<Option<String>>,
 }
 
 #[derive(Debug)]
-pub(super) struct News {
-    plane: Arc<Plane>,
+pub(super) struct StatusTracker {
+    plane: Arc<DataPlane>,
     picture: Picture,
     /// The desired kernel table.
     table: Option<Table>,
@@ -30,9 +30,9 @@ pub(super) struct News {
     asked: Option<Mono>,
 }
 
-impl News {
+impl StatusTracker {
     /// Resumes from the previous process's status.
-    pub(super) fn new(plane: Arc<Plane>, last: Picture) -> Self {
+    pub(super) fn new(plane: Arc<DataPlane>, last: Picture) -> Self {
         Self {
             plane,
             picture: last,
@@ -41,24 +41,24 @@ impl News {
         }
     }
 
-    pub(super) fn picture(&self) -> &Picture {
+    pub(super) fn status(&self) -> &Picture {
         &self.picture
     }
 
     /// Records a new configuration, given as its table with all servers up.
-    pub(super) fn configured(&mut self, table: Option<&Table>) {
+    pub(super) fn on_configured(&mut self, table: Option<&Table>) {
         let lacks = table.map(|table| self.plane.unsupported(table));
         self.picture.lacks = lacks.unwrap_or_default();
     }
 
     /// Records the desired kernel table.
-    pub(super) fn tabled(&mut self, table: &Table, is_wanted: bool) {
+    pub(super) fn set_table(&mut self, table: &Table, is_wanted: bool) {
         self.table = is_wanted.then(|| table.clone());
     }
 
     /// Updates the status after server health has changed.
-    pub(super) fn paint(&mut self, mut picture: Picture) {
-        picture.date(&self.picture, clock::wall_s());
+    pub(super) fn update_health(&mut self, mut picture: Picture) {
+        picture.set_failure_times(&self.picture, clock::wall_s());
         picture.plane = self.plane.name().to_owned();
         picture.lacks = std::mem::take(&mut self.picture.lacks);
         picture.rival = self.picture.rival.take();
@@ -68,14 +68,14 @@ impl News {
             server.connections = before.and_then(|it| it.connections);
         }
         self.picture = picture;
-        self.look();
+        self.recheck_host();
     }
 
     /// Rechecks the host's settings. Returns whether the status changed.
-    pub(super) fn look(&mut self) -> bool {
-        let off = self.table.as_ref().and_then(not_forwarded);
+    pub(super) fn recheck_host(&mut self) -> bool {
+        let off = self.table.as_ref().and_then(disabled_forwarding_sysctl);
         let mut servers = self.table.iter().flat_map(|table| &table.servers);
-        let is_direct = servers.any(|it| it.method == Method::Direct);
+        let is_direct = servers.any(|it| it.method == ForwardingMethod::Direct);
         let is_new = self.picture.off != off || !is_direct && self.picture.rival.is_some();
         self.picture.off = off;
         if !is_direct {
@@ -85,14 +85,22 @@ impl News {
     }
 
     /// Returns a future for the slow queries, or `None` if none is due.
-    pub(super) fn ask(&mut self) -> Option<impl Future<Output = Answer> + use<>> {
+    pub(super) fn start_query(
+        &mut self,
+    ) -> Option<impl Future<Output = StatusQueryResult> + use<>> {
         let table = self.table.clone()?;
         let drained = self.picture.servers.iter().any(|it| it.drained);
         let now = Mono::now();
         // Probe a known duplicate every time, so that a fix shows promptly.
-        let is_due =
-            self.picture.rival.is_some() || self.asked.is_none_or(|at| now.since(at) >= RIVALS_MS);
-        let direct = is_due && table.servers.iter().any(|it| it.method == Method::Direct);
+        let is_due = self.picture.rival.is_some()
+            || self
+                .asked
+                .is_none_or(|at| now.since(at) >= DUPLICATE_PROBE_INTERVAL_MS);
+        let direct = is_due
+            && table
+                .servers
+                .iter()
+                .any(|it| it.method == ForwardingMethod::Direct);
         if direct {
             self.asked = Some(now);
         }
@@ -104,10 +112,10 @@ impl News {
             };
             let servers = table.servers.iter();
             let servers = servers.map(|it| SocketAddr::new(it.ip, it.port));
-            Answer {
+            StatusQueryResult {
                 connections: counts.map(|counts| servers.zip(counts).collect()),
                 rival: match direct {
-                    true => Some(rival(&table).await),
+                    true => Some(find_duplicate_address(&table).await),
                     false => None,
                 },
             }
@@ -115,7 +123,7 @@ impl News {
     }
 
     /// Applies a query result. Returns whether the status changed.
-    pub(super) fn answered(&mut self, answer: Answer) -> bool {
+    pub(super) fn apply_query_result(&mut self, answer: StatusQueryResult) -> bool {
         let last = self.picture.clone();
         if let Some(rival) = answer.rival {
             self.picture.rival = rival;
@@ -132,10 +140,10 @@ impl News {
 
 /// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
 /// real servers also hold it and would divert clients by answering.
-async fn rival(table: &Table) -> Option<String> {
-    let seen = Kernel::connect().ok()?.seen(None).await.ok()?;
+async fn find_duplicate_address(table: &Table) -> Option<String> {
+    let seen = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
     for front in &table.fronts {
-        let Front::Address(IpAddr::V4(ip), _) = *front else {
+        let Frontend::Address(IpAddr::V4(ip), _) = *front else {
             continue;
         };
         let mut here = seen.addresses.iter();
@@ -146,7 +154,8 @@ async fn rival(table: &Table) -> Option<String> {
         if !link.is_ethernet() {
             continue;
         }
-        let asked = tokio::task::spawn_blocking(move || garp::Wire::open(&link)?.who_has(ip));
+        let asked =
+            tokio::task::spawn_blocking(move || garp::PacketSocket::open(&link)?.who_has(ip));
         if let Ok(Ok(Some(mac))) = asked.await {
             return Some(garp::mac_text(&mac));
         }
@@ -155,9 +164,9 @@ async fn rival(table: &Table) -> Option<String> {
 }
 
 /// Returns the forwarding sysctl if NAT needs it and it is off, which is the kernel default.
-fn not_forwarded(table: &Table) -> Option<String> {
+fn disabled_forwarding_sysctl(table: &Table) -> Option<String> {
     let mut servers = table.servers.iter();
-    let by_nat = servers.find(|server| server.method == Method::Nat)?;
+    let by_nat = servers.find(|server| server.method == ForwardingMethod::Nat)?;
     let name = match by_nat.ip.is_ipv4() {
         true => "net.ipv4.ip_forward",
         false => "net.ipv6.conf.all.forwarding",

@@ -8,54 +8,60 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::fifo;
 use crate::balance::config::Program;
-use crate::balance::dataplane::Plane;
+use crate::balance::dataplane::DataPlane;
 use crate::balance::script;
 use crate::balance::table::Table;
-use crate::ocf::Refusal;
-use crate::process::How;
+use crate::ocf::OcfError;
+use crate::process::ProcessExit;
 
 /// Maximum queued notifications. Further ones are dropped and logged.
-const CALLS: usize = 1024;
+const MAX_QUEUED_NOTIFICATIONS: usize = 1024;
 /// Timeout of a notify script, so that it cannot block the queue.
-const CALL_LIMIT: Duration = Duration::from_secs(60);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before retrying a table that the kernel rejected.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// A table to install or remove, with a sequence number to wait for.
-type Wanted = (u64, Option<(Table, bool)>);
+type TableUpdate = (u64, Option<(Table, bool)>);
 /// Sequence number and result of the last update.
-type Done = (u64, Result<(), Refusal>);
+type UpdateResult = (u64, Result<(), OcfError>);
 /// Whether the kernel's table was intact. If not, it has been restored.
-type Looked = Result<bool, Refusal>;
+type VerifyResult = Result<bool, OcfError>;
 
 /// Handle to the tasks of one virtual server. After it is dropped, they finish pending work and
 /// exit.
 #[derive(Debug)]
-pub(super) struct Hand {
-    wanted: watch::Sender<Wanted>,
-    done: watch::Receiver<Done>,
-    looks: mpsc::Sender<oneshot::Sender<Looked>>,
-    calls: mpsc::Sender<Call>,
+pub(super) struct WorkerHandle {
+    wanted: watch::Sender<TableUpdate>,
+    done: watch::Receiver<UpdateResult>,
+    looks: mpsc::Sender<oneshot::Sender<VerifyResult>>,
+    calls: mpsc::Sender<StateNotification>,
 }
 
 /// A notification of a state change.
 #[derive(Debug)]
-pub(super) enum Call {
+pub(super) enum StateNotification {
     /// Run a script.
     Program(Program),
     /// Write a line to these FIFOs.
     Line(Vec<String>, String),
 }
 
-impl Hand {
+impl WorkerHandle {
     /// Starts the tasks, which hold `busy` until they finish.
-    pub(super) fn new(plane: Arc<Plane>, busy: Arc<()>) -> Self {
+    pub(super) fn new(plane: Arc<DataPlane>, busy: Arc<()>) -> Self {
         let (wanted, wants) = watch::channel((0, None));
         let (tell, done) = watch::channel((0, Ok(())));
         let (looks, looked) = mpsc::channel(4);
-        let (calls, called) = mpsc::channel(CALLS);
-        tokio::spawn(carry(plane, wants, tell, looked, Arc::clone(&busy)));
-        tokio::spawn(call(called, busy));
+        let (calls, called) = mpsc::channel(MAX_QUEUED_NOTIFICATIONS);
+        tokio::spawn(run_table_task(
+            plane,
+            wants,
+            tell,
+            looked,
+            Arc::clone(&busy),
+        ));
+        tokio::spawn(run_notify_task(called, busy));
         Self {
             wanted,
             done,
@@ -64,35 +70,35 @@ impl Hand {
         }
     }
 
-    pub(super) fn put(&self, table: Table, is_wanted: bool) {
+    pub(super) fn update_table(&self, table: Table, is_wanted: bool) {
         self.wanted
             .send_modify(|wanted| *wanted = (wanted.0 + 1, Some((table, is_wanted))));
     }
 
     /// Retries the last update.
-    pub(super) fn again(&self) {
+    pub(super) fn retry(&self) {
         self.wanted.send_modify(|wanted| wanted.0 += 1);
     }
 
     /// Returns the sequence number of the last update.
-    pub(super) fn number(&self) -> u64 {
+    pub(super) fn last_sequence(&self) -> u64 {
         self.wanted.borrow().0
     }
 
-    pub(super) fn call(&self, call: Call) {
+    pub(super) fn notify(&self, call: StateNotification) {
         if let Err(error) = self.calls.try_send(call) {
             tracing::error!(%error, "notification queue is full; dropping a state change");
         }
     }
 
     /// Waits until the last update is applied.
-    pub(super) fn stands(&self) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let number = self.number();
+    pub(super) fn wait_applied(&self) -> impl Future<Output = Result<(), OcfError>> + use<> {
+        let number = self.last_sequence();
         let mut done = self.done.clone();
         async move {
             match done.wait_for(|done| done.0 >= number).await {
                 Ok(done) => done.1.clone(),
-                Err(_) => Err(Refusal::error(
+                Err(_) => Err(OcfError::error(
                     "the virtual server was stopped during the operation",
                 )),
             }
@@ -100,22 +106,22 @@ impl Hand {
     }
 
     /// Verifies the kernel's table and restores it if needed.
-    pub(super) fn look(&self) -> impl Future<Output = Looked> + use<> {
+    pub(super) fn verify(&self) -> impl Future<Output = VerifyResult> + use<> {
         let looks = self.looks.clone();
         async move {
             let (answer, looked) = oneshot::channel();
-            let gone = || Refusal::error("the virtual server was stopped during the operation");
+            let gone = || OcfError::error("the virtual server was stopped during the operation");
             looks.send(answer).await.map_err(|_| gone())?;
             looked.await.map_err(|_| gone())?
         }
     }
 }
 
-async fn carry(
-    plane: Arc<Plane>,
-    mut wants: watch::Receiver<Wanted>,
-    tell: watch::Sender<Done>,
-    mut looked: mpsc::Receiver<oneshot::Sender<Looked>>,
+async fn run_table_task(
+    plane: Arc<DataPlane>,
+    mut wants: watch::Receiver<TableUpdate>,
+    tell: watch::Sender<UpdateResult>,
+    mut looked: mpsc::Receiver<oneshot::Sender<VerifyResult>>,
     _busy: Arc<()>,
 ) {
     let mut held: Option<Table> = None;
@@ -139,7 +145,7 @@ async fn carry(
             if let Err(error) = &done {
                 tracing::error!(name = table.name, %error, "failed to update the kernel table of a virtual server");
             }
-            drop(tell.send_replace((number, done.map_err(Refusal::from))));
+            drop(tell.send_replace((number, done.map_err(OcfError::from))));
         }
         let failed = tell.borrow().1.is_err();
         loop {
@@ -149,15 +155,15 @@ async fn carry(
                     Err(_) => return,
                 },
                 Some(answer) = looked.recv() => {
-                    let _ = answer.send(look(&plane, table.as_ref()).await);
+                    let _ = answer.send(verify_table(&plane, table.as_ref()).await);
                 }
-                () = tokio::time::sleep(AGAIN), if failed => break,
+                () = tokio::time::sleep(RETRY_DELAY), if failed => break,
             }
         }
     }
 }
 
-async fn look(plane: &Plane, wanted: Option<&(Table, bool)>) -> Looked {
+async fn verify_table(plane: &DataPlane, wanted: Option<&(Table, bool)>) -> VerifyResult {
     let Some((table, true)) = wanted else {
         return Ok(true);
     };
@@ -168,22 +174,22 @@ async fn look(plane: &Plane, wanted: Option<&(Table, bool)>) -> Looked {
     Ok(holds)
 }
 
-async fn call(mut called: mpsc::Receiver<Call>, _busy: Arc<()>) {
+async fn run_notify_task(mut called: mpsc::Receiver<StateNotification>, _busy: Arc<()>) {
     while let Some(call) = called.recv().await {
         let program = match call {
-            Call::Program(program) => program,
-            Call::Line(pipes, line) => {
+            StateNotification::Program(program) => program,
+            StateNotification::Line(pipes, line) => {
                 fifo::write(&pipes, &line);
                 continue;
             }
         };
         let name = program.words.join(" ");
-        match script::run(&program, CALL_LIMIT).await {
-            Ok(ended) if ended.how == How::Exited(0) => {}
+        match script::run(&program, NOTIFY_TIMEOUT).await {
+            Ok(ended) if ended.how == ProcessExit::Exited(0) => {}
             Ok(ended) => tracing::warn!(
                 program = name,
                 "notify script failed: {}",
-                script::text(&ended.how, CALL_LIMIT)
+                script::describe_exit(&ended.how, NOTIFY_TIMEOUT)
             ),
             Err(error) => tracing::warn!(program = name, error, "failed to run notify script"),
         }

@@ -1,6 +1,6 @@
-use crate::blocks::{Item, Place, Text, read};
+use crate::blocks::{IncludedFile, Item, SourceLocation, read};
 
-fn nothing(_: &str, _: &str) -> Result<Vec<Text>, String> {
+fn nothing(_: &str, _: &str) -> Result<Vec<IncludedFile>, String> {
     Ok(Vec::new())
 }
 
@@ -88,7 +88,7 @@ fn variables_are_resolved_on_use() {
     let tree = read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &nothing).expect("it is read");
     assert_eq!(
         tree.folders,
-        [(Place::new("/k/a.conf", 1), "/k".to_owned())]
+        [(SourceLocation::new("/k/a.conf", 1), "/k".to_owned())]
     );
     let drawn = of("a ${_RANDOM 10 20}");
     let number: u32 = drawn[0][2..].parse().expect("a number");

@@ -5,30 +5,34 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// TCP states that count as open: established or half-closed.
-const OPEN: [&str; 5] = ["01", "04", "05", "08", "09"];
+const OPEN_TCP_STATES: [&str; 5] = ["01", "04", "05", "08", "09"];
 
 /// One connection: local port and client address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Open {
+pub(super) struct OpenConnection {
     pub(super) port: u16,
     pub(super) client: SocketAddr,
 }
 
 /// Returns the connections of remote clients to the address.
-pub(super) fn of(ip: IpAddr) -> io::Result<Vec<Open>> {
-    let mut open = read(&std::fs::read_to_string("/proc/net/tcp")?, ip);
+pub(super) fn list_open(ip: IpAddr) -> io::Result<Vec<OpenConnection>> {
+    let mut open = parse_tcp_table(&std::fs::read_to_string("/proc/net/tcp")?, ip);
     // A kernel without IPv6 has no such file.
     let both = std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-    open.extend(read(&both, ip));
+    open.extend(parse_tcp_table(&both, ip));
     Ok(open)
 }
 
-fn read(table: &str, ip: IpAddr) -> Vec<Open> {
+fn parse_tcp_table(table: &str, ip: IpAddr) -> Vec<OpenConnection> {
     let line = |line: &str| {
         let mut words = line.split_whitespace().skip(1);
-        let (here, client) = (address(words.next()?)?, address(words.next()?)?);
-        let is_open = OPEN.contains(&words.next()?) && here.ip() == ip && client.ip() != ip;
-        is_open.then_some(Open {
+        let (here, client) = (
+            parse_proc_address(words.next()?)?,
+            parse_proc_address(words.next()?)?,
+        );
+        let is_open =
+            OPEN_TCP_STATES.contains(&words.next()?) && here.ip() == ip && client.ip() != ip;
+        is_open.then_some(OpenConnection {
             port: here.port(),
             client,
         })
@@ -38,7 +42,7 @@ fn read(table: &str, ip: IpAddr) -> Vec<Open> {
 
 /// Parses `0100007F:1F90`: the address as 32-bit words in native byte order, and the port in plain
 /// hex.
-fn address(text: &str) -> Option<SocketAddr> {
+fn parse_proc_address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let mut bytes = Vec::with_capacity(16);
     for at in (0..ip.len()).step_by(8) {
@@ -66,16 +70,19 @@ mod tests {
    3: 6500090A:0050 0100090A:C352 01 00000000:00000000 00:00000000 00000000
 ";
         let ip = "10.9.0.100".parse().unwrap();
-        let open = read(table, ip);
+        let open = parse_tcp_table(table, ip);
         let client = "10.9.0.1:50000".parse().unwrap();
-        assert_eq!(open, [Open { port: 80, client }]);
+        assert_eq!(open, [OpenConnection { port: 80, client }]);
         let both = table.replace("6400090A", "0000000000000000FFFF00006400090A");
         let both = both.replace("0100090A", "0000000000000000FFFF00000100090A");
-        assert_eq!(read(&both, ip), open);
+        assert_eq!(parse_tcp_table(&both, ip), open);
         let six = table.replace("6400090A", "B80D0120000000000000000000010000");
         let six = six.replace("0100090A", "B80D0120000000000000000001000000");
         let client = "[2001:db8::1]:50000".parse().unwrap();
         let ip = "2001:db8::100".parse().unwrap();
-        assert_eq!(read(&six, ip), [Open { port: 80, client }]);
+        assert_eq!(
+            parse_tcp_table(&six, ip),
+            [OpenConnection { port: 80, client }]
+        );
     }
 }

@@ -14,68 +14,68 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::clock::Mono;
-use crate::net::garp::{self, Mac, Wire};
-use crate::net::{Seen, SeenLink};
+use crate::net::garp::{self, Mac, PacketSocket};
+use crate::net::{LinkInfo, NetworkSnapshot};
 
 /// Minimum and maximum number of queries, and the wait for replies to each.
-const QUESTIONS: std::ops::Range<u32> = 2..4;
-const ANSWER_MS: u64 = 50;
+const QUERY_COUNT_LIMITS: std::ops::Range<u32> = 2..4;
+const REPLY_WAIT_MS: u64 = 50;
 /// Socket read timeout.
-const LOOK_UP: Duration = Duration::from_millis(20);
+const READ_TIMEOUT: Duration = Duration::from_millis(20);
 
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
-const ROUTER: u8 = 0x80;
-const SOLICITED: u8 = 0x40;
-const OVERRIDE: u8 = 0x20;
+const ROUTER_FLAG: u8 = 0x80;
+const SOLICITED_FLAG: u8 = 0x40;
+const OVERRIDE_FLAG: u8 = 0x20;
 /// Option header: type, length in units of 8 bytes, and a tag that distinguishes it from other
 /// experiments.
-const OPTION: [u8; 8] = [253, 3, b'd', b'r', b'a', b'i', b'n', b'1'];
+const OPTION_HEADER: [u8; 8] = [253, 3, b'd', b'r', b'a', b'i', b'n', b'1'];
 
 /// Sender of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Asker {
+pub(super) struct QuerySender {
     mac: Mac,
     at: Option<SocketAddr>,
 }
 
 /// Discovery socket for one address on one interface.
-pub(super) enum Line {
-    V4(Wire, Ipv4Addr),
-    V6(Neighbours),
+pub(super) enum DiscoverySocket {
+    V4(PacketSocket, Ipv4Addr),
+    V6(NdpSocket),
 }
 
-impl Line {
+impl DiscoverySocket {
     /// Opens the socket.
     ///
     /// # Errors
     /// Fails if the interface is unusable or permission is denied.
-    pub(super) fn open(seen: &Seen, link: &SeenLink, ip: IpAddr) -> io::Result<Self> {
+    pub(super) fn open(seen: &NetworkSnapshot, link: &LinkInfo, ip: IpAddr) -> io::Result<Self> {
         match ip {
             IpAddr::V4(ip) => {
-                let wire = Wire::listen(link).map_err(io::Error::other)?;
+                let wire = PacketSocket::listen(link).map_err(io::Error::other)?;
                 Ok(Self::V4(wire, ip))
             }
-            IpAddr::V6(ip) => Neighbours::open(seen, link, ip).map(Self::V6),
+            IpAddr::V6(ip) => NdpSocket::open(seen, link, ip).map(Self::V6),
         }
     }
 
     /// Finds previous hosts of the address that still have connections.
-    pub(super) fn find(&mut self) -> io::Result<BTreeSet<Mac>> {
+    pub(super) fn find_keepers(&mut self) -> io::Result<BTreeSet<Mac>> {
         let mut keepers = BTreeSet::new();
-        for asked in 0..QUESTIONS.end {
-            if asked >= QUESTIONS.start && !keepers.is_empty() {
+        for asked in 0..QUERY_COUNT_LIMITS.end {
+            if asked >= QUERY_COUNT_LIMITS.start && !keepers.is_empty() {
                 break;
             }
             match self {
                 Self::V4(wire, ip) => wire.ask(*ip).map_err(io::Error::other)?,
-                Self::V6(neighbours) => neighbours.ask()?,
+                Self::V6(neighbours) => neighbours.send_query()?,
             }
-            let until = Mono::now().plus(ANSWER_MS);
+            let until = Mono::now().plus(REPLY_WAIT_MS);
             while Mono::now() < until {
                 keepers.extend(match self {
                     Self::V4(wire, ip) => wire.claim(*ip),
-                    Self::V6(neighbours) => neighbours.answered(),
+                    Self::V6(neighbours) => neighbours.recv_reply(),
                 });
             }
         }
@@ -83,10 +83,10 @@ impl Line {
     }
 
     /// Waits briefly for a query.
-    pub(super) fn asker(&mut self) -> Option<Asker> {
+    pub(super) fn recv_query(&mut self) -> Option<QuerySender> {
         match self {
-            Self::V4(wire, ip) => wire.asker(*ip).map(|mac| Asker { mac, at: None }),
-            Self::V6(neighbours) => neighbours.asker(),
+            Self::V4(wire, ip) => wire.asker(*ip).map(|mac| QuerySender { mac, at: None }),
+            Self::V6(neighbours) => neighbours.recv_query(),
         }
     }
 
@@ -94,16 +94,16 @@ impl Line {
     ///
     /// # Errors
     /// Fails if the reply cannot be sent.
-    pub(super) fn answer(&mut self, asker: &Asker) -> io::Result<()> {
+    pub(super) fn send_reply(&mut self, asker: &QuerySender) -> io::Result<()> {
         match self {
             Self::V4(wire, ip) => wire.answer(*ip, asker.mac).map_err(io::Error::other),
-            Self::V6(neighbours) => neighbours.answer(asker),
+            Self::V6(neighbours) => neighbours.send_reply(asker),
         }
     }
 }
 
 /// Neighbour discovery socket of one interface.
-pub(super) struct Neighbours {
+pub(super) struct NdpSocket {
     /// Raw ICMPv6 socket.
     socket: UdpSocket,
     ip: Ipv6Addr,
@@ -114,8 +114,8 @@ pub(super) struct Neighbours {
     is_router: bool,
 }
 
-impl Neighbours {
-    fn open(seen: &Seen, link: &SeenLink, ip: Ipv6Addr) -> io::Result<Self> {
+impl NdpSocket {
+    fn open(seen: &NetworkSnapshot, link: &LinkInfo, ip: Ipv6Addr) -> io::Result<Self> {
         let mut here = seen.addresses.iter().filter(|a| a.link == link.index);
         let own = here.find_map(|a| match a.ip {
             IpAddr::V6(own) if own.is_unicast_link_local() => Some(own),
@@ -131,87 +131,87 @@ impl Neighbours {
         socket.set_multicast_hops_v6(255)?;
         socket.set_unicast_hops_v6(255)?;
         socket.set_multicast_loop_v6(false)?;
-        socket.set_read_timeout(Some(LOOK_UP))?;
-        socket.join_multicast_v6(&group_of(ip), link.index)?;
+        socket.set_read_timeout(Some(READ_TIMEOUT))?;
+        socket.join_multicast_v6(&solicited_node_group(ip), link.index)?;
         Ok(Self {
             socket: socket.into(),
             ip,
             link: link.index,
             mac: Mac::try_from(link.mac.as_slice()).map_err(io::Error::other)?,
             own,
-            is_router: garp::forwards(&link.name),
+            is_router: garp::is_ipv6_forwarding(&link.name),
         })
     }
 
-    fn ask(&self) -> io::Result<()> {
-        let message = message(SOLICITATION, 0, self.ip, self.mac, self.ip);
-        let to = SocketAddrV6::new(group_of(self.ip), 0, 0, self.link);
+    fn send_query(&self) -> io::Result<()> {
+        let message = build_ndp_message(SOLICITATION, 0, self.ip, self.mac, self.ip);
+        let to = SocketAddrV6::new(solicited_node_group(self.ip), 0, 0, self.link);
         self.socket.send_to(&message, to).map(drop)
     }
 
-    fn answer(&self, asker: &Asker) -> io::Result<()> {
-        let router = if self.is_router { ROUTER } else { 0 };
-        let flags = router | SOLICITED | OVERRIDE;
-        let message = message(ADVERTISEMENT, flags, self.own, self.mac, self.ip);
+    fn send_reply(&self, asker: &QuerySender) -> io::Result<()> {
+        let router = if self.is_router { ROUTER_FLAG } else { 0 };
+        let flags = router | SOLICITED_FLAG | OVERRIDE_FLAG;
+        let message = build_ndp_message(ADVERTISEMENT, flags, self.own, self.mac, self.ip);
         let to = asker.at.ok_or(io::ErrorKind::AddrNotAvailable)?;
         self.socket.send_to(&message, to).map(drop)
     }
 
-    fn answered(&self) -> Option<Mac> {
-        let (said, _) = self.read()?;
+    fn recv_reply(&self) -> Option<Mac> {
+        let (said, _) = self.recv_message()?;
         (said.kind == ADVERTISEMENT && said.names == Some(self.ip)).then_some(said.mac)
     }
 
-    fn asker(&self) -> Option<Asker> {
-        let (said, from) = self.read()?;
+    fn recv_query(&self) -> Option<QuerySender> {
+        let (said, from) = self.recv_message()?;
         let SocketAddr::V6(at) = from else {
             return None;
         };
         // Only an on-link sender has a link-local address.
         let asks = said.kind == SOLICITATION && at.ip().is_unicast_link_local();
-        (asks && said.names == Some(self.ip)).then_some(Asker {
+        (asks && said.names == Some(self.ip)).then_some(QuerySender {
             mac: said.mac,
             at: Some(from),
         })
     }
 
-    fn read(&self) -> Option<(Said, SocketAddr)> {
+    fn recv_message(&self) -> Option<(NdpMessage, SocketAddr)> {
         let mut buffer = [0; 512];
         let (len, from) = self.socket.recv_from(&mut buffer).ok()?;
-        let said = Said::read(&buffer[..len])?;
+        let said = NdpMessage::parse(&buffer[..len])?;
         (said.mac != self.mac).then_some((said, from))
     }
 }
 
 /// Returns the solicited-node multicast group of the address (RFC 4291, 2.7.1).
-fn group_of(ip: Ipv6Addr) -> Ipv6Addr {
+fn solicited_node_group(ip: Ipv6Addr) -> Ipv6Addr {
     let [.., a, b] = ip.segments();
     Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | (a & 0xff), b)
 }
 
 /// Builds a message without the checksum, which the kernel fills in.
-fn message(kind: u8, flags: u8, target: Ipv6Addr, mac: Mac, names: Ipv6Addr) -> Vec<u8> {
+fn build_ndp_message(kind: u8, flags: u8, target: Ipv6Addr, mac: Mac, names: Ipv6Addr) -> Vec<u8> {
     let mut message = vec![kind, 0, 0, 0, flags, 0, 0, 0];
     message.extend(target.octets());
     // Source link-layer address in a solicitation, target link-layer address in an advertisement.
     message.extend([if kind == SOLICITATION { 1 } else { 2 }, 1]);
     message.extend(mac);
-    message.extend(OPTION);
+    message.extend(OPTION_HEADER);
     message.extend(names.octets());
     message
 }
 
 /// A parsed neighbour discovery message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Said {
+struct NdpMessage {
     kind: u8,
     mac: Mac,
     /// The address in the drain option.
     names: Option<Ipv6Addr>,
 }
 
-impl Said {
-    fn read(message: &[u8]) -> Option<Self> {
+impl NdpMessage {
+    fn parse(message: &[u8]) -> Option<Self> {
         let kind = *message.first()?;
         if ![SOLICITATION, ADVERTISEMENT].contains(&kind) {
             return None;
@@ -223,7 +223,9 @@ impl Said {
             let (this, next) = rest.split_at_checked(usize::from(units) * 8)?;
             match option {
                 1 | 2 if units == 1 => mac = Mac::try_from(&this[2..]).ok(),
-                _ if this.starts_with(&OPTION) => names = address(&this[OPTION.len()..]),
+                _ if this.starts_with(&OPTION_HEADER) => {
+                    names = address(&this[OPTION_HEADER.len()..])
+                }
                 // A zero-length option makes the message invalid (RFC 4861, 7.1).
                 _ if units == 0 => return None,
                 _ => {}
@@ -249,30 +251,30 @@ mod tests {
             "fe80::1".parse().unwrap(),
         );
         let mac = [2, 0, 0, 0, 0, 9];
-        assert_eq!(group_of(ip).to_string(), "ff02::1:ff12:3456");
+        assert_eq!(solicited_node_group(ip).to_string(), "ff02::1:ff12:3456");
         for (kind, target) in [(SOLICITATION, ip), (ADVERTISEMENT, own)] {
-            let message = message(kind, 0, target, mac, ip);
-            let said = Said {
+            let message = build_ndp_message(kind, 0, target, mac, ip);
+            let said = NdpMessage {
                 kind,
                 mac,
                 names: Some(ip),
             };
-            assert_eq!(Said::read(&message), Some(said));
+            assert_eq!(NdpMessage::parse(&message), Some(said));
             for len in 0..message.len() {
-                let cut = Said::read(&message[..len]);
+                let cut = NdpMessage::parse(&message[..len]);
                 assert!(cut.is_none_or(|cut| cut.names.is_none()), "{len}");
             }
             // A message from a neighbour that does not use the option.
-            let plain = Said::read(&message[..32]).unwrap();
+            let plain = NdpMessage::parse(&message[..32]).unwrap();
             assert_eq!(
                 plain,
-                Said {
+                NdpMessage {
                     names: None,
                     ..said
                 }
             );
         }
         let endless = [&[SOLICITATION; 24][..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat();
-        assert_eq!(Said::read(&endless), None);
+        assert_eq!(NdpMessage::parse(&endless), None);
     }
 }

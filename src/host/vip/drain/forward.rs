@@ -10,44 +10,44 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::connections::{self, Open};
-use super::discovery::Line;
-use super::{family, name};
+use super::connections::{self, OpenConnection};
+use super::discovery::DiscoverySocket;
+use super::{nft_family, nft_table_name};
 use crate::clock::Mono;
 use crate::net::garp::{Mac, mac_text};
-use crate::net::link::Kernel;
+use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
-use crate::net::{Seen, SeenLink};
-use crate::vip::param::Param;
+use crate::net::{LinkInfo, NetworkSnapshot};
+use crate::vip::param::VipParams;
 
 /// Interval between keeper queries, and the number of unanswered ones that ends forwarding.
-const PAUSE: Duration = Duration::from_secs(1);
-const MISSED: u32 = 3;
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_MISSED_QUERIES: u32 = 3;
 /// Maximum number of connections recorded as local.
-const OURS: u32 = 1_048_576;
+const MAX_LOCAL_CONNECTIONS: u32 = 1_048_576;
 
 /// Finds the keepers and sets up forwarding to them. Call before adding the address. Returns false
 /// if there is no keeper.
-pub(crate) async fn arrive(
-    param: &Param,
+pub(crate) async fn start_forwarding(
+    param: &VipParams,
     ip: IpAddr,
-    seen: &Seen,
-    link: &SeenLink,
+    seen: &NetworkSnapshot,
+    link: &LinkInfo,
 ) -> io::Result<bool> {
     if !link.is_ethernet() {
         return Ok(false);
     }
-    let keepers = Line::open(seen, link, ip)?.find()?;
+    let keepers = DiscoverySocket::open(seen, link, ip)?.find_keepers()?;
     if keepers.is_empty() {
         return Ok(false);
     }
     let mine = Mac::try_from(link.mac.as_slice()).map_err(io::Error::other)?;
-    let text = table(
+    let text = render_table(
         ip,
         &link.name,
         mine,
         &keepers,
-        &connections::of(ip)?,
+        &connections::list_open(ip)?,
         param.drain_s,
     );
     Nft::find()?.apply(text).await?;
@@ -56,44 +56,47 @@ pub(crate) async fn arrive(
 
 /// Removes the table once no keeper responds, because its connections have closed or its host is
 /// down. Remaining clients then get a reset instead of waiting.
-pub(crate) async fn watch(param: &Param, ip: IpAddr) -> io::Result<()> {
+pub(crate) async fn watch_keepers(param: &VipParams, ip: IpAddr) -> io::Result<()> {
     // Detach from the agent's session, as the keeper does.
     let _ = rustix::process::setsid();
     let nft = Nft::find()?;
     let until = Mono::now().plus(u64::from(param.drain_s) * 1000);
     let mut missed = 0;
-    while Mono::now() < until && missed < MISSED {
-        tokio::time::sleep(PAUSE).await;
-        match is_kept(&nft, ip).await? {
+    while Mono::now() < until && missed < MAX_MISSED_QUERIES {
+        tokio::time::sleep(QUERY_INTERVAL).await;
+        match any_keeper_responds(&nft, ip).await? {
             true => missed = 0,
             false => missed += 1,
         }
     }
-    forget(ip).await
+    remove_table(ip).await
 }
 
 /// Queries for keepers on the interface that the table is attached to.
-async fn is_kept(nft: &Nft, ip: IpAddr) -> io::Result<bool> {
+async fn any_keeper_responds(nft: &Nft, ip: IpAddr) -> io::Result<bool> {
     let listed = nft
-        .ask(&["-t", "list", "table", "netdev", &name(ip)])
+        .ask(&["-t", "list", "table", "netdev", &nft_table_name(ip)])
         .await?;
     let device = listed.split_once("device \"").map(|(_, rest)| rest);
     let nic = device.and_then(|rest| rest.split('"').next());
-    let kernel = Kernel::connect().map_err(io::Error::other)?;
+    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let Some(link) = nic.and_then(|nic| seen.find(nic)) else {
+    let Some(link) = nic.and_then(|nic| seen.find_link(nic)) else {
         return Ok(false);
     };
-    let keepers = Line::open(&seen, link, ip)?.find()?;
+    let keepers = DiscoverySocket::open(&seen, link, ip)?.find_keepers()?;
     Ok(!keepers.is_empty())
 }
 
 /// Removes the table, if there is one.
-pub(crate) async fn forget(ip: IpAddr) -> io::Result<()> {
+pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
     let Ok(nft) = Nft::find() else {
         return Ok(());
     };
-    match nft.ask(&["delete", "table", "netdev", &name(ip)]).await {
+    match nft
+        .ask(&["delete", "table", "netdev", &nft_table_name(ip)])
+        .await
+    {
         Err(e) if !e.is_absent() => Err(e.into()),
         _ => Ok(()),
     }
@@ -102,18 +105,19 @@ pub(crate) async fn forget(ip: IpAddr) -> io::Result<()> {
 /// Renders the table, which replaces any older one. While the address is in the set `moved`,
 /// packets that neither open a connection nor belong to one in `ours` go to the keepers. Entries in
 /// `ours` outlast `moved`.
-fn table(
+fn render_table(
     ip: IpAddr,
     nic: &str,
     mine: Mac,
     keepers: &BTreeSet<Mac>,
-    ours: &[Open],
+    ours: &[OpenConnection],
     drain_s: u32,
 ) -> String {
-    let (name, mine, family) = (name(ip), mac_text(&mine), family(ip));
+    let (name, mine, family) = (nft_table_name(ip), mac_text(&mine), nft_family(ip));
     let lasts_s = drain_s.saturating_add(60);
     let key = format!("{family} saddr . tcp sport . tcp dport");
-    let entry = |o: &Open| format!("{} . {} . {}", o.client.ip(), o.client.port(), o.port);
+    let entry =
+        |o: &OpenConnection| format!("{} . {} . {}", o.client.ip(), o.client.port(), o.port);
     let ours: Vec<String> = ours.iter().map(entry).collect();
     let ours = match ours.is_empty() {
         true => String::new(),
@@ -129,7 +133,7 @@ fn table(
 delete table netdev {name}
 table netdev {name} {{
   set moved {{ typeof {family} daddr; flags timeout; elements = {{ {ip} timeout {drain_s}s }}; }}
-  set ours {{ typeof {key}; flags dynamic,timeout; timeout {lasts_s}s; size {OURS};{ours} }}
+  set ours {{ typeof {key}; flags dynamic,timeout; timeout {lasts_s}s; size {MAX_LOCAL_CONNECTIONS};{ours} }}
   chain arrive {{
     type filter hook ingress device \"{nic}\" priority 0;
     {family} daddr @moved meta l4proto tcp goto whose
@@ -156,8 +160,8 @@ mod tests {
         let keepers = BTreeSet::from([[2, 0, 0, 0, 0, 2], [2, 0, 0, 0, 0, 3]]);
         let text = |ip: &str, client: &str| {
             let client = client.parse().unwrap();
-            let ours = [Open { port: 80, client }];
-            table(ip.parse().unwrap(), "eth0", mine, &keepers, &ours, 30)
+            let ours = [OpenConnection { port: 80, client }];
+            render_table(ip.parse().unwrap(), "eth0", mine, &keepers, &ours, 30)
         };
         insta::assert_snapshot!(text("10.9.0.100", "10.9.0.1:50000"));
         insta::assert_snapshot!(text("2001:db8::100", "[2001:db8::1]:50000"));

@@ -9,35 +9,35 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::discovery::Line;
-use super::forward::forget;
-use super::{connections, family, name};
+use super::discovery::DiscoverySocket;
+use super::forward::remove_table;
+use super::{connections, nft_family, nft_table_name};
 use crate::clock::Mono;
-use crate::net::link::Kernel;
+use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
-use crate::net::{NewAddress, SeenLink, Step};
+use crate::net::{LinkInfo, NetworkChange, NewAddress};
 use crate::ocf::Env;
 use crate::vip::announce;
-use crate::vip::param::Param;
+use crate::vip::param::VipParams;
 
 /// Minimum lifetime of a keeper, even without connections, so that the new host can find it.
-const AT_LEAST_MS: u64 = 3000;
+const MIN_LIFETIME_MS: u64 = 3000;
 /// Interval between connection checks.
-const LOOK_MS: u64 = 1000;
+const CHECK_INTERVAL_MS: u64 = 1000;
 /// Startup timeout of the keeper.
-const BEGIN_MS: u64 = 2000;
+const STARTUP_TIMEOUT_MS: u64 = 2000;
 /// Written to the state file once the keeper is ready. It is not a valid interface name.
-const READY: &str = "/ready";
+const READY_MARKER: &str = "/ready";
 
 /// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
 /// false if there is nothing to keep.
-pub(crate) async fn leave(
-    kernel: &Kernel,
+pub(crate) async fn start_keeper(
+    kernel: &RouteNetlink,
     env: &Env,
-    param: &Param,
+    param: &VipParams,
     ip: IpAddr,
 ) -> io::Result<bool> {
-    let Some(path) = path(env, param) else {
+    let Some(path) = state_file_path(env, param) else {
         return Ok(false);
     };
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
@@ -49,7 +49,7 @@ pub(crate) async fn leave(
         return Ok(false);
     };
     let link = seen.link(here.link);
-    if !link.is_ethernet() || connections::of(ip)?.is_empty() {
+    if !link.is_ethernet() || connections::list_open(ip)?.is_empty() {
         return Ok(false);
     }
     let is_own = |other: IpAddr| match other {
@@ -63,7 +63,7 @@ pub(crate) async fn leave(
             link.name
         )));
     }
-    announce::make_room(&path)?;
+    announce::create_token_dir(&path)?;
     let state = File::options()
         .create(true)
         .truncate(true)
@@ -73,13 +73,15 @@ pub(crate) async fn leave(
     state.try_lock()?;
     let kept = async {
         fs::write(&path, &link.name)?;
-        silence(ip).await?;
+        suppress_arp(ip).await?;
         // The new host finds earlier keepers itself, so stop forwarding to them.
-        forget(ip).await?;
-        let moved = kernel.apply(&Step::Add(on_loopback(lo, ip))).await;
+        remove_table(ip).await?;
+        let moved = kernel
+            .apply(&NetworkChange::Add(loopback_address(lo, ip)))
+            .await;
         moved.map_err(io::Error::other)?;
         announce::spawn(env, "keep", state.into())?;
-        begun(&path).await
+        wait_until_ready(&path).await
     };
     if let Err(error) = kept.await {
         reclaim(kernel, env, param, ip).await?;
@@ -89,9 +91,9 @@ pub(crate) async fn leave(
 }
 
 /// Waits until the keeper is ready, since the new host queries soon and only briefly.
-async fn begun(path: &Path) -> io::Result<()> {
-    let until = Mono::now().plus(BEGIN_MS);
-    while !fs::read_to_string(path)?.ends_with(READY) {
+async fn wait_until_ready(path: &Path) -> io::Result<()> {
+    let until = Mono::now().plus(STARTUP_TIMEOUT_MS);
+    while !fs::read_to_string(path)?.ends_with(READY_MARKER) {
         if Mono::now() > until {
             return Err(io::Error::other("the keeper process did not start"));
         }
@@ -100,7 +102,7 @@ async fn begun(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn on_loopback(lo: &SeenLink, ip: IpAddr) -> NewAddress {
+fn loopback_address(lo: &LinkInfo, ip: IpAddr) -> NewAddress {
     NewAddress {
         link: lo.index,
         ip,
@@ -117,33 +119,33 @@ fn on_loopback(lo: &SeenLink, ip: IpAddr) -> NewAddress {
 }
 
 /// Whether a keeper is running on this host.
-pub(crate) fn is_kept(env: &Env, param: &Param) -> bool {
-    let file = path(env, param).and_then(|path| File::open(path).ok());
+pub(crate) fn is_running(env: &Env, param: &VipParams) -> bool {
+    let file = state_file_path(env, param).and_then(|path| File::open(path).ok());
     file.is_some_and(|file| file.try_lock().is_err())
 }
 
 /// Cleans up after an earlier move, when the address returns or its keeper was killed. Connections
 /// survive if the address is already back on its interface.
 pub(crate) async fn reclaim(
-    kernel: &Kernel,
+    kernel: &RouteNetlink,
     env: &Env,
-    param: &Param,
+    param: &VipParams,
     ip: IpAddr,
 ) -> io::Result<()> {
-    let Some(path) = path(env, param) else {
+    let Some(path) = state_file_path(env, param) else {
         return Ok(());
     };
     match fs::remove_file(&path) {
         Ok(()) => {
-            speak(ip).await?;
-            off_loopback(kernel, ip).await
+            restore_arp(ip).await?;
+            remove_from_loopback(kernel, ip).await
         }
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(e),
     }
 }
 
-async fn off_loopback(kernel: &Kernel, ip: IpAddr) -> io::Result<()> {
+async fn remove_from_loopback(kernel: &RouteNetlink, ip: IpAddr) -> io::Result<()> {
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
     let is_loopback = |link: u32| seen.links.iter().any(|l| l.index == link && l.loopback);
     for old in seen
@@ -151,7 +153,7 @@ async fn off_loopback(kernel: &Kernel, ip: IpAddr) -> io::Result<()> {
         .iter()
         .filter(|a| a.ip == ip && is_loopback(a.link))
     {
-        let step = Step::Remove {
+        let step = NetworkChange::Remove {
             link: old.link,
             ip: old.ip,
             prefix: old.prefix,
@@ -162,34 +164,34 @@ async fn off_loopback(kernel: &Kernel, ip: IpAddr) -> io::Result<()> {
 }
 
 /// Main loop of the keeper. Its standard input is the locked state file.
-pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()> {
+pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::Result<()> {
     // Detach from the agent's session and process group, so that the keeper survives it.
     let _ = rustix::process::setsid();
     let state = io::stdin().as_fd().try_clone_to_owned()?;
-    let Some(path) = path(env, param) else {
+    let Some(path) = state_file_path(env, param) else {
         return Ok(());
     };
-    let kernel = Kernel::connect().map_err(io::Error::other)?;
+    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
     let nic = fs::read_to_string(&path)?;
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
     let gone = || io::Error::other(format!("interface {nic} no longer exists"));
-    let mut line = Line::open(&seen, seen.find(&nic).ok_or_else(gone)?, ip)?;
-    fs::write(&path, READY)?;
+    let mut line = DiscoverySocket::open(&seen, seen.find_link(&nic).ok_or_else(gone)?, ip)?;
+    fs::write(&path, READY_MARKER)?;
     let began = Mono::now();
     let until = began.plus(u64::from(param.drain_s) * 1000);
-    let mut look = began.plus(AT_LEAST_MS);
+    let mut look = began.plus(MIN_LIFETIME_MS);
     while Mono::now() < until {
-        if let Some(asker) = line.asker() {
+        if let Some(asker) = line.recv_query() {
             // An unanswered query is repeated.
-            drop(line.answer(&asker));
+            drop(line.send_reply(&asker));
         }
-        if !is_same(&path, &state) {
+        if !is_same_file(&path, &state) {
             // The address is back, and the agent that started it has cleaned up.
             return Ok(());
         }
         if Mono::now() >= look {
-            look = Mono::now().plus(LOOK_MS);
-            if connections::of(ip)?.is_empty() {
+            look = Mono::now().plus(CHECK_INTERVAL_MS);
+            if connections::list_open(ip)?.is_empty() {
                 break;
             }
         }
@@ -198,7 +200,7 @@ pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()>
 }
 
 /// Whether the path still refers to the open file.
-fn is_same(path: &Path, file: &OwnedFd) -> bool {
+fn is_same_file(path: &Path, file: &OwnedFd) -> bool {
     let here = rustix::fs::fstat(file).map(|s| (s.st_dev, s.st_ino));
     rustix::fs::stat(path)
         .map(|s| (s.st_dev, s.st_ino))
@@ -208,8 +210,8 @@ fn is_same(path: &Path, file: &OwnedFd) -> bool {
 /// Hides an address on `lo`: this host neither answers ARP requests for it nor uses it as the
 /// sender of its own (IPv6 needs neither rule). It also sends no resets for unknown connections,
 /// which another host may be keeping.
-async fn silence(ip: IpAddr) -> io::Result<()> {
-    let (name, family) = (name(ip), family(ip));
+async fn suppress_arp(ip: IpAddr) -> io::Result<()> {
+    let (name, family) = (nft_table_name(ip), nft_family(ip));
     let mut text = format!(
         "add table {family} {name}
 delete table {family} {name}
@@ -241,9 +243,9 @@ table arp {name} {{
     Ok(Nft::find()?.apply(text).await?)
 }
 
-/// Reverts [`silence`].
-async fn speak(ip: IpAddr) -> io::Result<()> {
-    let (nft, name) = (Nft::find()?, name(ip));
+/// Reverts [`suppress_arp`].
+async fn restore_arp(ip: IpAddr) -> io::Result<()> {
+    let (nft, name) = (Nft::find()?, nft_table_name(ip));
     let families: &[&str] = match ip {
         IpAddr::V4(_) => &["ip", "arp"],
         IpAddr::V6(_) => &["ip6"],
@@ -257,7 +259,7 @@ async fn speak(ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
-fn path(env: &Env, param: &Param) -> Option<PathBuf> {
+fn state_file_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
     let token = announce::token_path(env, param)?;
     let name = token.file_name()?.to_str()?;
     Some(token.with_file_name(format!("{name}.drain")))

@@ -23,15 +23,15 @@ mod keeper;
 
 use std::net::IpAddr;
 
-pub(super) use forward::{arrive, forget, watch};
-pub(super) use keeper::{is_kept, keep, leave, reclaim};
+pub(super) use forward::{remove_table, start_forwarding, watch_keepers};
+pub(super) use keeper::{is_running, reclaim, run_keeper, start_keeper};
 
 /// Returns the table name for an address. `nft` allows no colons in names.
-fn name(ip: IpAddr) -> String {
+fn nft_table_name(ip: IpAddr) -> String {
     format!("systole_drain_{ip}").replace(':', "_")
 }
 
 /// Returns the `nft` family of the address.
-fn family(ip: IpAddr) -> &'static str {
+fn nft_family(ip: IpAddr) -> &'static str {
     if ip.is_ipv4() { "ip" } else { "ip6" }
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::net::SeenRoute;
+use crate::net::RouteInfo;
 use crate::vip::param;
 
 /// `1 lo loop`, `2 eth0 up|down|nocable`, then `2 10.0.0.1/24 [secondary] [label=L]`, `route 2 10.9.0.0/16`.
-fn seen(text: &str) -> Seen {
-    let mut seen = Seen::default();
+fn seen(text: &str) -> NetworkSnapshot {
+    let mut seen = NetworkSnapshot::default();
     for line in text.split(';').map(str::trim).filter(|l| !l.is_empty()) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let net = |word: &str| {
@@ -17,14 +17,14 @@ fn seen(text: &str) -> Seen {
         };
         if words[0] == "route" {
             let (destination, prefix) = net(words[2]);
-            seen.routes.push(SeenRoute {
+            seen.routes.push(RouteInfo {
                 link: words[1].parse().unwrap(),
                 destination,
                 prefix,
             });
         } else if words[1].contains('/') {
             let (ip, prefix) = net(words[1]);
-            seen.addresses.push(SeenAddress {
+            seen.addresses.push(AddressInfo {
                 link: words[0].parse().unwrap(),
                 ip,
                 prefix,
@@ -38,7 +38,7 @@ fn seen(text: &str) -> Seen {
                 dad_failed: words.contains(&"dadfailed"),
             });
         } else {
-            seen.links.push(SeenLink {
+            seen.links.push(LinkInfo {
                 index: words[0].parse().unwrap(),
                 name: words[1].to_owned(),
                 up: words[2] != "down",
@@ -46,14 +46,14 @@ fn seen(text: &str) -> Seen {
                 state: words[2].to_owned(),
                 broadcast: words[2] != "loop",
                 loopback: words[2] == "loop",
-                ..SeenLink::default()
+                ..LinkInfo::default()
             });
         }
     }
     seen
 }
 
-fn wanted(text: &str) -> Wanted {
+fn wanted(text: &str) -> AddressConfig {
     let env: BTreeMap<String, String> = text
         .split_whitespace()
         .map(|pair| {
@@ -61,14 +61,14 @@ fn wanted(text: &str) -> Wanted {
             (format!("OCF_RESKEY_{name}"), value.to_owned())
         })
         .collect();
-    param::read(&env, false).unwrap().wanted
+    param::parse_params(&env, false).unwrap().wanted
 }
 
-fn show(steps: &[Step]) -> String {
-    let show = |step: &Step| match step {
-        Step::LinkUp { link } => format!("up {link}"),
-        Step::Remove { link, ip, prefix } => format!("remove {link} {ip}/{prefix}"),
-        Step::Add(a) => {
+fn show(steps: &[NetworkChange]) -> String {
+    let show = |step: &NetworkChange| match step {
+        NetworkChange::LinkUp { link } => format!("up {link}"),
+        NetworkChange::Remove { link, ip, prefix } => format!("remove {link} {ip}/{prefix}"),
+        NetworkChange::Add(a) => {
             let mut text = format!("add {} {}/{}", a.link, a.ip, a.prefix);
             if let Some(label) = &a.label {
                 text += &format!(" label={label}");

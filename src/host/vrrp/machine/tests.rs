@@ -426,7 +426,7 @@ proptest! {
 #[test]
 fn sync_group_members_follow_each_other() {
     let mut machine = master(settings(100));
-    let waits = Event::Others(Others::Wait);
+    let waits = Event::Others(SyncGroupState::Wait);
     let lets_go = [Effect::Advertise(0), Effect::Drop];
     assert_eq!(step(&mut machine, S / 2, waits.clone()), lets_go);
     assert_eq!(
@@ -434,11 +434,11 @@ fn sync_group_members_follow_each_other() {
         [],
         "another one can't be master"
     );
-    step(&mut machine, 30 * S, Event::Others(Others::Free));
+    step(&mut machine, 30 * S, Event::Others(SyncGroupState::Free));
     let at_us = becomes_master_at(&mut machine);
     assert!((30 * S..32 * S).contains(&at_us), "{at_us}");
 
-    let leads = Event::Others(Others::Lead);
+    let leads = Event::Others(SyncGroupState::Lead);
     let takes = [Effect::Advertise(100), Effect::Take, Effect::Announce];
     assert_eq!(
         step(&mut backup(settings(100)), S, leads.clone()),

@@ -113,7 +113,7 @@ fn both_ways(name: &str, conf: &str, frame: &[u8], is_farewell: bool) {
         assert_eq!(seal.sequence, number, "{name}");
         assert!(seal.is_by(password) && !seal.is_by("other"), "{name}");
     }
-    let envelope = Envelope {
+    let envelope = Ipv4HeaderFields {
         from,
         to,
         ttl: datagram.ttl,
@@ -159,11 +159,11 @@ fn decodes_rfc_9568_plain_checksum() {
     let (from, to) = ("192.0.2.1".parse().unwrap(), GROUP_V4.into());
     let (advert, ..) = settings("virtual_router_id 7\n priority 9\n version 3", true);
     let message = advert.message(from, to, Checksum::Plain);
-    assert_eq!(folded(&message, 0), 0, "the message alone sums up");
+    assert_eq!(fold_checksum(&message, 0), 0, "the message alone sums up");
     let (IpAddr::V4(from), IpAddr::V4(to)) = (from, to) else {
         unreachable!()
     };
-    let envelope = Envelope {
+    let envelope = Ipv4HeaderFields {
         from,
         to,
         ttl: 255,
@@ -214,7 +214,7 @@ proptest! {
             bytes[0] = 0x40 | words;
             bytes[2..4].copy_from_slice(&len.to_be_bytes());
             bytes[9] = if is_signed { AH } else { VRRP };
-            let message_at = usize::from(words) * 4 + if is_signed { AH_HEADER } else { 0 };
+            let message_at = usize::from(words) * 4 + if is_signed { AH_HEADER_LEN } else { 0 };
             if let Some(first) = bytes.get_mut(message_at) {
                 *first = if is_v3 { 0x31 } else { 0x21 };
             }

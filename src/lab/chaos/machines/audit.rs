@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use super::{ANSWER, Machines};
-use crate::chaos::audit::Sample;
+use super::{COMMAND_TIMEOUT, RealCluster};
+use crate::chaos::audit::UsageSample;
 use crate::xml::{Element, Limits, parse};
 
 /// OCF exit codes for an active resource: running or promoted. // rules/cluster §14
-const ACTIVE: [&str; 2] = ["0", "8"];
+const ACTIVE_EXIT_CODES: [&str; 2] = ["0", "8"];
 
-impl Machines<'_> {
+impl RealCluster<'_> {
     /// Checks the safety invariant: no single-instance resource is active on two hosts according to
     /// its agent.
-    pub(super) fn never(&self) -> Option<String> {
+    pub(super) fn check_safety(&self) -> Option<String> {
         self.resources.iter().find_map(|resource| {
             let on = self.active_on(resource);
             // Hosts are probed one at a time, so a moving resource can appear on both, but not in
@@ -24,7 +24,7 @@ impl Machines<'_> {
     }
 
     /// Returns the first unmet convergence condition.
-    pub(super) fn settled(&self) -> Option<String> {
+    pub(super) fn check_convergence(&self) -> Option<String> {
         for host in &self.hosts {
             let status = match self.status(host) {
                 Ok(status) => status,
@@ -45,13 +45,13 @@ impl Machines<'_> {
             }
         }
         let first = &self.hosts[0];
-        if let Err(why) = self.reach.ask(first, &["settled"], 2 * ANSWER) {
+        if let Err(why) = self.reach.run(first, &["settled"], 2 * COMMAND_TIMEOUT) {
             return Some(format!("actions are still pending: {why}"));
         }
         let cibs = self
             .hosts
             .iter()
-            .map(|host| self.reach.ask(host, &["cib"], ANSWER));
+            .map(|host| self.reach.run(host, &["cib"], COMMAND_TIMEOUT));
         let cibs: Vec<String> = match cibs.collect() {
             Ok(cibs) => cibs,
             Err(why) => return Some(why),
@@ -64,16 +64,17 @@ impl Machines<'_> {
         if let Some((host, _)) = differs {
             return Some(format!("the CIB on {host} differs from the CIB on {first}"));
         }
-        self.misplaced(first).or_else(|| self.counted(&cibs[0]))
+        self.check_placement(first)
+            .or_else(|| self.check_write_count(&cibs[0]))
     }
 
     /// Checks that each resource's agent confirms the location that the status reports.
-    fn misplaced(&self, first: &str) -> Option<String> {
+    fn check_placement(&self, first: &str) -> Option<String> {
         let status = match self.status(first) {
             Ok(status) => status,
             Err(why) => return Some(why),
         };
-        let said = placed(&status);
+        let said = reported_locations(&status);
         self.resources.iter().find_map(|resource| {
             let is = self.active_on(resource);
             let said = said.get(resource).cloned().unwrap_or_default();
@@ -92,7 +93,7 @@ impl Machines<'_> {
     }
 
     /// Checks that no acknowledged write was lost or applied twice.
-    fn counted(&self, cib: &str) -> Option<String> {
+    fn check_write_count(&self, cib: &str) -> Option<String> {
         let (acknowledged, in_doubt) =
             (self.report.writes_acknowledged, self.report.writes_in_doubt);
         let root = parse(cib, &Limits::default()).ok()?;
@@ -110,9 +111,9 @@ impl Machines<'_> {
     }
 
     /// Returns the IDs of the single-instance resources.
-    pub(super) fn alone(&self) -> Result<Vec<String>, String> {
+    pub(super) fn single_instance_resources(&self) -> Result<Vec<String>, String> {
         let status = self.status(&self.hosts[0])?;
-        Ok(placed(&status).into_keys().collect())
+        Ok(reported_locations(&status).into_keys().collect())
     }
 
     /// Whether the status reports fencing as enabled.
@@ -124,15 +125,15 @@ impl Machines<'_> {
     }
 
     /// Returns the number of entries in the fencing history.
-    pub(super) fn fencings(&self) -> usize {
-        let status = self.somewhere(&["status"]).unwrap_or_default();
+    pub(super) fn fencing_count(&self) -> usize {
+        let status = self.run_on_any_host(&["status"]).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
         let history = status["more"]["fencing"]["history"].as_array();
         history.map_or(0, Vec::len)
     }
 
     /// Samples the resource usage of the daemons.
-    pub(super) fn measure(&mut self) {
+    pub(super) fn sample_usage(&mut self) {
         for host in &self.hosts {
             let Some(sample) = self.sample(host) else {
                 continue;
@@ -143,12 +144,12 @@ impl Machines<'_> {
         }
     }
 
-    fn sample(&self, host: &str) -> Option<Sample> {
-        Sample::read(&self.reach.ask(host, &["sample"], ANSWER).ok()?)
+    fn sample(&self, host: &str) -> Option<UsageSample> {
+        UsageSample::parse(&self.reach.run(host, &["sample"], COMMAND_TIMEOUT).ok()?)
     }
 
     fn status(&self, host: &str) -> Result<Element, String> {
-        let text = self.reach.ask(host, &["mon"], ANSWER)?;
+        let text = self.reach.run(host, &["mon"], COMMAND_TIMEOUT)?;
         parse(&text, &Limits::default())
             .map_err(|e| format!("{host}: crm_mon output is not valid XML: {e}"))
     }
@@ -156,8 +157,8 @@ impl Machines<'_> {
     /// Returns the hosts where the agent finds the resource active. Unreachable hosts are skipped.
     fn active_on(&self, resource: &str) -> Vec<String> {
         let active = |host: &&String| {
-            let answer = self.reach.ask(host, &["active", resource], ANSWER);
-            answer.is_ok_and(|rc| ACTIVE.contains(&rc.trim()))
+            let answer = self.reach.run(host, &["active", resource], COMMAND_TIMEOUT);
+            answer.is_ok_and(|rc| ACTIVE_EXIT_CODES.contains(&rc.trim()))
         };
         self.hosts.iter().filter(active).cloned().collect()
     }
@@ -165,7 +166,7 @@ impl Machines<'_> {
 
 /// Returns the reported locations of single-instance resources, which excludes clones, bundles and
 /// fence devices.
-fn placed(status: &Element) -> BTreeMap<String, Vec<String>> {
+fn reported_locations(status: &Element) -> BTreeMap<String, Vec<String>> {
     let mut found = BTreeMap::new();
     for part in status
         .child("resources")
@@ -208,7 +209,7 @@ mod tests {
             <clone id="c"><resource id="each" resource_agent="ocf:systole:Dummy" active="true"><node name="h1"/></resource></clone>
             </resources></pacemaker-result>"#;
         let status = parse(status, &Limits::default()).expect("it is XML");
-        let found = placed(&status);
+        let found = reported_locations(&status);
         assert_eq!(found.keys().collect::<Vec<_>>(), ["vip", "web"]);
         assert_eq!(found["vip"], ["h2"]);
         assert!(found["web"].is_empty());

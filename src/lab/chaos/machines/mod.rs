@@ -22,21 +22,21 @@ use clap::ValueEnum;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use self::remote_shell::Reach;
+use self::remote_shell::RemoteShell;
 use super::faults::Fault;
-use super::{Args, Failure, Report, TICK};
+use super::{Args, HarnessError, Report, TICK};
 use crate::clock::Mono;
 
 /// Timeout for a command on a machine.
-const ANSWER: Duration = Duration::from_secs(15);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time limit for the cluster to settle, long enough for a machine to reboot and recover its
 /// resources.
-const SETTLED_MS: u64 = 600_000;
+const SETTLE_TIMEOUT_MS: u64 = 600_000;
 
 /// An existing cluster under test.
-struct Machines<'a> {
+struct RealCluster<'a> {
     args: &'a Args,
-    reach: Reach,
+    reach: RemoteShell,
     hosts: Vec<String>,
     /// Cluster communication ports, and one address per member.
     ports: String,
@@ -52,35 +52,38 @@ struct Machines<'a> {
 }
 
 /// Runs the chaos test on the machines given by `--on`. Returns whether all audits passed.
-pub(super) fn chaos(args: &Args) -> Result<bool, Failure> {
-    let mut machines = Machines::look(args)?;
-    machines.ask_first()?;
-    machines.ask(&machines.hosts[0], &["begin"])?;
+pub(super) fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
+    let mut machines = RealCluster::preflight(args)?;
+    machines.confirm_with_user()?;
+    machines.run_on(&machines.hosts[0], &["begin"])?;
     let done = machines.run();
     // Attempt both cleanup steps even after an error.
-    let (online, ended) = (machines.take_back(), machines.somewhere(&["end"]));
+    let (online, ended) = (
+        machines.revert_operator_commands(),
+        machines.run_on_any_host(&["end"]),
+    );
     done?;
-    online.and(ended).map_err(Failure::Machine)?;
-    machines.report.tell(args.json)
+    online.and(ended).map_err(HarnessError::Machine)?;
+    machines.report.print(args.json)
 }
 
-impl<'a> Machines<'a> {
+impl<'a> RealCluster<'a> {
     /// Runs the preflight checks, before any fault is injected.
-    fn look(args: &'a Args) -> Result<Self, Failure> {
+    fn preflight(args: &'a Args) -> Result<Self, HarnessError> {
         let faults = match args.only.as_slice() {
-            [] => Fault::harmless(),
+            [] => Fault::self_recovering(),
             some => some.to_vec(),
         };
         let never: Vec<String> = faults
             .iter()
-            .filter(|fault| !fault.is_for_machines())
+            .filter(|fault| !fault.supports_real_machines())
             .map(|fault| fault.name())
             .collect();
         if !never.is_empty() {
             let all = Fault::value_variants().iter();
-            let can = all.filter(|fault| fault.is_for_machines());
+            let can = all.filter(|fault| fault.supports_real_machines());
             let can: Vec<String> = can.map(|fault| fault.name()).collect();
-            return Err(Failure::Machine(format!(
+            return Err(HarnessError::Machine(format!(
                 "these faults are only available in the lab: {}; real machines support --only {}",
                 never.join(", "),
                 can.join(",")
@@ -88,7 +91,7 @@ impl<'a> Machines<'a> {
         }
         let mut machines = Self {
             args,
-            reach: Reach::new(&args.reach).map_err(Failure::Machine)?,
+            reach: RemoteShell::new(&args.reach).map_err(HarnessError::Machine)?,
             hosts: args.on.clone(),
             ports: String::new(),
             addresses: BTreeMap::new(),
@@ -106,18 +109,18 @@ impl<'a> Machines<'a> {
         let mut programs: Vec<&str> = machines
             .faults
             .iter()
-            .flat_map(|f| f.programs())
+            .flat_map(|f| f.required_programs())
             .copied()
             .collect();
         programs.sort_unstable();
         programs.dedup();
         let words: Vec<&str> = std::iter::once("look").chain(programs).collect();
         for host in &machines.hosts {
-            machines.ask(host, &words)?;
+            machines.run_on(host, &words)?;
         }
-        machines.learn()?;
-        if let Some(wrong) = machines.settled() {
-            return Err(Failure::Machine(format!(
+        machines.discover()?;
+        if let Some(wrong) = machines.check_convergence() {
+            return Err(HarnessError::Machine(format!(
                 "the cluster is unhealthy; refusing to inject faults: {wrong}"
             )));
         }
@@ -126,8 +129,8 @@ impl<'a> Machines<'a> {
     }
 
     /// Discovers the cluster members and their resources.
-    fn learn(&mut self) -> Result<(), Failure> {
-        let text = self.ask(&self.hosts[0], &["status"])?;
+    fn discover(&mut self) -> Result<(), HarnessError> {
+        let text = self.run_on(&self.hosts[0], &["status"])?;
         let status: serde_json::Value = serde_json::from_str(&text)?;
         let mut ports = std::collections::BTreeSet::new();
         for member in status["members"].as_array().into_iter().flatten() {
@@ -149,21 +152,23 @@ impl<'a> Machines<'a> {
         let strangers: Vec<&str> = strangers.map(String::as_str).collect();
         if !strangers.is_empty() {
             let members: Vec<&str> = self.addresses.keys().map(String::as_str).collect();
-            return Err(Failure::Machine(format!(
+            return Err(HarnessError::Machine(format!(
                 "not a member of this cluster: {}; its members are {}; pass node names to --on, \
                  and use --reach to say how to connect",
                 strangers.join(", "),
                 members.join(", ")
             )));
         }
-        self.resources = self.alone().map_err(Failure::Machine)?;
+        self.resources = self
+            .single_instance_resources()
+            .map_err(HarnessError::Machine)?;
         Ok(())
     }
 
     /// Prints a warning and requires the user's confirmation.
-    fn ask_first(&self) -> Result<(), Failure> {
+    fn confirm_with_user(&self) -> Result<(), HarnessError> {
         let faults: Vec<String> = self.faults.iter().map(|fault| fault.name()).collect();
-        self.say(&format!(
+        self.print_progress(&format!(
             "injecting faults into {} for {} min: {}. Services will be interrupted, and nodes \
              will be put in standby and may be fenced. If the test is interrupted, run `crm node \
              online HOST` for each host, and `cibadmin --delete -o crm_config -X \
@@ -176,7 +181,7 @@ impl<'a> Machines<'a> {
             return Ok(());
         }
         if !io::stdin().is_terminal() {
-            return Err(Failure::Machine(
+            return Err(HarnessError::Machine(
                 "cannot ask for confirmation without a terminal: pass --yes".to_owned(),
             ));
         }
@@ -186,24 +191,26 @@ impl<'a> Machines<'a> {
         if line.trim() == "break" {
             return Ok(());
         }
-        Err(Failure::Machine("cancelled; no changes made".to_owned()))
+        Err(HarnessError::Machine(
+            "cancelled; no changes made".to_owned(),
+        ))
     }
 
-    fn say(&self, text: &str) -> io::Result<()> {
-        super::say(self.args.json, self.begun, text)
+    fn print_progress(&self, text: &str) -> io::Result<()> {
+        super::print_progress_line(self.args.json, self.begun, text)
     }
 
-    fn ask(&self, host: &str, words: &[&str]) -> Result<String, Failure> {
-        let answer = self.reach.ask(host, words, ANSWER);
-        answer.map_err(Failure::Machine)
+    fn run_on(&self, host: &str, words: &[&str]) -> Result<String, HarnessError> {
+        let answer = self.reach.run(host, words, COMMAND_TIMEOUT);
+        answer.map_err(HarnessError::Machine)
     }
 
     /// Tries the command on each host in turn until one succeeds.
-    fn somewhere(&self, words: &[&str]) -> Result<String, String> {
+    fn run_on_any_host(&self, words: &[&str]) -> Result<String, String> {
         let mut last = String::new();
         for _ in 0..20 {
             for host in &self.hosts {
-                match self.reach.ask(host, words, ANSWER) {
+                match self.reach.run(host, words, COMMAND_TIMEOUT) {
                     Ok(out) => return Ok(out),
                     Err(why) => last = why,
                 }
@@ -214,46 +221,46 @@ impl<'a> Machines<'a> {
     }
 
     /// Reverts the operator's standby commands.
-    fn take_back(&self) -> Result<String, String> {
+    fn revert_operator_commands(&self) -> Result<String, String> {
         let mut hosts = self.hosts.iter();
         hosts.try_fold(String::new(), |_, host| {
-            self.somewhere(&["crm", "node", "online", host])
+            self.run_on_any_host(&["crm", "node", "online", host])
         })
     }
 
-    fn below(&mut self, n: usize) -> usize {
+    fn random_below(&mut self, n: usize) -> usize {
         self.dice.random_range(0..n.max(1))
     }
 
-    fn run(&mut self) -> Result<(), Failure> {
-        let fenced = self.fencings();
+    fn run(&mut self) -> Result<(), HarnessError> {
+        let fenced = self.fencing_count();
         let end = self.begun.plus(self.args.minutes * 60_000);
-        while Mono::now() < end && self.report.goes_on(self.args.rounds) {
-            self.round()?;
+        while Mono::now() < end && self.report.should_continue(self.args.rounds) {
+            self.run_round()?;
         }
-        self.report.fenced = self.fencings().saturating_sub(fenced);
+        self.report.fenced = self.fencing_count().saturating_sub(fenced);
         self.report.seconds = Mono::now().since(self.begun) / 1000;
         Ok(())
     }
 
-    fn round(&mut self) -> Result<(), Failure> {
+    fn run_round(&mut self) -> Result<(), HarnessError> {
         let until = Mono::now().plus(self.args.round * 1000);
         let stop = AtomicBool::new(false);
         let (reach, hosts) = (
-            Reach::new(&self.args.reach).map_err(Failure::Machine)?,
+            RemoteShell::new(&self.args.reach).map_err(HarnessError::Machine)?,
             self.hosts.clone(),
         );
         let seed = self.dice.random();
         let counts = (AtomicU64::new(0), AtomicU64::new(0));
         thread::scope(|scope| {
-            scope.spawn(|| work(&reach, &hosts, seed, &stop, &counts));
+            scope.spawn(|| run_workload(&reach, &hosts, seed, &stop, &counts));
             let mut next = Mono::now().plus(500);
             let mut done = Ok(());
             while done.is_ok() && Mono::now() < until {
                 let now = Mono::now();
                 if now >= next {
-                    done = self.break_something(now);
-                    next = Mono::now().plus(500 + self.below(5_000) as u64);
+                    done = self.inject_random_fault(now);
+                    next = Mono::now().plus(500 + self.random_below(5_000) as u64);
                 }
                 thread::sleep(TICK);
             }
@@ -266,13 +273,16 @@ impl<'a> Machines<'a> {
     }
 
     /// Injects a random fault on a random host, provided that a majority stays healthy.
-    fn break_something(&mut self, now: Mono) -> Result<(), Failure> {
+    fn inject_random_fault(&mut self, now: Mono) -> Result<(), HarnessError> {
         self.broken.retain(|_, until| *until > now);
-        let (fault, host) = (self.below(self.faults.len()), self.below(self.hosts.len()));
+        let (fault, host) = (
+            self.random_below(self.faults.len()),
+            self.random_below(self.hosts.len()),
+        );
         let (fault, host) = (self.faults[fault], self.hosts[host].clone());
-        let long_ms = 200 + self.below(7_800) as u64;
-        let part = self.below(100);
-        let which = self.below(self.resources.len());
+        let long_ms = 200 + self.random_below(7_800) as u64;
+        let part = self.random_below(100);
+        let which = self.random_below(self.resources.len());
         if self.broken.contains_key(&host) || (self.broken.len() + 1) * 2 >= self.addresses.len() {
             return Ok(());
         }
@@ -280,7 +290,7 @@ impl<'a> Machines<'a> {
         let peer = self.addresses.iter().find(|(name, _)| **name != host);
         let peer = peer.map(|(_, ip)| ip.clone()).unwrap_or_default();
         let name = fault.name();
-        let rough = fault.rough(part as u64);
+        let rough = fault.impairment(part as u64);
         let shape = rough.map(|rough| rough.to_string()).unwrap_or_default();
         let resource = self.resources.get(which).cloned();
         let words: Vec<&str> = match fault {
@@ -302,27 +312,28 @@ impl<'a> Machines<'a> {
             _ => long_ms,
         };
         // This fails on a host that is fenced or powered off.
-        match self.reach.ask(&host, &words, ANSWER) {
+        match self.reach.run(&host, &words, COMMAND_TIMEOUT) {
             Ok(_) => {
                 self.broken.insert(host.clone(), now.plus(for_ms));
                 *self.report.faults.entry(name.clone()).or_default() += 1;
-                self.say(&format!("{host}: {}", words.join(" ")))?;
+                self.print_progress(&format!("{host}: {}", words.join(" ")))?;
             }
-            Err(why) => self.say(&format!("fault not injected: {why}"))?,
+            Err(why) => self.print_progress(&format!("fault not injected: {why}"))?,
         }
         Ok(())
     }
 
     /// Waits for the cluster to recover fully after the faults have healed, and audits it.
-    fn settle(&mut self) -> Result<(), Failure> {
+    fn settle(&mut self) -> Result<(), HarnessError> {
         let since = Mono::now();
-        self.take_back().map_err(Failure::Machine)?;
-        let until = since.plus(SETTLED_MS);
+        self.revert_operator_commands()
+            .map_err(HarnessError::Machine)?;
+        let until = since.plus(SETTLE_TIMEOUT_MS);
         let wrong = loop {
-            if let Some(never) = self.never() {
+            if let Some(never) = self.check_safety() {
                 break Some(never);
             }
-            let wrong = self.settled();
+            let wrong = self.check_convergence();
             if wrong.is_none() || Mono::now() >= until {
                 break wrong;
             }
@@ -330,15 +341,15 @@ impl<'a> Machines<'a> {
         };
         let took_ms = Mono::now().since(since);
         self.report.slowest_settling_ms = self.report.slowest_settling_ms.max(took_ms);
-        self.measure();
+        self.sample_usage();
         self.report.rounds += 1;
         let number = self.report.rounds;
         match wrong {
             Some(wrong) => {
-                self.say(&format!("VIOLATION: round {number}: {wrong}"))?;
+                self.print_progress(&format!("VIOLATION: round {number}: {wrong}"))?;
                 self.report.violations.push(wrong);
             }
-            None => self.say(&format!(
+            None => self.print_progress(&format!(
                 "round {number}: settled and audited in {took_ms} ms"
             ))?,
         }
@@ -348,8 +359,8 @@ impl<'a> Machines<'a> {
 
 /// Workload: a client that increments a counter, and an operator who puts nodes in standby and back
 /// online.
-fn work(
-    reach: &Reach,
+fn run_workload(
+    reach: &RemoteShell,
     hosts: &[String],
     seed: u64,
     stop: &AtomicBool,
@@ -361,13 +372,13 @@ fn work(
         let target = &hosts[dice.random_range(0..hosts.len())];
         let done = match dice.random_range(0..30) {
             0 => reach
-                .ask(host, &["crm", "node", "standby", target], ANSWER)
+                .run(host, &["crm", "node", "standby", target], COMMAND_TIMEOUT)
                 .is_ok(),
             1 | 2 => reach
-                .ask(host, &["crm", "node", "online", target], ANSWER)
+                .run(host, &["crm", "node", "online", target], COMMAND_TIMEOUT)
                 .is_ok(),
             _ => {
-                let done = reach.ask(host, &["count"], ANSWER).is_ok();
+                let done = reach.run(host, &["count"], COMMAND_TIMEOUT).is_ok();
                 let counter = if done { acknowledged } else { in_doubt };
                 counter.fetch_add(1, Ordering::Relaxed);
                 done

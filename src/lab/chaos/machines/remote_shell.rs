@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 
-use crate::process::{self, How, Spec};
+use crate::process::{self, ProcessExit, ProcessSpec};
 
 /// Script that implements all commands on a machine.
 const SCRIPT: &str = include_str!("machine.sh");
 /// Output limit, large enough for a CIB or a status.
-const ANSWER_BYTES: usize = 64 << 20;
+const MAX_OUTPUT_BYTES: usize = 64 << 20;
 
 /// Remote shell command template, in which `{}` stands for the host name.
 #[derive(Debug)]
-pub(super) struct Reach {
+pub(super) struct RemoteShell {
     words: Vec<String>,
     runtime: Runtime,
 }
 
-impl Reach {
+impl RemoteShell {
     /// # Errors
     /// Fails if the template has no `{}`, because every command would go to the same machine.
     pub(super) fn new(template: &str) -> Result<Self, String> {
@@ -42,7 +42,7 @@ impl Reach {
     ///
     /// # Errors
     /// Returns the error message from the machine or from the remote shell program.
-    pub(super) fn ask(
+    pub(super) fn run(
         &self,
         host: &str,
         words: &[&str],
@@ -57,20 +57,22 @@ impl Reach {
             )));
         }
         let mut way = self.words.iter().map(|word| word.replace("{}", host));
-        let mut spec = Spec::new(way.next().unwrap_or_default()).timeout(limit);
+        let mut spec = ProcessSpec::new(way.next().unwrap_or_default()).timeout(limit);
         spec.args.extend(way.map(Into::into));
         spec.args.extend(["sh", "-s", "--"].map(Into::into));
         spec.args.extend(words.iter().map(Into::into));
         // ssh needs the environment to find its keys and its agent.
         spec.env = std::env::vars_os().collect();
         spec.stdin = Some(SCRIPT.into());
-        spec.output_limit = ANSWER_BYTES;
+        spec.output_limit = MAX_OUTPUT_BYTES;
         let ended = self.runtime.block_on(process::run(spec, pending()));
         match ended.how {
-            How::Exited(0) => Ok(ended.stdout.text()),
-            How::TimedOut => Err(failed(format!("no response within {} s", limit.as_secs()))),
-            How::CannotExec(_, why) => Err(failed(why)),
-            How::Exited(_) | How::Signaled(_) | How::Stopped => {
+            ProcessExit::Exited(0) => Ok(ended.stdout.text()),
+            ProcessExit::TimedOut => {
+                Err(failed(format!("no response within {} s", limit.as_secs())))
+            }
+            ProcessExit::CannotExec(_, why) => Err(failed(why)),
+            ProcessExit::Exited(_) | ProcessExit::Signaled(_) | ProcessExit::Stopped => {
                 let err = ended.stderr.text();
                 let why = err.lines().last().unwrap_or("no error output").trim();
                 Err(failed(why.to_owned()))
@@ -85,23 +87,23 @@ mod tests {
 
     #[test]
     fn template_requires_host_placeholder() {
-        assert!(Reach::new("ssh root@somewhere").is_err());
-        assert!(Reach::new("").is_err());
-        assert!(Reach::new("ssh root@{}").is_ok());
+        assert!(RemoteShell::new("ssh root@somewhere").is_err());
+        assert!(RemoteShell::new("").is_err());
+        assert!(RemoteShell::new("ssh root@{}").is_ok());
     }
 
     #[test]
     fn rejects_shell_metacharacters_in_arguments() {
-        let reach = Reach::new("env HOST={}").expect("it names the machine");
+        let reach = RemoteShell::new("env HOST={}").expect("it names the machine");
         let second = Duration::from_secs(5);
-        let odd = reach.ask("h1", &["fail-resource", "x;reboot"], second);
+        let odd = reach.run("h1", &["fail-resource", "x;reboot"], second);
         assert!(odd.is_err_and(|why| why.contains("`x;reboot`")));
     }
 
     #[test]
     fn remote_error_includes_host_name() {
-        let reach = Reach::new("env HOST={}").expect("it names the machine");
-        let why = reach.ask("h1", &["no-such"], Duration::from_secs(5));
+        let reach = RemoteShell::new("env HOST={}").expect("it names the machine");
+        let why = reach.run("h1", &["no-such"], Duration::from_secs(5));
         assert_eq!(
             why,
             Err("h1: no-such: there is no fault no-such".to_owned())

@@ -5,20 +5,21 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
-use systole_admin::analysis::forecast::Prospect;
-use systole_admin::analysis::service::services;
+use systole_admin::analysis::forecast::WorstCase;
+use systole_admin::analysis::service::service_states;
 use systole_admin::ops::facts::facts_of;
 use systole_cluster::raft::{Member, MemberRole};
 use systole_cluster::sbd::Health;
 
 use crate::cib::Cib;
 use crate::clock::Mono;
-use crate::counts::{self, Family, Kind};
-use crate::daemon::Seen;
+use crate::counts::{self, MetricFamily, MetricKind};
+use crate::daemon::DaemonSnapshot;
 use crate::metrics::Metrics;
 use crate::process::Usage;
 use crate::rpc::{
-    CertificateNote, ClusterStatus, Measured, MetricsSettings, PathState, PathStatus, Paths,
+    CertificateSummary, ClusterStatus, MetricsResponse, MetricsSettings, PathState, PathStatus,
+    Paths,
 };
 use crate::terms::NodeId;
 use crate::xml::{Limits, parse};
@@ -68,7 +69,7 @@ fn status() -> ClusterStatus {
             round_trip_us: Some(1),
             error: None,
         }],
-        certificates: vec![CertificateNote {
+        certificates: vec![CertificateSummary {
             node: me,
             generation: 1,
             until_s: 0,
@@ -90,13 +91,13 @@ fn help_in(source: &str, name: &str) -> String {
 
 /// Returns the metrics that the daemon sends. `metrics.rs` in the test suite checks the page
 /// against a real daemon.
-fn daemon_families() -> Vec<Family> {
+fn daemon_families() -> Vec<MetricFamily> {
     counts::FENCING_TIME.took(["n1"], Duration::ZERO);
     counts::ACTIONS.took(["ocf:systole:Dummy", "start"], Duration::ZERO);
     counts::ADDRESS_MOVES.add(["lb"]);
     let mut families = counts::read();
     let source = include_str!("../../../daemon/service/metrics.rs");
-    let gauge = |name| Family::gauge(name, &help_in(source, name));
+    let gauge = |name| MetricFamily::gauge(name, &help_in(source, name));
     families.push(gauge("systole_lease_seconds").with(&[], 0.0));
     families.push(gauge("systole_queue_length").with(&[("queue", "")], 0.0));
     let usage = Usage {
@@ -107,7 +108,7 @@ fn daemon_families() -> Vec<Family> {
     families
 }
 
-fn sbd_families(missing_disk: std::path::PathBuf) -> Vec<Family> {
+fn sbd_families(missing_disk: std::path::PathBuf) -> Vec<MetricFamily> {
     let mut families = Health::new(vec![missing_disk]).families();
     // Without a readable disk there may be no samples to take the labels from.
     for (family, label) in families.iter_mut().zip(["status", "type"]) {
@@ -117,19 +118,19 @@ fn sbd_families(missing_disk: std::path::PathBuf) -> Vec<Family> {
 }
 
 /// Returns the DRBD metrics, with the labels of the output that the DRBD unit test expects.
-fn drbd_families() -> Vec<Family> {
+fn drbd_families() -> Vec<MetricFamily> {
     let family = |line: &str| {
         let (name, labels) = line.split_once('{').expect("a sample with labels");
         let labels = labels.split(',').filter_map(|label| label.split_once('='));
         let suffix = name.trim_start_matches("ha_cluster_drbd_");
         let help = help_in(include_str!("../../drbd.rs"), suffix);
-        Family::gauge(name, &help).with(&labels.collect::<Vec<_>>(), 0.0)
+        MetricFamily::gauge(name, &help).with(&labels.collect::<Vec<_>>(), 0.0)
     };
     let lines = include_str!("../../drbd/exporter.txt").lines();
     lines.map(family).collect()
 }
 
-fn row(family: &Family) -> [String; 4] {
+fn row(family: &MetricFamily) -> [String; 4] {
     assert!(
         !family.samples.is_empty(),
         "{} has no sample, so its labels are unknown: extend this test's cluster",
@@ -138,9 +139,9 @@ fn row(family: &Family) -> [String; 4] {
     let labels = family.samples.iter().flat_map(|sample| &sample.labels);
     let labels: BTreeSet<&str> = labels.map(|(name, _)| name.as_str()).collect();
     let (kind, suffix) = match family.kind {
-        Kind::Gauge => ("gauge", ""),
-        Kind::Counter => ("counter", "_total"),
-        Kind::Histogram => ("histogram", ""),
+        MetricKind::Gauge => ("gauge", ""),
+        MetricKind::Counter => ("counter", "_total"),
+        MetricKind::Histogram => ("histogram", ""),
     };
     let name = code(&format!("{}{suffix}", family.name));
     [name, kind.into(), code_list(labels), prose(&family.help)]
@@ -151,26 +152,28 @@ async fn metrics_page_is_current() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cib = Cib::new(parse(CIB.as_bytes(), &Limits::CIB).expect("well-formed XML"));
     let mut metrics = Metrics::new(&Paths::of(Some(dir.path())));
-    let found = services(&cib, &facts_of(&cib));
-    metrics.outages.look(Mono::now(), found, |_| None);
-    let prospect = Prospect {
+    let found = service_states(&cib, &facts_of(&cib));
+    metrics.outages.observe(Mono::now(), found, |_| None);
+    let prospect = WorstCase {
         survives: true,
         away_ms: None,
     };
-    metrics.foresight.take([("lb".to_owned(), prospect)].into());
+    metrics
+        .foresight
+        .store_result([("lb".to_owned(), prospect)].into());
     metrics.findings = Some([0; 3]);
-    let measured = Measured {
+    let measured = MetricsResponse {
         changed_s: Some(0),
         families: daemon_families(),
-        ..Measured::default()
+        ..MetricsResponse::default()
     };
-    let seen = Seen {
+    let seen = DaemonSnapshot {
         status: status(),
         measured,
         cib,
     };
     let settings = MetricsSettings::default();
-    let mut families = metrics.of(seen, Mono::now(), &settings).await;
+    let mut families = metrics.build_families(seen, Mono::now(), &settings).await;
     families.extend(metrics.of_cib.expect("it was computed").part.families);
     families.extend(sbd_families(dir.path().join("disk")));
     families.extend(drbd_families());

@@ -1,6 +1,6 @@
 //! Formatting of numbers and lists, and UI strings shared by several views.
 
-use crate::i18n::{Tongue, texts};
+use crate::i18n::{Locale, texts};
 use crate::terms::span;
 
 texts! {
@@ -19,9 +19,9 @@ texts! {
     }
 }
 
-impl Tongue {
+impl Locale {
     /// Joins two sentences.
-    pub(crate) fn then(self, one: &str, next: &str) -> String {
+    pub(crate) fn join_sentences(self, one: &str, next: &str) -> String {
         let gap = match self {
             Self::En | Self::De => " ",
             Self::Zh => "",
@@ -30,7 +30,7 @@ impl Tongue {
     }
 
     /// Returns the list separator.
-    pub(crate) fn comma(self) -> &'static str {
+    pub(crate) fn list_separator(self) -> &'static str {
         match self {
             Self::En | Self::De => ", ",
             Self::Zh => "、",
@@ -38,16 +38,16 @@ impl Tongue {
     }
 
     /// Formats a list as `a, b and c`.
-    pub(crate) fn names(self, names: &[String]) -> String {
+    pub(crate) fn format_list(self, names: &[String]) -> String {
         match names {
             [] => String::new(),
             [one] => one.clone(),
-            [some @ .., last] => self.two(&some.join(self.comma()), last),
+            [some @ .., last] => self.two(&some.join(self.list_separator()), last),
         }
     }
 
     /// Formats a duration for display.
-    pub(crate) fn lasts(self, ms: u64) -> String {
+    pub(crate) fn format_duration(self, ms: u64) -> String {
         match ms {
             0..1_000 => format!("{ms}\u{a0}ms"),
             1_000..60_000 => {
@@ -69,19 +69,23 @@ mod tests {
 
     #[test]
     fn formats_numbers_and_lists_per_language() {
-        let told = |say: Tongue| {
+        let told = |say: Locale| {
             let names = ["a", "b", "c"].map(str::to_owned);
-            (say.names(&names), say.lasts(1_540), say.and_more(1))
+            (
+                say.format_list(&names),
+                say.format_duration(1_540),
+                say.and_more(1),
+            )
         };
         let expected = |row: &str, time: &str, more: &str| (row.into(), time.into(), more.into());
         assert_eq!(
-            told(Tongue::En),
+            told(Locale::En),
             expected("a, b and c", "1.5\u{a0}s", "And 1 more.")
         );
         let german = expected("a, b und c", "1,5\u{a0}s", "Und ein weiterer Eintrag.");
-        assert_eq!(told(Tongue::De), german);
+        assert_eq!(told(Locale::De), german);
         assert_eq!(
-            told(Tongue::Zh),
+            told(Locale::Zh),
             expected("a、b 和 c", "1.5\u{a0}s", "另有 1 项。")
         );
     }

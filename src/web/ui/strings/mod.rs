@@ -24,4 +24,4 @@ mod states;
 mod timeline;
 mod what_if;
 
-pub(super) use overview::Stopped;
+pub(super) use overview::StoppedServices;

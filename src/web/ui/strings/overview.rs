@@ -2,12 +2,12 @@
 
 use maud::Markup;
 
-use crate::i18n::{Tongue, texts};
-use systole_admin::analysis::dashboard::State;
+use crate::i18n::{Locale, texts};
+use systole_admin::analysis::dashboard::DashboardResourceState;
 
 /// Services that would stop.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Stopped<'s> {
+pub(crate) enum StoppedServices<'s> {
     One(&'s str),
     /// A list of names.
     Some(&'s str),
@@ -57,7 +57,7 @@ texts! {
         zh "正在推演下一次故障的影响。"
     }
 
-    /// The node that would have to fail, for [`Tongue::if_it_fails`].
+    /// The node that would have to fail, for [`Locale::if_it_fails`].
     machine_named(node: &str) { en "{node}" de "{node}" zh " {node} " }
     one_more_machine { en "one more node" de "ein weiterer Knoten" zh "再有一个节点" }
     one_of_machines(count: usize) {
@@ -65,24 +65,24 @@ texts! {
         de "einer von {count} Knoten"
         zh " {count} 个节点中有一个"
     }
-    if_it_fails(machine: &str, stopped: Stopped<'_>) {
+    if_it_fails(machine: &str, stopped: StoppedServices<'_>) {
         en { stopped:
-            Stopped::One(service) => "If {machine} fails, {service} stops.",
-            Stopped::Some(services) => "If {machine} fails, {services} stop.",
-            Stopped::Many(count) => "If {machine} fails, {count} of them stop.",
-            Stopped::All => "If {machine} fails, they all stop.",
+            StoppedServices::One(service) => "If {machine} fails, {service} stops.",
+            StoppedServices::Some(services) => "If {machine} fails, {services} stop.",
+            StoppedServices::Many(count) => "If {machine} fails, {count} of them stop.",
+            StoppedServices::All => "If {machine} fails, they all stop.",
         }
         de { stopped:
-            Stopped::One(service) => "Wenn {machine} ausfällt, steht {service} still.",
-            Stopped::Some(services) => "Wenn {machine} ausfällt, stehen {services} still.",
-            Stopped::Many(count) => "Wenn {machine} ausfällt, stehen {count} davon still.",
-            Stopped::All => "Wenn {machine} ausfällt, stehen alle still.",
+            StoppedServices::One(service) => "Wenn {machine} ausfällt, steht {service} still.",
+            StoppedServices::Some(services) => "Wenn {machine} ausfällt, stehen {services} still.",
+            StoppedServices::Many(count) => "Wenn {machine} ausfällt, stehen {count} davon still.",
+            StoppedServices::All => "Wenn {machine} ausfällt, stehen alle still.",
         }
         zh { stopped:
-            Stopped::One(service) => "如果{machine}发生故障，{service} 将停止。",
-            Stopped::Some(services) => "如果{machine}发生故障，{services} 将停止。",
-            Stopped::Many(count) => "如果{machine}发生故障，其中 {count} 个将停止。",
-            Stopped::All => "如果{machine}发生故障，它们将全部停止。",
+            StoppedServices::One(service) => "如果{machine}发生故障，{service} 将停止。",
+            StoppedServices::Some(services) => "如果{machine}发生故障，{services} 将停止。",
+            StoppedServices::Many(count) => "如果{machine}发生故障，其中 {count} 个将停止。",
+            StoppedServices::All => "如果{machine}发生故障，它们将全部停止。",
         }
     }
     any_may_fail {
@@ -181,9 +181,13 @@ texts! {
     }
 }
 
-impl Tongue {
+impl Locale {
     /// Returns the headline for a service and its warning state.
-    pub(crate) fn told_of(self, service: &str, state: &State) -> String {
+    pub(crate) fn service_warning_headline(
+        self,
+        service: &str,
+        state: &DashboardResourceState,
+    ) -> String {
         self.service_does(service, &self.does(state))
     }
 }

@@ -3,7 +3,7 @@
 use maud::Markup;
 
 use crate::i18n::texts;
-use crate::ui::incident::Sort;
+use crate::ui::incident::TimelineEventKind;
 
 texts! {
     how_far_back {
@@ -50,27 +50,27 @@ texts! {
         de "Was Änderung {change} war"
         zh "查看更改 {change}"
     }
-    sort(sort: Sort) {
+    sort(sort: TimelineEventKind) {
         en { sort:
-            Sort::Change => "Change",
-            Sort::Trigger => "Trigger",
-            Sort::Decision => "Decision",
-            Sort::Action => "Action",
-            Sort::Outage => "Outage",
+            TimelineEventKind::Change => "Change",
+            TimelineEventKind::Trigger => "Trigger",
+            TimelineEventKind::Decision => "Decision",
+            TimelineEventKind::Action => "Action",
+            TimelineEventKind::Outage => "Outage",
         }
         de { sort:
-            Sort::Change => "Änderung",
-            Sort::Trigger => "Auslöser",
-            Sort::Decision => "Entscheidung",
-            Sort::Action => "Aktion",
-            Sort::Outage => "Unterbrechung",
+            TimelineEventKind::Change => "Änderung",
+            TimelineEventKind::Trigger => "Auslöser",
+            TimelineEventKind::Decision => "Entscheidung",
+            TimelineEventKind::Action => "Aktion",
+            TimelineEventKind::Outage => "Unterbrechung",
         }
         zh { sort:
-            Sort::Change => "更改",
-            Sort::Trigger => "触发",
-            Sort::Decision => "决定",
-            Sort::Action => "操作",
-            Sort::Outage => "中断",
+            TimelineEventKind::Change => "更改",
+            TimelineEventKind::Trigger => "触发",
+            TimelineEventKind::Decision => "决定",
+            TimelineEventKind::Action => "操作",
+            TimelineEventKind::Outage => "中断",
         }
     }
 

@@ -2,7 +2,7 @@
 
 use maud::Markup;
 
-use crate::i18n::{Tongue, texts};
+use crate::i18n::{Locale, texts};
 use crate::terms::span;
 use systole_admin::analysis::forecast::Interruption;
 
@@ -84,9 +84,9 @@ texts! {
     }
 }
 
-impl Tongue {
+impl Locale {
     /// Returns the predicted downtime, if it can be estimated.
-    pub(crate) fn away(self, it: &Interruption) -> Option<String> {
+    pub(crate) fn predicted_downtime(self, it: &Interruption) -> Option<String> {
         let told = match it.known {
             true => self.away_for(&span::readable(it.ms?)),
             false => it

@@ -4,16 +4,16 @@
 use std::net::IpAddr;
 
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Address, Instance, Path};
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{Address, Instance, RouteOrRule};
 
 /// Reads one address.
-pub(super) fn address(
+pub(super) fn read_address(
     line: &Item,
     is_excluded: bool,
     is_mixed: bool,
     it: &mut Instance,
-    draft: &mut Draft,
+    draft: &mut ImportBuilder,
 ) {
     let mut words = line.words.iter();
     let first = words.next().map_or("", String::as_str);
@@ -22,7 +22,7 @@ pub(super) fn address(
         None => (first, None),
     };
     let Ok(ip) = text.parse::<IpAddr>() else {
-        super::ignored(line, &format!("{text:?} is not an IP address"), draft);
+        super::note_ignored(line, &format!("{text:?} is not an IP address"), draft);
         return;
     };
     let most = if ip.is_ipv4() { 32 } else { 128 };
@@ -31,7 +31,7 @@ pub(super) fn address(
     if let (Some(length), None) = (length, prefix) {
         let text =
             format!("{length:?} is not a valid prefix length; using {most}, as keepalived does");
-        draft.nothing(&line.at, line.text(), text);
+        draft.note_no_equivalent(&line.at, line.text(), text);
     }
     let mut address = Address {
         at: line.at.clone(),
@@ -55,7 +55,7 @@ pub(super) fn address(
                 let label = next();
                 match label.split_once(':') {
                     Some((_, label)) if ip.is_ipv4() => address.label = Some(label.to_owned()),
-                    _ => draft.nothing(
+                    _ => draft.note_no_equivalent(
                         &line.at,
                         format!("label {label}"),
                         "a label must be INTERFACE:LABEL and is supported for IPv4 addresses only \
@@ -71,12 +71,12 @@ pub(super) fn address(
             "-nodad" | "nodad" => address.nodad = true,
             "no_track" => address.no_track = true,
             "preferred_lft" => address.preferred_lft = Some(next()),
-            "use_vmac" => draft.nothing(
+            "use_vmac" => draft.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "an address uses the MAC address of its host",
             ),
-            "home" | "mngtmpaddr" | "autojoin" => draft.nothing(
+            "home" | "mngtmpaddr" | "autojoin" => draft.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "the agent does not support this flag; a script called by alert_notify \
@@ -84,15 +84,15 @@ pub(super) fn address(
             ),
             "track_group" => {
                 let _ = next();
-                draft.not_needed(
+                draft.note_not_needed(
                     &line.at,
                     word.as_str(),
                     "the monitor detects a missing address",
                 );
             }
             "scope" => match next().as_str() {
-                "global" => draft.not_needed(&line.at, "scope global", "it is the default"),
-                other => draft.nothing(
+                "global" => draft.note_not_needed(&line.at, "scope global", "it is the default"),
+                other => draft.note_no_equivalent(
                     &line.at,
                     format!("scope {other}"),
                     "the address is added with scope global; if it must not be a source address \
@@ -101,14 +101,14 @@ pub(super) fn address(
             },
             "peer" => {
                 let value = next();
-                draft.nothing(
+                draft.note_no_equivalent(
                     &line.at,
                     format!("{word} {value}"),
                     "the agent does not set a peer; a route has the same effect: \
                      ocf:systole:Routes with routes=\"PEER dev INTERFACE\"",
                 );
             }
-            _ => draft.nothing(
+            _ => draft.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "this keyword is not known; remove it",
@@ -120,14 +120,19 @@ pub(super) fn address(
         (true, false) => "params addresses of ocf:systole:vrrp".to_owned(),
         (true, true) => "params excluded of ocf:systole:vrrp".to_owned(),
     };
-    draft.became(&line.at, line.text(), new);
+    draft.note_converted(&line.at, line.text(), new);
     if !it.addresses.iter().any(|known| known.ip == ip) {
         it.addresses.push(address);
     }
 }
 
 /// Reads one route or rule.
-pub(super) fn path(line: &Item, parameter: &'static str, it: &mut Instance, draft: &mut Draft) {
+pub(super) fn read_route_or_rule(
+    line: &Item,
+    parameter: &'static str,
+    it: &mut Instance,
+    draft: &mut ImportBuilder,
+) {
     let mut words: Vec<&str> = Vec::new();
     let mut all = line.words.iter().map(String::as_str).peekable();
     while let Some(word) = all.next() {
@@ -135,15 +140,15 @@ pub(super) fn path(line: &Item, parameter: &'static str, it: &mut Instance, draf
             // keepalived-specific keywords: `gw` means `via`, and tracking is left to the monitor.
             "gw" if parameter == "routes" => words.push("via"),
             "no_track" => {
-                draft.not_needed(&line.at, word, "the monitor checks all routes together");
+                draft.note_not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "track_group" => {
                 let _ = all.next();
-                draft.not_needed(&line.at, word, "the monitor checks all routes together");
+                draft.note_not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "or" if parameter == "routes" => {
                 let second = all.next().unwrap_or_default();
-                draft.nothing(
+                draft.note_no_equivalent(
                     &line.at,
                     format!("or {second}"),
                     "use a multipath route for a second gateway: nexthop via FIRST nexthop via \
@@ -156,13 +161,13 @@ pub(super) fn path(line: &Item, parameter: &'static str, it: &mut Instance, draf
     if words.is_empty() {
         return;
     }
-    let path = Path {
+    let path = RouteOrRule {
         at: line.at.clone(),
         parameter,
         words: words.join(" "),
     };
     let new = format!("ocf:systole:Routes with {parameter}=\"{}\"", path.words);
-    draft.became(&line.at, line.text(), new);
+    draft.note_converted(&line.at, line.text(), new);
     if !it.paths.iter().any(|known| known.words == path.words) {
         it.paths.push(path);
     }

@@ -3,36 +3,40 @@
 
 use crate::balance::global;
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Globals, Host};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{Globals, HostConfig};
+use crate::import::note::BlockSyntaxError;
 
-use super::{block, first, ignored, value};
+use super::{block, keyword_of, note_ignored, value};
 
 /// Handles the LVS keywords of `global_defs`. Returns whether the line was one.
-pub(super) fn read(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, Broken> {
+pub(super) fn read_lvs_keyword(
+    line: &Item,
+    globals: &mut Globals,
+    draft: &mut ImportBuilder,
+) -> Result<bool, BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
-    match first(line) {
-        "lvs_sync_daemon" => sync(line, globals, draft)?,
+    match keyword_of(line) {
+        "lvs_sync_daemon" => read_sync_daemon(line, globals, draft)?,
         "lvs_timeouts" => {
             let words = line.words[1..].join(" ");
             match global::timeouts(&words) {
                 Ok(_) => {
                     globals.balancing.insert("timeouts", words);
-                    draft.became(at, text, "params timeouts of the virtual servers");
+                    draft.note_converted(at, text, "params timeouts of the virtual servers");
                 }
-                Err(why) => ignored(line, &why, draft),
+                Err(why) => note_ignored(line, &why, draft),
             }
         }
         "lvs_notify_fifo" => {
             let pipe = value(line)?;
             globals.server_fifo = Some(pipe.to_owned());
-            told(globals, pipe);
-            draft.became(at, text, "params fifo of the virtual servers");
+            add_notify_fifo(globals, pipe);
+            draft.note_converted(at, text, "params fifo of the virtual servers");
         }
         "lvs_notify_fifo_script" => {
             globals.server_fifo_reader = Some((at.clone(), value(line)?.to_owned()));
-            draft.became(
+            draft.note_converted(
                 at,
                 text,
                 "a clone of ocf:systole:process that reads it on each node",
@@ -44,7 +48,7 @@ pub(super) fn read(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Res
 }
 
 /// Adds a FIFO that virtual servers write to.
-pub(super) fn told(globals: &mut Globals, pipe: &str) {
+pub(super) fn add_notify_fifo(globals: &mut Globals, pipe: &str) {
     let pipes = globals.balancing.entry("fifo").or_default();
     if !pipes.split(' ').any(|known| known == pipe) {
         *pipes = format!("{pipes} {pipe}").trim().to_owned();
@@ -53,7 +57,11 @@ pub(super) fn told(globals: &mut Globals, pipe: &str) {
 
 /// Reads `lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] ...`. In Systole, the sync role
 /// follows each virtual server's address.
-fn sync(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Broken> {
+fn read_sync_daemon(
+    line: &Item,
+    globals: &mut Globals,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let interface = value(line)?;
     let rest: Vec<&str> = line.words[2..].iter().map(String::as_str).collect();
     let is_known = |word: &str| ["id", "syncid", "maxlen", "port", "ttl", "group"].contains(&word);
@@ -64,12 +72,12 @@ fn sync(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Bro
     };
     let words = [&[interface][..], rest].concat().join(" ");
     if let Err(why) = global::sync(&words) {
-        ignored(line, &why, draft);
+        note_ignored(line, &why, draft);
         return Ok(());
     }
     globals.balancing.insert("sync", words);
     globals.sync_instance = instance.map(str::to_owned);
-    draft.became(
+    draft.note_converted(
         &line.at,
         line.text(),
         "params sync of the virtual servers: the node with the address sends connection state, \
@@ -79,7 +87,7 @@ fn sync(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Bro
 }
 
 /// `lvs_sync_daemon_interface`, which older files have in an instance.
-pub(super) fn of_instance(item: &Item, globals: &mut Globals) {
+pub(super) fn read_sync_daemon_interface(item: &Item, globals: &mut Globals) {
     let lines = item.block.iter().flatten();
     let named = lines.filter(|line| line.is("lvs_sync_daemon_interface"));
     for interface in named.filter_map(|line| line.words.get(1)) {
@@ -91,7 +99,7 @@ pub(super) fn of_instance(item: &Item, globals: &mut Globals) {
 }
 
 /// Defaults the sync id to the router id of the tracked instance.
-pub(super) fn sync_id(host: &mut Host) {
+pub(super) fn set_default_sync_id(host: &mut HostConfig) {
     let name = host.globals.sync_instance.as_ref();
     let instance = host.instances.iter().find(|it| Some(&it.name) == name);
     let Some(sync) = host.globals.balancing.get_mut("sync") else {
@@ -104,37 +112,41 @@ pub(super) fn sync_id(host: &mut Host) {
 }
 
 /// Reads the `SSL` block: the client certificate that checks present to servers that request one.
-pub(super) fn ssl(item: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read_ssl(
+    item: &Item,
+    globals: &mut Globals,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let mut words = Vec::new();
     for line in block(item)? {
         let (at, text) = (&line.at, line.text());
-        match first(line) {
+        match keyword_of(line) {
             word @ ("certificate" | "key") => {
                 words.push(format!("{word} {}", value(line)?));
-                draft.became(at, text, "params ssl of the virtual servers");
+                draft.note_converted(at, text, "params ssl of the virtual servers");
             }
-            "ca" => draft.not_needed(
+            "ca" => draft.note_not_needed(
                 at,
                 text,
                 "SSL_GET only checks that the server responds, and accepts any certificate",
             ),
-            "password" => draft.nothing(
+            "password" => draft.note_no_equivalent(
                 at,
                 "password",
                 "store the key without a password, readable only by root: openssl pkey -in KEY \
                  -out NEW",
             ),
-            _ => super::unknown(line, draft),
+            _ => super::note_unknown(line, draft),
         }
     }
     let words = words.join("; ");
     match global::identity(&words) {
         Ok(Some(_)) => {
             globals.balancing.insert("ssl", words);
-            draft.became(&item.at, item.text(), "params ssl of the virtual servers");
+            draft.note_converted(&item.at, item.text(), "params ssl of the virtual servers");
         }
-        Ok(None) => draft.not_needed(&item.at, item.text(), "no certificate is specified"),
-        Err(why) => draft.nothing(&item.at, item.text(), why),
+        Ok(None) => draft.note_not_needed(&item.at, item.text(), "no certificate is specified"),
+        Err(why) => draft.note_no_equivalent(&item.at, item.text(), why),
     }
     Ok(())
 }

@@ -2,14 +2,14 @@
 //! process settings.
 
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Globals, Host};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{Globals, HostConfig};
+use crate::import::note::BlockSyntaxError;
 
-use super::{ABOUT_KEEPALIVED, common, instance, is_on, notify, seconds, value};
+use super::{KEEPALIVED_ONLY_REASON, common, instance, is_on, notify, parse_seconds, value};
 
 /// Keywords that only affect the keepalived process and need no conversion.
-const ABOUT_PROCESSES: &[&str] = &[
+const PROCESS_KEYWORDS: &[&str] = &[
     "process_names",
     "process_name",
     "max_auto_priority",
@@ -33,7 +33,7 @@ const ABOUT_PROCESSES: &[&str] = &[
 ];
 
 /// Keywords that exist once per keepalived process, with a prefix.
-const OF_EACH_PROCESS: &[&str] = &[
+const PER_PROCESS_KEYWORDS: &[&str] = &[
     "process_name",
     "priority",
     "rt_priority",
@@ -51,41 +51,49 @@ const OF_EACH_PROCESS: &[&str] = &[
     "monitor_rcv_bufs_force",
 ];
 
-fn is_about_processes(word: &str) -> bool {
+fn is_process_keyword(word: &str) -> bool {
     let of_one = ["vrrp_", "checker_", "bfd_", "lvs_", "process_"];
-    ABOUT_PROCESSES.contains(&word)
+    PROCESS_KEYWORDS.contains(&word)
         || word.starts_with("reload_")
         || of_one
             .iter()
             .filter_map(|one| word.strip_prefix(one))
-            .any(|rest| OF_EACH_PROCESS.contains(&rest))
+            .any(|rest| PER_PROCESS_KEYWORDS.contains(&rest))
 }
 
-pub(super) fn read(lines: &[Item], host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read(
+    lines: &[Item],
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     for line in lines {
-        if super::announced(line, &mut host.globals.announcing, draft)
-            || mail(line, &mut host.globals, draft)?
-            || common::read(line, &mut host.globals, draft)?
+        if super::read_garp_keyword(line, &mut host.globals.announcing, draft)
+            || read_mail_keyword(line, &mut host.globals, draft)?
+            || common::read_lvs_keyword(line, &mut host.globals, draft)?
         {
             continue;
         }
         let mut spoken = std::mem::take(&mut host.globals.spoken);
-        let is_spoken = instance::spoken(line, host, &mut spoken, draft);
+        let is_spoken = instance::read_speaker_keyword(line, host, &mut spoken, draft);
         host.globals.spoken = spoken;
         if !is_spoken? {
-            other(line, host, draft)?;
+            read_other_keyword(line, host, draft)?;
         }
     }
     Ok(())
 }
 
 /// Handles mail keywords. Returns whether the line was one.
-fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, Broken> {
-    let (parameter, text) = match super::first(line) {
+fn read_mail_keyword(
+    line: &Item,
+    globals: &mut Globals,
+    draft: &mut ImportBuilder,
+) -> Result<bool, BlockSyntaxError> {
+    let (parameter, text) = match super::keyword_of(line) {
         "notification_email" => {
             for mail in super::block(line)? {
                 for address in &mail.words {
-                    draft.became(
+                    draft.note_converted(
                         &mail.at,
                         address.as_str(),
                         "a recipient of the alert with alert_mail",
@@ -113,15 +121,15 @@ fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, B
         }
         "smtp_helo_name" => ("email_helo", value(line)?.to_owned()),
         // The second spelling is a typo found in many files.
-        "smtp_connect_timeout" | "stmp_connect_timeout" => match seconds(line, draft) {
+        "smtp_connect_timeout" | "stmp_connect_timeout" => match parse_seconds(line, draft) {
             Some(seconds) => ("email_timeout", seconds),
             None => return Ok(true),
         },
         "smtp_alert" | "smtp_alert_vrrp" | "smtp_alert_checker" | "email_faults" => {
             let new = "the alert with alert_mail, if there is a notification_email";
             match is_on(line) {
-                true => draft.became(&line.at, line.text(), new),
-                false => draft.nothing(
+                true => draft.note_converted(&line.at, line.text(), new),
+                false => draft.note_no_equivalent(
                     &line.at,
                     line.text(),
                     "mail covers the whole cluster: use a rule or select in the alert to define \
@@ -133,12 +141,12 @@ fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, B
         "no_email_faults" | "no_checker_emails" => {
             let instead = "mail covers the whole cluster: use a rule or select in the alert to define what \
                  is left out";
-            draft.nothing(&line.at, line.text(), instead);
+            draft.note_no_equivalent(&line.at, line.text(), instead);
             return Ok(true);
         }
         _ => return Ok(false),
     };
-    draft.became(
+    draft.note_converted(
         &line.at,
         line.text(),
         format!("{parameter} of the alert with alert_mail"),
@@ -147,17 +155,21 @@ fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, B
     Ok(true)
 }
 
-fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
+fn read_other_keyword(
+    line: &Item,
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
     let globals = &mut host.globals;
-    match super::first(line) {
+    match super::keyword_of(line) {
         "router_id" | "lvs_id" => {
-            draft.not_needed(at, text, "node names are set with systole init or join");
+            draft.note_not_needed(at, text, "node names are set with systole init or join");
         }
         "default_interface" => {
             let nic = value(line)?;
             globals.nic = Some(nic.to_owned());
-            draft.became(
+            draft.note_converted(
                 at,
                 text,
                 format!("params nic={nic} of instances without an interface"),
@@ -165,14 +177,14 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         }
         "script_user" => {
             value(line)?;
-            globals.user = notify::user(&line.words[1..]);
-            draft.became(
+            globals.user = notify::format_user(&line.words[1..]);
+            draft.note_converted(
                 at,
                 text,
                 "params user of checks, alerts and virtual servers",
             );
         }
-        "enable_script_security" => draft.not_needed(
+        "enable_script_security" => draft.note_not_needed(
             at,
             text,
             "scripts run as their configured user; protect them with file permissions",
@@ -182,26 +194,26 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
             globals.fifo = Some((at.clone(), pipe.to_owned()));
             let mut new = "fifo of the alerts with alert_notify".to_owned();
             if line.is("notify_fifo") {
-                common::told(globals, pipe);
+                common::add_notify_fifo(globals, pipe);
                 new.push_str(", and params fifo of the virtual servers");
             }
-            draft.became(at, text, new);
+            draft.note_converted(at, text, new);
         }
         "notify_fifo_script" | "vrrp_notify_fifo_script" => {
             globals.fifo_reader = Some((at.clone(), value(line)?.to_owned()));
-            draft.became(
+            draft.note_converted(
                 at,
                 text,
                 "a clone of ocf:systole:process that reads it on each node",
             );
         }
-        "fifo_write_vrrp_states_on_reload" => draft.nothing(
+        "fifo_write_vrrp_states_on_reload" => draft.note_no_equivalent(
             at,
             text,
             "a configuration reload moves nothing and sends no notifications; crm status shows \
              the current state",
         ),
-        "vrrp_notify_priority_changes" => draft.nothing(
+        "vrrp_notify_priority_changes" => draft.note_no_equivalent(
             at,
             text,
             "priorities are scores modified by rules: use an alert on the node attributes in \
@@ -210,28 +222,28 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         "startup_script"
         | "shutdown_script"
         | "startup_script_timeout"
-        | "shutdown_script_timeout" => draft.nothing(
+        | "shutdown_script_timeout" => draft.note_no_equivalent(
             at,
             text,
             "add it to the daemon's unit: ExecStartPre= and ExecStopPost= of systole.service",
         ),
         "checker_log_all_failures" => {
             globals.balancing.insert("log_all", is_on(line).to_string());
-            draft.became(at, text, "params log_all of the virtual servers");
+            draft.note_converted(at, text, "params log_all of the virtual servers");
         }
-        "lvs_flush" | "lvs_flush_on_stop" => draft.not_needed(
+        "lvs_flush" | "lvs_flush_on_stop" => draft.note_not_needed(
             at,
             text,
             "each virtual server manages only its own IPVS entries",
         ),
-        "rs_init_notifies" => draft.nothing(
+        "rs_init_notifies" => draft.note_no_equivalent(
             at,
             text,
             "scripts are called only on changes; to get the current state, run: crm_attribute \
              --name lb-NAME-servers",
         ),
         "net_namespace" | "net_namespace_ipvs" => {
-            draft.nothing(
+            draft.note_no_equivalent(
                 at,
                 text,
                 "it belongs outside of global_defs, where it becomes params network_namespace",
@@ -239,29 +251,29 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         }
         "vrrp_strict" if is_on(line) && host.is_mixed => {
             globals.spoken.insert("accept", "false".to_owned());
-            draft.became(at, text, "params accept=false of ocf:systole:vrrp");
+            draft.note_converted(at, text, "params accept=false of ocf:systole:vrrp");
         }
-        "vrrp_strict" if is_on(line) => draft.nothing(
+        "vrrp_strict" if is_on(line) => draft.note_no_equivalent(
             at,
             text,
             "it would stop the addresses from accepting connections, which is rarely intended; if \
              it is, drop them with a firewall rule",
         ),
-        "vrrp_strict" => draft.not_needed(at, text, "the addresses accept connections"),
+        "vrrp_strict" => draft.note_not_needed(at, text, "the addresses accept connections"),
         "vmac_prefix" | "vmac_addr_prefix" => {
-            draft.not_needed(
+            draft.note_not_needed(
                 at,
                 text,
                 "an address uses the MAC address of its host and has no interface of its own",
             );
         }
-        "namespace_with_ipsets" => draft.not_needed(at, text, ABOUT_KEEPALIVED),
+        "namespace_with_ipsets" => draft.note_not_needed(at, text, KEEPALIVED_ONLY_REASON),
         word if word.starts_with("nftables")
             || word.starts_with("vrrp_iptables")
             || word.starts_with("vrrp_ipsets")
             || word == "iptables" =>
         {
-            draft.not_needed(
+            draft.note_not_needed(
                 at,
                 text,
                 "each virtual server has its own table, and nothing else needs one",
@@ -273,15 +285,15 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
             || word == "enable_dbus"
             || word == "dbus_service_name" =>
         {
-            draft.nothing(
+            draft.note_no_equivalent(
                 at,
                 text,
                 "query the state instead with crm_mon --output-as=xml or systole web \
                  (Prometheus), or use an alert",
             );
         }
-        word if is_about_processes(word) => draft.not_needed(at, text, ABOUT_KEEPALIVED),
-        _ => super::unknown(line, draft),
+        word if is_process_keyword(word) => draft.note_not_needed(at, text, KEEPALIVED_ONLY_REASON),
+        _ => super::note_unknown(line, draft),
     }
     Ok(())
 }

@@ -1,14 +1,14 @@
 //! Reads notification scripts, the users they run as, and mail settings.
 
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Notify, Program};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, Notify, NotifyScript};
+use crate::import::note::BlockSyntaxError;
 
-use super::{first, is_on, value};
+use super::{is_on, keyword_of, value};
 
 /// Formats a user and optional group as the built-in agents expect them.
-pub(super) fn user(words: &[String]) -> Option<String> {
+pub(super) fn format_user(words: &[String]) -> Option<String> {
     match words {
         [] => None,
         [user] => Some(user.clone()),
@@ -17,14 +17,14 @@ pub(super) fn user(words: &[String]) -> Option<String> {
 }
 
 /// Handles notification keywords. Returns whether the line was one.
-pub(super) fn notified(
+pub(super) fn read_notify_keyword(
     line: &Item,
-    host: &Host,
+    host: &HostConfig,
     notify: &mut Notify,
-    draft: &mut Draft,
-) -> Result<bool, Broken> {
+    draft: &mut ImportBuilder,
+) -> Result<bool, BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
-    let parameter = match first(line) {
+    let parameter = match keyword_of(line) {
         "notify_master" => "on_master",
         "notify_backup" => "on_backup",
         "notify_fault" => "on_fault",
@@ -33,47 +33,47 @@ pub(super) fn notified(
         "notify_master_rx_lower_pri" if host.is_mixed => "on_lower",
         "notify_master_rx_lower_pri" => {
             let why = "the cluster assigns the address, so a lower-priority host never claims it";
-            draft.not_needed(at, text, why);
+            draft.note_not_needed(at, text, why);
             return Ok(true);
         }
         "notify_deleted" => {
             let why = "a resource is stopped before it is deleted, which notifies its scripts";
-            draft.not_needed(at, text, why);
+            draft.note_not_needed(at, text, why);
             return Ok(true);
         }
         "notify_priority_changes" => {
             if is_on(line) {
                 let instead = "priorities are scores modified by rules: use an alert on the node attributes \
                      in those rules (select attributes { NAME })";
-                draft.nothing(at, text, instead);
+                draft.note_no_equivalent(at, text, instead);
             } else {
-                draft.not_needed(at, text, "it is disabled");
+                draft.note_not_needed(at, text, "it is disabled");
             }
             return Ok(true);
         }
         "smtp_alert" => {
             if is_on(line) {
                 let new = "the alert with alert_mail, if there is a notification_email";
-                draft.became(at, text, new);
+                draft.note_converted(at, text, new);
             } else {
                 let instead = "mail covers the whole cluster: use a rule or select in the alert to define \
                      what is left out";
-                draft.nothing(at, text, instead);
+                draft.note_no_equivalent(at, text, instead);
             }
             return Ok(true);
         }
         _ => return Ok(false),
     };
-    let (command, rest) = command(line, draft)?;
+    let (command, rest) = split_command(line, draft)?;
     let new = match host.is_mixed {
-        true => format!("params {} of ocf:systole:vrrp", first(line)),
+        true => format!("params {} of ocf:systole:vrrp", keyword_of(line)),
         false => format!("{parameter} of an alert with alert_notify"),
     };
-    draft.became(at, text, new);
-    let program = Program {
+    draft.note_converted(at, text, new);
+    let program = NotifyScript {
         at: at.clone(),
         command,
-        user: user(rest).or(host.globals.user.clone()),
+        user: format_user(rest).or(host.globals.user.clone()),
     };
     notify.commands.insert(parameter, program);
     Ok(true)
@@ -81,7 +81,10 @@ pub(super) fn notified(
 
 /// Returns the command with its arguments, and the user and group, which follow a quoted command or
 /// one without arguments.
-fn command<'l>(line: &'l Item, draft: &mut Draft) -> Result<(String, &'l [String]), Broken> {
+fn split_command<'l>(
+    line: &'l Item,
+    draft: &mut ImportBuilder,
+) -> Result<(String, &'l [String]), BlockSyntaxError> {
     let program = value(line)?;
     let rest = &line.words[2..];
     // In the common `notify_master /etc/keepalived/notify.sh master`, keepalived treats the
@@ -94,7 +97,7 @@ fn command<'l>(line: &'l Item, draft: &mut Draft) -> Result<(String, &'l [String
         let words = rest.join(" ");
         let new = "arguments of the script; keepalived treats them as a user name because the script \
              and its arguments are not quoted";
-        draft.became(&line.at, words.as_str(), new);
+        draft.note_converted(&line.at, words.as_str(), new);
         return Ok((format!("{program} {words}"), &[]));
     }
     Ok((program.to_owned(), rest))

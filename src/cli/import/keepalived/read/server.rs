@@ -6,14 +6,14 @@ use std::net::IpAddr;
 
 use crate::balance;
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Server, Test};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, TrackedCheck, VirtualServerBlock};
+use crate::import::note::BlockSyntaxError;
 
-use super::{block, first, ignored, is_on, track};
+use super::{block, is_on, keyword_of, note_ignored, track};
 
 /// Maximum number of addresses in a range.
-const RANGE: u128 = 256;
+const MAX_RANGE_ADDRESSES: u128 = 256;
 
 /// Returns the resource name for a virtual server group.
 pub(super) fn group_name(name: &str) -> String {
@@ -21,21 +21,21 @@ pub(super) fn group_name(name: &str) -> String {
 }
 
 /// Reads a `virtual_server`. Takes all blocks of the file, since its group may be defined anywhere.
-pub(super) fn server(
+pub(super) fn read_virtual_server(
     item: &Item,
     all: &[Item],
-    host: &mut Host,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let words: Vec<&str> = item.words[1..].iter().map(String::as_str).collect();
-    let mut fronts = Fronts::default();
+    let mut fronts = FrontendEndpoints::default();
     let name = match words[..] {
         ["group", name] => {
             let group = all.iter().find(|it| {
                 it.is("virtual_server_group") && it.words.get(1).is_some_and(|it| it == name)
             });
             let Some(group) = group else {
-                ignored(
+                note_ignored(
                     item,
                     &format!("there is no virtual_server_group {name}"),
                     draft,
@@ -54,29 +54,29 @@ pub(super) fn server(
         }
     };
     if fronts.texts.is_empty() {
-        ignored(item, "it has no address", draft);
+        note_ignored(item, "it has no address", draft);
         return Ok(());
     }
     if host.servers.iter().any(|known| known.name == name) {
-        ignored(item, "this virtual server is already defined", draft);
+        note_ignored(item, "this virtual server is already defined", draft);
         return Ok(());
     }
     let mut mails = false;
-    let config = lines(block(item)?, host, &mut mails, draft);
-    let Some(config) = taken(item, &fronts.texts.join(", "), config, draft) else {
+    let config = normalize_lines(block(item)?, host, &mut mails, draft);
+    let Some(config) = drop_rejected_lines(item, &fronts.texts.join(", "), config, draft) else {
         return Ok(());
     };
     if !config.iter().any(|line| line.is("protocol")) {
         let text = "none is given, which means UDP regardless of the real servers, and this is kept; for \
              web servers and most other services, add protocol TCP;";
-        draft.became(&item.at, "protocol", text);
+        draft.note_converted(&item.at, "protocol", text);
     }
-    draft.became(
+    draft.note_converted(
         &item.at,
         item.text(),
         "a clone of ocf:systole:VirtualServer, with the same settings in params config",
     );
-    host.servers.push(Server {
+    host.servers.push(VirtualServerBlock {
         at: item.at.clone(),
         name,
         fronts: fronts.texts,
@@ -89,14 +89,14 @@ pub(super) fn server(
 
 /// The endpoints that clients connect to.
 #[derive(Default)]
-struct Fronts {
+struct FrontendEndpoints {
     texts: Vec<String>,
     addresses: BTreeSet<IpAddr>,
 }
 
-impl Fronts {
+impl FrontendEndpoints {
     /// Adds `ADDRESS [PORT]`, `fwmark N` or, in groups, an address range.
-    fn add(&mut self, line: &Item, words: &[String], draft: &mut Draft) {
+    fn add(&mut self, line: &Item, words: &[String], draft: &mut ImportBuilder) {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let port = |text: &str| text.parse::<u16>().is_ok();
         let (range, port) = match words[..] {
@@ -106,9 +106,9 @@ impl Fronts {
             }
             [range] => (range, ""),
             [range, number] if port(number) => (range, number),
-            _ => return ignored(line, "it is neither ADDRESS PORT nor fwmark NUMBER", draft),
+            _ => return note_ignored(line, "it is neither ADDRESS PORT nor fwmark NUMBER", draft),
         };
-        match addresses(range) {
+        match expand_addresses(range) {
             Ok(all) => {
                 for address in all {
                     self.addresses.insert(address);
@@ -116,14 +116,14 @@ impl Fronts {
                         .push(format!("{address} {port}").trim_end().to_owned());
                 }
             }
-            Err(Range::Unreadable) => {
-                ignored(line, &format!("{range:?} is not an IP address"), draft)
+            Err(AddressRangeError::Unreadable) => {
+                note_ignored(line, &format!("{range:?} is not an IP address"), draft)
             }
-            Err(Range::TooLong) => draft.nothing(
+            Err(AddressRangeError::TooLong) => draft.note_no_equivalent(
                 &line.at,
                 line.text(),
                 format!(
-                    "the range has more than {RANGE} addresses: mark their packets (nft ... meta \
+                    "the range has more than {MAX_RANGE_ADDRESSES} addresses: mark their packets (nft ... meta \
                      mark set 7) and use virtual_server fwmark 7"
                 ),
             ),
@@ -132,18 +132,21 @@ impl Fronts {
 }
 
 /// Why a range cannot be expanded.
-enum Range {
+enum AddressRangeError {
     Unreadable,
     TooLong,
 }
 
 /// `192.0.2.1`, `192.0.2.1-10`, `192.0.2.1-192.0.2.10`, `192.0.2.0/28`.
-fn addresses(text: &str) -> Result<Vec<IpAddr>, Range> {
+fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
     let number = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => u128::from(u32::from(ip)),
         IpAddr::V6(ip) => u128::from(ip),
     };
-    let parse = |text: &str| text.parse::<IpAddr>().map_err(|_| Range::Unreadable);
+    let parse = |text: &str| {
+        text.parse::<IpAddr>()
+            .map_err(|_| AddressRangeError::Unreadable)
+    };
     let (first, count) = if let Some((from, to)) = text.split_once('-') {
         let from = parse(from)?;
         let last = match to.parse::<IpAddr>() {
@@ -151,23 +154,28 @@ fn addresses(text: &str) -> Result<Vec<IpAddr>, Range> {
             // Only the last part is given: decimal in IPv4, hexadecimal in IPv6.
             Err(_) => {
                 let (radix, bits) = if from.is_ipv4() { (10, 8) } else { (16, 16) };
-                let part = u128::from_str_radix(to, radix).map_err(|_| Range::Unreadable)?;
+                let part =
+                    u128::from_str_radix(to, radix).map_err(|_| AddressRangeError::Unreadable)?;
                 number(from) >> bits << bits | part
             }
         };
-        let more = last.checked_sub(number(from)).ok_or(Range::Unreadable)?;
+        let more = last
+            .checked_sub(number(from))
+            .ok_or(AddressRangeError::Unreadable)?;
         (from, more.saturating_add(1))
     } else if let Some((net, length)) = text.split_once('/') {
         let net = parse(net)?;
         let bits: u32 = if net.is_ipv4() { 32 } else { 128 };
-        let length: u32 = length.parse().map_err(|_| Range::Unreadable)?;
-        let free = bits.checked_sub(length).ok_or(Range::Unreadable)?;
+        let length: u32 = length.parse().map_err(|_| AddressRangeError::Unreadable)?;
+        let free = bits
+            .checked_sub(length)
+            .ok_or(AddressRangeError::Unreadable)?;
         (net, 1_u128.checked_shl(free).unwrap_or(u128::MAX))
     } else {
         (parse(text)?, 1)
     };
-    if count > RANGE {
-        return Err(Range::TooLong);
+    if count > MAX_RANGE_ADDRESSES {
+        return Err(AddressRangeError::TooLong);
     }
     let at = |number: u128| match first {
         IpAddr::V4(_) => IpAddr::V4((number as u32).into()),
@@ -179,26 +187,31 @@ fn addresses(text: &str) -> Result<Vec<IpAddr>, Range> {
 
 /// Returns the lines of a block with current keyword names, omitting settings that are handled
 /// elsewhere.
-fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Vec<Item> {
+fn normalize_lines(
+    block: &[Item],
+    host: &HostConfig,
+    mails: &mut bool,
+    draft: &mut ImportBuilder,
+) -> Vec<Item> {
     let mut out = Vec::new();
     for line in block {
-        let word = first(line);
+        let word = keyword_of(line);
         let today = match word {
             "lb_algo" => "lvs_sched",
             "lb_kind" => "lvs_method",
             "nb_get_retry" | "nb_sock_retry" => "retry",
             "nat_mask" => {
-                draft.not_needed(&line.at, line.text(), "obsolete; left out");
+                draft.note_not_needed(&line.at, line.text(), "obsolete; left out");
                 continue;
             }
             "smtp_alert" => {
                 *mails |= is_on(line);
                 let new = "the alert with alert_mail, if there is a notification_email";
-                draft.became(&line.at, line.text(), new);
+                draft.note_converted(&line.at, line.text(), new);
                 continue;
             }
             "BFD_CHECK" => {
-                draft.nothing(&line.at, line.text(), track::WITHOUT_BFD);
+                draft.note_no_equivalent(&line.at, line.text(), track::BFD_ALTERNATIVE);
                 continue;
             }
             _ => word,
@@ -209,14 +222,14 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
             block: None,
         };
         if today != word {
-            draft.became(&line.at, word, format!("{today}, its current name"));
+            draft.note_converted(&line.at, word, format!("{today}, its current name"));
             today.clone_into(&mut new.words[0]);
         }
         if let (true, Some(name)) = (line.is("track_file"), line.words.get(1)) {
-            let known = host.script(&Test::File(name.clone(), 0));
+            let known = host.script(&TrackedCheck::File(name.clone(), 0));
             match known.and_then(|it| Some((it, it.file.as_ref()?))) {
                 Some((known, file)) => {
-                    draft.became(&line.at, line.text(), format!("the file path: {file}"));
+                    draft.note_converted(&line.at, line.text(), format!("the file path: {file}"));
                     new.words[1].clone_from(file);
                     if known.weight != 1 && !block.iter().any(|line| line.is("weight")) {
                         let factor = if known.reverse {
@@ -233,7 +246,7 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
                 }
                 None if name.starts_with('/') => {}
                 None => {
-                    ignored(line, &format!("there is no track_file {name}"), draft);
+                    note_ignored(line, &format!("there is no track_file {name}"), draft);
                     continue;
                 }
             }
@@ -241,7 +254,7 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
         new.block = line
             .block
             .as_ref()
-            .map(|block| lines(block, host, mails, draft));
+            .map(|block| normalize_lines(block, host, mails, draft));
         out.push(new);
     }
     out
@@ -249,17 +262,17 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
 
 /// Removes and reports the lines that the agent rejects. keepalived warns about an invalid line and
 /// continues, but the agent would reject the whole block, which would block the address.
-fn taken(
+fn drop_rejected_lines(
     item: &Item,
     address: &str,
     mut config: Vec<Item>,
-    draft: &mut Draft,
+    draft: &mut ImportBuilder,
 ) -> Option<Vec<Item>> {
     loop {
         // Errors about the whole block are reported at the first line.
         let mut text = "\n".to_owned();
         let mut paths = vec![Vec::new()];
-        on_lines(&config, &mut Vec::new(), &mut text, &mut paths);
+        write_item_lines(&config, &mut Vec::new(), &mut text, &mut paths);
         let broken = match balance::config::read(address, &text) {
             Ok(_) => return Some(config),
             Err(broken) => broken,
@@ -277,22 +290,27 @@ fn taken(
         let named = broken.message.split(':').next().unwrap_or_default();
         let path = path.or_else(|| Some(vec![config.iter().position(|line| line.is(named))?]));
         let Some(gone) = path.and_then(|path| remove(&mut config, &path)) else {
-            draft.nothing(&item.at, item.text(), why);
+            draft.note_no_equivalent(&item.at, item.text(), why);
             return None;
         };
-        draft.nothing(&gone.at, gone.text(), why);
+        draft.note_no_equivalent(&gone.at, gone.text(), why);
     }
 }
 
 /// Writes one item per line and records each line's path in the block tree.
-fn on_lines(lines: &[Item], path: &mut Vec<usize>, text: &mut String, paths: &mut Vec<Vec<usize>>) {
+fn write_item_lines(
+    lines: &[Item],
+    path: &mut Vec<usize>,
+    text: &mut String,
+    paths: &mut Vec<Vec<usize>>,
+) {
     for (at, line) in lines.iter().enumerate() {
         path.push(at);
         paths.push(path.clone());
-        text.push_str(&words(line));
+        text.push_str(&format_item(line));
         if let Some(block) = &line.block {
             text.push_str(" {\n");
-            on_lines(block, path, text, paths);
+            write_item_lines(block, path, text, paths);
             paths.push(path.clone());
             text.push('}');
         }
@@ -310,19 +328,19 @@ fn remove(lines: &mut Vec<Item>, path: &[usize]) -> Option<Item> {
 }
 
 /// Formats lines as the value of the `config` parameter.
-pub(in crate::import::keepalived) fn text(lines: &[Item]) -> String {
+pub(in crate::import::keepalived) fn format_config(lines: &[Item]) -> String {
     let one = |line: &Item| {
-        let words = words(line);
+        let words = format_item(line);
         match &line.block {
             Some(block) if block.is_empty() => format!("{words} {{ }}"),
-            Some(block) => format!("{words} {{ {} }}", text(block)),
+            Some(block) => format!("{words} {{ {} }}", format_config(block)),
             None => words,
         }
     };
     lines.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-fn words(line: &Item) -> String {
+fn format_item(line: &Item) -> String {
     let words: Vec<String> = line.words.iter().map(|word| quoted(word)).collect();
     words.join(" ")
 }

@@ -2,34 +2,39 @@
 //! them.
 
 use crate::blocks::Item;
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Run, Script, Test, Track};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{
+    HostConfig, Script, ScriptRunSettings, Track, TrackedCheck,
+};
+use crate::import::note::BlockSyntaxError;
 
-use super::{block, first, ignored, name, notify, number, number_of, seconds, unknown, value};
+use super::{
+    block, keyword_of, name, note_ignored, note_unknown, notify, parse_number, parse_number_from,
+    parse_seconds, value,
+};
 
 /// The suggested alternative to BFD.
-pub(super) const WITHOUT_BFD: &str = "BFD is not supported: a node failure is detected through its lease in under a second; to \
+pub(super) const BFD_ALTERNATIVE: &str = "BFD is not supported: a node failure is detected through its lease in under a second; to \
      detect a path failure, use ocf:pacemaker:ping with a location rule";
 
 /// The valid weight range; keepalived allows one more for files and processes.
-const WEIGHT: (i32, i32) = (-254, 254);
+const WEIGHT_RANGE: (i32, i32) = (-254, 254);
 
 /// `weight N [reverse]`.
-fn weight(
+fn read_weight(
     line: &Item,
     script: &mut Script,
     range: (i32, i32),
-    draft: &mut Draft,
+    draft: &mut ImportBuilder,
 ) -> Option<&'static str> {
-    let number = number_of(line, value(line).ok()?, range, draft)?;
+    let number = parse_number_from(line, value(line).ok()?, range, draft)?;
     script.weight = number;
     script.reverse = line.words.get(2).is_some_and(|word| word == "reverse");
     Some("the score in the location rules")
 }
 
 /// Stores a check unless its name is already taken.
-fn keep(item: &Item, script: Script, host: &mut Host, draft: &mut Draft) {
+fn store_check(item: &Item, script: Script, host: &mut HostConfig, draft: &mut ImportBuilder) {
     match host.script(&script.test) {
         Some(known) => {
             let why = format!(
@@ -37,65 +42,69 @@ fn keep(item: &Item, script: Script, host: &mut Host, draft: &mut Draft) {
                 script.test.name(),
                 known.at.line
             );
-            ignored(item, &why, draft);
+            note_ignored(item, &why, draft);
         }
         None => host.scripts.push(script),
     }
 }
 
-fn new(item: &Item, test: Test, weight: i32) -> Script {
+fn new_script(item: &Item, test: TrackedCheck, weight: i32) -> Script {
     Script {
         at: item.at.clone(),
         test,
         weight,
         reverse: false,
-        run: Run::new(),
+        run: ScriptRunSettings::new(),
         file: None,
     }
 }
 
 /// Reads a `vrrp_script`.
-pub(super) fn script(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read_script(
+    item: &Item,
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("check-{name}");
-    let mut script = new(item, Test::Script(name), 0);
+    let mut script = new_script(item, TrackedCheck::Script(name), 0);
     script.run.user.clone_from(&host.globals.user);
     for line in block(item)? {
         let run = &mut script.run;
-        let became = match first(line) {
+        let became = match keyword_of(line) {
             "script" => {
                 run.command = value(line)?.to_owned();
                 if line.words.len() > 2 {
                     let instead = "without quotes, keepalived runs the script without these arguments, and \
                          so does the imported check: quote the script and its arguments to pass \
                          them";
-                    draft.nothing(&line.at, line.words[2..].join(" "), instead);
+                    draft.note_no_equivalent(&line.at, line.words[2..].join(" "), instead);
                 }
                 Some("params command")
             }
-            "interval" => seconds(line, draft).map(|interval| {
+            "interval" => parse_seconds(line, draft).map(|interval| {
                 run.interval = interval;
                 "the interval of the monitor"
             }),
-            "timeout" => seconds(line, draft).map(|timeout| {
+            "timeout" => parse_seconds(line, draft).map(|timeout| {
                 run.timeout = Some(timeout);
                 "params limit"
             }),
             "weight" => {
                 value(line)?;
-                weight(line, &mut script, WEIGHT, draft)
+                read_weight(line, &mut script, WEIGHT_RANGE, draft)
             }
-            "rise" => number(line, (1, 1_000_000), draft).map(|rise| {
+            "rise" => parse_number(line, (1, 1_000_000), draft).map(|rise| {
                 run.rise = rise;
                 "params rise"
             }),
-            "fall" => number(line, (1, 1_000_000), draft).map(|fall| {
+            "fall" => parse_number(line, (1, 1_000_000), draft).map(|fall| {
                 run.fall = fall;
                 "params fall"
             }),
             "user" => {
                 value(line)?;
-                run.user = notify::user(&line.words[1..]);
+                run.user = notify::format_user(&line.words[1..]);
                 Some("params user")
             }
             "init_fail" => {
@@ -103,30 +112,34 @@ pub(super) fn script(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<
                 Some("params first=bad")
             }
             _ => {
-                unknown(line, draft);
+                note_unknown(line, draft);
                 None
             }
         };
         if let Some(became) = became {
-            draft.became(&line.at, line.text(), format!("{became} of {resource}"));
+            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
         }
     }
     if script.run.command.is_empty() {
-        ignored(item, "it has no script", draft);
+        note_ignored(item, "it has no script", draft);
         return Ok(());
     }
-    keep(item, script, host, draft);
+    store_check(item, script, host, draft);
     Ok(())
 }
 
 /// Reads a `vrrp_track_process`.
-pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read_track_process(
+    item: &Item,
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("process-{name}");
-    let mut script = new(item, Test::Process(name), 1);
-    let mut wanted = Wanted::default();
+    let mut script = new_script(item, TrackedCheck::Process(name), 1);
+    let mut wanted = RequiredProcesses::default();
     for line in block(item)? {
-        let became = match first(line) {
+        let became = match keyword_of(line) {
             "process" => {
                 value(line)?;
                 wanted.words = line.words[1..].to_vec();
@@ -137,7 +150,7 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
                     "initial" => Some(""),
                     "partial" => Some("( .*)?$"),
                     other => {
-                        ignored(
+                        note_ignored(
                             line,
                             &format!("{other:?} is neither initial nor partial"),
                             draft,
@@ -151,49 +164,51 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
                 wanted.is_whole = true;
                 Some("params command")
             }
-            "quorum" => number(line, (1, 65_535), draft).map(|least| {
+            "quorum" => parse_number(line, (1, 65_535), draft).map(|least| {
                 wanted.least = least;
                 "the process count in params command"
             }),
-            "quorum_max" => number(line, (0, 65_535), draft).map(|most| {
+            "quorum_max" => parse_number(line, (0, 65_535), draft).map(|most| {
                 wanted.most = Some(most);
                 "the process count in params command"
             }),
             "weight" => {
                 value(line)?;
-                weight(line, &mut script, WEIGHT, draft)
+                read_weight(line, &mut script, WEIGHT_RANGE, draft)
             }
             // The check runs once per second, so this many consecutive results equal the delay.
-            word @ ("delay" | "fork_delay" | "terminate_delay") => seconds(line, draft).map(|s| {
-                let row = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
-                if word != "terminate_delay" {
-                    script.run.rise = row;
-                }
-                if word != "fork_delay" {
-                    script.run.fall = row;
-                }
-                "params rise and fall"
-            }),
+            word @ ("delay" | "fork_delay" | "terminate_delay") => {
+                parse_seconds(line, draft).map(|s| {
+                    let row = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
+                    if word != "terminate_delay" {
+                        script.run.rise = row;
+                    }
+                    if word != "fork_delay" {
+                        script.run.fall = row;
+                    }
+                    "params rise and fall"
+                })
+            }
             _ => {
-                unknown(line, draft);
+                note_unknown(line, draft);
                 None
             }
         };
         if let Some(became) = became {
-            draft.became(&line.at, line.text(), format!("{became} of {resource}"));
+            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
         }
     }
     if wanted.words.is_empty() {
-        ignored(item, "no process is specified", draft);
+        note_ignored(item, "no process is specified", draft);
         return Ok(());
     }
     script.run.command = wanted.command();
-    keep(item, script, host, draft);
+    store_check(item, script, host, draft);
     Ok(())
 }
 
 /// The processes that must be running.
-struct Wanted {
+struct RequiredProcesses {
     words: Vec<String>,
     /// Pattern suffix for further arguments, if they are allowed.
     partly: Option<&'static str>,
@@ -202,9 +217,9 @@ struct Wanted {
     most: Option<u32>,
 }
 
-impl Default for Wanted {
+impl Default for RequiredProcesses {
     fn default() -> Self {
-        Wanted {
+        RequiredProcesses {
             words: Vec::new(),
             partly: None,
             is_whole: false,
@@ -214,7 +229,7 @@ impl Default for Wanted {
     }
 }
 
-impl Wanted {
+impl RequiredProcesses {
     /// Builds the command that checks for the processes.
     fn command(&self) -> String {
         let is_plain = !self.is_whole && self.partly.is_none() && self.words.len() == 1;
@@ -228,10 +243,10 @@ impl Wanted {
         // compared.
         let most = if is_plain { 15 } else { usize::MAX };
         let text: String = self.words.join(" ").chars().take(most).collect();
-        let pattern = format!("^{}{}", escaped(&text), self.partly.unwrap_or("$"));
+        let pattern = format!("^{}{}", escape_regex(&text), self.partly.unwrap_or("$"));
         let how = if is_plain { "-c" } else { "-fc" };
         if self.least == 1 && self.most.is_none() {
-            return format!("pgrep {how} -- {}", in_quotes(&pattern));
+            return format!("pgrep {how} -- {}", quote_for_xargs(&pattern));
         }
         let most = self
             .most
@@ -240,13 +255,13 @@ impl Wanted {
             "sh -c 'n=$(pgrep {how} -- \"$1\"); test $n -ge {}{most}' sh {}",
             // The requirement may be that no process runs.
             if self.most == Some(0) { 0 } else { self.least },
-            in_quotes(&pattern)
+            quote_for_xargs(&pattern)
         )
     }
 }
 
 /// Escapes text for use in a regular expression.
-fn escaped(text: &str) -> String {
+fn escape_regex(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
         if "\\.[]{}()*+?^$|".contains(c) {
@@ -258,27 +273,32 @@ fn escaped(text: &str) -> String {
 }
 
 /// Quotes one argument for `xargs`, which cannot escape a quote inside quotes of the same kind.
-fn in_quotes(text: &str) -> String {
+fn quote_for_xargs(text: &str) -> String {
     let parts: Vec<String> = text.split('\'').map(|part| format!("'{part}'")).collect();
     parts.join("\"'\"")
 }
 
 /// Reads a `track_file`.
-pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
+pub(super) fn read_track_file(
+    item: &Item,
+    host: &mut HostConfig,
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("file-{name}");
-    let mut script = new(item, Test::File(name, 0), 1);
+    let mut script = new_script(item, TrackedCheck::File(name, 0), 1);
     for line in block(item)? {
-        let became = match first(line) {
+        let became = match keyword_of(line) {
             "file" => {
                 let file = value(line)?;
-                script.run.command = format!("cat {}", in_quotes(file));
+                script.run.command = format!("cat {}", quote_for_xargs(file));
                 script.file = Some(file.to_owned());
                 Some("params command")
             }
             "weight" => {
                 value(line)?;
-                weight(line, &mut script, (-1_000_000, 1_000_000), draft).map(|_| "params factor")
+                read_weight(line, &mut script, (-1_000_000, 1_000_000), draft)
+                    .map(|_| "params factor")
             }
             "init_file" => {
                 let overwrites = line.words.iter().any(|word| word == "overwrite");
@@ -287,7 +307,7 @@ pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<()
                 if overwrites {
                     let instead = "the file is not modified when a host starts; have the program that \
                          writes it reset it";
-                    draft.nothing(&line.at, "overwrite", instead);
+                    draft.note_no_equivalent(&line.at, "overwrite", instead);
                 }
                 Some(
                     "params first (the value used while the file does not exist; it is not \
@@ -295,19 +315,19 @@ pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<()
                 )
             }
             _ => {
-                unknown(line, draft);
+                note_unknown(line, draft);
                 None
             }
         };
         if let Some(became) = became {
-            draft.became(&line.at, line.text(), format!("{became} of {resource}"));
+            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
         }
     }
     if script.file.is_none() {
-        ignored(item, "no file is specified", draft);
+        note_ignored(item, "no file is specified", draft);
         return Ok(());
     }
-    keep(item, script, host, draft);
+    store_check(item, script, host, draft);
     Ok(())
 }
 
@@ -320,30 +340,34 @@ pub(super) fn is_tracking(word: &str) -> bool {
 }
 
 /// Reads the checks that an instance or group tracks.
-pub(super) fn tracks(
+pub(super) fn read_tracks(
     item: &Item,
-    host: &Host,
+    host: &HostConfig,
     tracks: &mut Vec<Track>,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let kind = first(item);
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let kind = keyword_of(item);
     for line in block(item)? {
         let Some(name) = line.words.first() else {
             continue;
         };
         let test = match kind {
-            "track_script" => Test::Script(name.clone()),
-            "track_process" => Test::Process(name.clone()),
-            "track_file" => Test::File(name.clone(), 0),
-            "track_interface" => Test::Link(name.clone()),
+            "track_script" => TrackedCheck::Script(name.clone()),
+            "track_process" => TrackedCheck::Process(name.clone()),
+            "track_file" => TrackedCheck::File(name.clone(), 0),
+            "track_interface" => TrackedCheck::Link(name.clone()),
             _ => {
-                draft.nothing(&line.at, line.text(), WITHOUT_BFD);
+                draft.note_no_equivalent(&line.at, line.text(), BFD_ALTERNATIVE);
                 continue;
             }
         };
         let script = host.script(&test);
         if script.is_none() && kind != "track_interface" {
-            ignored(line, &format!("there is no {} {name}", test.word()), draft);
+            note_ignored(
+                line,
+                &format!("there is no {} {name}", test.keyword()),
+                draft,
+            );
             continue;
         }
         let usual = script.map_or((0, false), |it| (it.weight, it.reverse));
@@ -358,18 +382,19 @@ pub(super) fn tracks(
             match word.as_str() {
                 "weight" => {
                     let text = words.next().map_or("", String::as_str);
-                    track.weight = number_of(line, text, WEIGHT, draft).unwrap_or(usual.0);
+                    track.weight =
+                        parse_number_from(line, text, WEIGHT_RANGE, draft).unwrap_or(usual.0);
                 }
                 "reverse" => track.reverse = true,
                 "noreverse" => track.reverse = false,
-                _ => draft.nothing(
+                _ => draft.note_no_equivalent(
                     &line.at,
                     word.as_str(),
                     "this keyword is not known to the importer or to keepalived; remove it",
                 ),
             }
         }
-        if let Test::File(_, factor) = &mut track.test {
+        if let TrackedCheck::File(_, factor) = &mut track.test {
             // The file's number is used directly, so the factor includes weight and sign.
             *factor = if track.reverse {
                 -track.weight
@@ -378,17 +403,24 @@ pub(super) fn tracks(
             };
         }
         let what = match &track.test {
-            Test::Link(nic) => {
+            TrackedCheck::Link(nic) => {
                 format!("ocf:heartbeat:ethmonitor, and a location rule on ethmonitor-{nic}")
             }
-            Test::Script(name) => format!("a location rule on the node attribute check-{name}"),
-            Test::Process(name) => {
+            TrackedCheck::Script(name) => {
+                format!("a location rule on the node attribute check-{name}")
+            }
+            TrackedCheck::Process(name) => {
                 format!("a location rule on the node attribute process-{name}")
             }
-            Test::File(name, _) => format!("the node attribute file-{name} is added to its scores"),
+            TrackedCheck::File(name, _) => {
+                format!("the node attribute file-{name} is added to its scores")
+            }
         };
-        draft.became(&line.at, line.text(), what);
-        if !tracks.iter().any(|known| known.test.is(&track.test)) {
+        draft.note_converted(&line.at, line.text(), what);
+        if !tracks
+            .iter()
+            .any(|known| known.test.is_same_check(&track.test))
+        {
             tracks.push(track);
         }
     }

@@ -89,7 +89,7 @@ fn every_keyword_is_recognized() {
         lines(INSTANCE)
     );
     for is_mixed in [false, true] {
-        let around = Surroundings {
+        let around = ImportContext {
             is_mixed,
             ..around()
         };

@@ -39,8 +39,8 @@ vrrp_instance V {
 }
 ";
 
-fn read(is_mixed: bool) -> crate::import::Import {
-    let around = Surroundings {
+fn read(is_mixed: bool) -> crate::import::ImportResult {
+    let around = ImportContext {
         is_mixed,
         ..around()
     };
@@ -72,7 +72,7 @@ fn mixed_mode_creates_vrrp_speaker() {
 #[test]
 fn the_cluster_has_one_priority() {
     let priority = |here: &str, more: &str| {
-        let around = Surroundings {
+        let around = ImportContext {
             is_mixed: true,
             here,
             ..around()
@@ -98,7 +98,7 @@ fn the_cluster_has_one_priority() {
 /// keepalived drops adverts from a speaker with different settings.
 #[test]
 fn reports_mismatched_vrrp_settings() {
-    let around = Surroundings {
+    let around = ImportContext {
         is_mixed: true,
         ..around()
     };
@@ -117,7 +117,7 @@ fn sync_group_speakers_change_state_together() {
     let conf = "global_defs {\n vrrp_startup_delay 4.5\n}\nvrrp_sync_group G {\n group {\n  in\n  out\n }\n notify /bin/told\n}\n\
                 vrrp_instance in {\n interface eth0\n virtual_router_id 1\n no_accept\n virtual_ipaddress {\n 10.0.0.1/8\n }\n notify_master /bin/in\n}\n\
                 vrrp_instance out {\n interface eth1\n virtual_router_id 2\n use_vmac\n virtual_ipaddress {\n 10.1.0.1/16\n }\n notify_fault /bin/x\n}\n";
-    let around = Surroundings {
+    let around = ImportContext {
         is_mixed: true,
         ..around()
     };
@@ -151,17 +151,17 @@ fn addresses_are_handed_over_in_both_directions() {
     };
     assert!(
         read(true)
-            .put_into(&mut document)
+            .apply_to(&mut document)
             .expect("it fits")
             .is_empty()
     );
     for _ in 0..2 {
-        let names = read(false).put_into(&mut document).expect("it fits");
+        let names = read(false).apply_to(&mut document).expect("it fits");
         assert_eq!(names, ["V-vrrp", "V-vrrp-routes"]);
         assert_eq!(stopped(&document), "V-vrrp V-vrrp-routes");
         let order = document.text("V-vrrp-before-V").expect("there is an order");
         assert!(order.contains("V-vrrp:stop V:start"), "{order}");
-        assert_eq!(read(true).put_into(&mut document).expect("it fits"), ["V"]);
+        assert_eq!(read(true).apply_to(&mut document).expect("it fits"), ["V"]);
         assert_eq!(stopped(&document), "V");
         assert!(
             document.find("V-before-V-vrrp").is_some()
@@ -172,7 +172,7 @@ fn addresses_are_handed_over_in_both_directions() {
 
 #[test]
 fn rejects_mixed_mode_without_keepalived_file() {
-    let around = Surroundings {
+    let around = ImportContext {
         is_mixed: true,
         ..around()
     };

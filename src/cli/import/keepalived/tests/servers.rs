@@ -11,7 +11,7 @@ fn flat(text: &str) -> String {
         .join(" ")
 }
 
-fn server(blocks: &str) -> (String, crate::import::Import) {
+fn server(blocks: &str) -> (String, crate::import::ImportResult) {
     let read = imported(&[of(Some("n"), "k.conf", &format!("{blocks}{VIP}"))]);
     (flat(&text(&read)), read)
 }

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Notify, Program, Server};
-use crate::import::note::Broken;
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, Notify, NotifyScript, VirtualServerBlock};
+use crate::import::note::BlockSyntaxError;
 use crate::language::value_text;
 
-use super::params::{Params, pairs};
-use super::{Target, id};
+use super::params::{Params, format_pairs};
+use super::{FailoverUnit, unique_id};
 
 /// Returns a host's notification scripts as alert parameters.
-fn said(host: &Host, notify: &Notify) -> Params {
-    let programs: Vec<(&&'static str, &Program)> = notify.commands.iter().collect();
+fn alert_params(host: &HostConfig, notify: &Notify) -> Params {
+    let programs: Vec<(&&'static str, &NotifyScript)> = notify.commands.iter().collect();
     let user = programs.first().and_then(|(_, first)| first.user.clone());
     // A user shared by all scripts becomes a parameter; otherwise each command switches to its own
     // user.
@@ -47,7 +47,12 @@ fn said(host: &Host, notify: &Notify) -> Params {
 
 /// Returns the scripts as parameters of a VRRP speaker, which calls them itself because alerts on
 /// its attribute run on only one node.
-pub(super) fn by_speaker(host: &Host, notify: &Notify, kind: &str, name: &str) -> Params {
+pub(super) fn speaker_notify_params(
+    host: &HostConfig,
+    notify: &Notify,
+    kind: &str,
+    name: &str,
+) -> Params {
     let named = |(word, value): (&'static str, String)| {
         let word = match word {
             "on_master" => "notify_master",
@@ -62,7 +67,7 @@ pub(super) fn by_speaker(host: &Host, notify: &Notify, kind: &str, name: &str) -
         };
         (word, value)
     };
-    let mut params: Params = said(host, notify).into_iter().map(named).collect();
+    let mut params: Params = alert_params(host, notify).into_iter().map(named).collect();
     let reads_names = |(word, _): &(&str, String)| matches!(*word, "notify" | "notify_fifo");
     if params.iter().any(reads_names) {
         params.push(("notify_as", format!("{kind} {name}")));
@@ -71,16 +76,16 @@ pub(super) fn by_speaker(host: &Host, notify: &Notify, kind: &str, name: &str) -
 }
 
 /// Generates one alert for each set of hosts that call the same scripts.
-pub(super) fn notify(
-    target: &Target<'_>,
+pub(super) fn write_notify_alerts(
+    target: &FailoverUnit<'_>,
     name: &str,
     ids: &[String],
     alerts: &str,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let mut ways: Vec<(Params, Vec<&str>)> = Vec::new();
     for (host, _, notify) in &target.sides {
-        let params = said(host, notify);
+        let params = alert_params(host, notify);
         match ways.iter_mut().find(|(known, _)| *known == params) {
             Some((_, on)) => on.push(&host.name),
             None => ways.push((params, vec![&host.name])),
@@ -98,8 +103,9 @@ pub(super) fn notify(
                 .iter()
                 .any(|(word, _)| matches!(*word, "on_any" | "fifo"))
         {
-            let told =
-                |(host, it): (&Host, &super::Instance)| format!("{}={}", host.name, it.priority.1);
+            let told = |(host, it): (&HostConfig, &super::Instance)| {
+                format!("{}={}", host.name, it.priority.1)
+            };
             let all: Vec<String> = target.instances().map(told).collect();
             params.push(("priority", all.join(" ")));
         }
@@ -109,13 +115,13 @@ pub(super) fn notify(
             alert.push_str(&format!("-{}", on[0]));
         }
         params.extend(own);
-        let alert = id(&alert, draft);
+        let alert = unique_id(&alert, draft);
         let path = value_text(&format!("{alerts}/alert_notify"));
         let line = format!(
             "alert {alert} {path} attributes {} select resources",
-            pairs(&params)
+            format_pairs(&params)
         );
-        draft.statement(target.at, &line)?;
+        draft.add_statement(target.at, &line)?;
     }
     if target.kind == "GROUP" {
         for (host, it) in target.instances() {
@@ -125,9 +131,9 @@ pub(super) fn notify(
                 .find(|(known, ..)| known.name == host.name);
             for (word, program) in &it.notify.commands {
                 if group.is_some_and(|(.., notify)| notify.commands.contains_key(word)) {
-                    draft.not_needed(&program.at, *word, "its group has its own script");
+                    draft.note_not_needed(&program.at, *word, "its group has its own script");
                 } else {
-                    draft.nothing(
+                    draft.note_no_equivalent(
                         &program.at,
                         *word,
                         "configure it on the group, whose instances change state together",
@@ -141,14 +147,14 @@ pub(super) fn notify(
 
 /// The objects reported by mail, with the names that keepalived uses in its subjects.
 #[derive(Default)]
-pub(super) struct Told {
+pub(super) struct MailSubjects {
     about: Vec<String>,
     attributes: Vec<String>,
 }
 
-impl Told {
+impl MailSubjects {
     /// Sends mail when the target starts, stops or fails.
-    pub(super) fn moves(&mut self, target: &Target<'_>, ids: &[String]) {
+    pub(super) fn add_target(&mut self, target: &FailoverUnit<'_>, ids: &[String]) {
         let Some(last) = ids.last() else { return };
         let kind = if target.kind == "GROUP" {
             "Group"
@@ -168,7 +174,7 @@ impl Told {
     }
 
     /// Sends mail when the virtual server loses or regains its quorum of real servers.
-    pub(super) fn serves(&mut self, name: &str, server: &Server) {
+    pub(super) fn add_virtual_server(&mut self, name: &str, server: &VirtualServerBlock) {
         let protocol = server.config.iter().find(|line| line.is("protocol"));
         let protocol = protocol
             .and_then(|line| line.words.get(1))
@@ -187,20 +193,20 @@ impl Told {
 }
 
 /// Generates one mail alert for all hosts.
-pub(super) fn mail(
-    hosts: &[Host],
-    told: &Told,
+pub(super) fn write_mail_alert(
+    hosts: &[HostConfig],
+    told: &MailSubjects,
     alerts: &str,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     let all = hosts.iter().flat_map(|host| &host.globals.mails);
     let mut to = Vec::new();
     for (at, address) in all {
-        let has = |host: &Host| host.globals.mails.iter().any(|(_, known)| known == address);
+        let has = |host: &HostConfig| host.globals.mails.iter().any(|(_, known)| known == address);
         if !hosts.iter().all(has) {
             let text = "this recipient gets mail about all hosts, including those whose files do not \
                  list it";
-            draft.nothing(at, address.as_str(), text);
+            draft.note_no_equivalent(at, address.as_str(), text);
         }
         if !to.contains(address) {
             to.push(address.clone());
@@ -209,12 +215,12 @@ pub(super) fn mail(
     let Some((at, _)) = hosts.iter().find_map(|host| host.globals.mails.first()) else {
         return Ok(());
     };
-    let name = id("mail", draft);
+    let name = unique_id("mail", draft);
     let mut params: BTreeMap<&'static str, String> = BTreeMap::new();
     for (word, (at, text)) in hosts.iter().flat_map(|host| &host.globals.mail) {
         let first = params.entry(word).or_insert_with(|| text.clone());
         if first != text {
-            draft.nothing(
+            draft.note_no_equivalent(
                 at,
                 text.as_str(),
                 format!("one alert sends the mail for all hosts, with {word}={first}"),
@@ -227,7 +233,7 @@ pub(super) fn mail(
     let mut line = format!(
         "alert {name} {} attributes {}",
         value_text(&format!("{alerts}/alert_mail")),
-        pairs(&params)
+        format_pairs(&params)
     );
     if !told.attributes.is_empty() {
         let names = told.attributes.join(" ");
@@ -238,5 +244,5 @@ pub(super) fn mail(
     for address in to {
         line.push_str(&format!(" to {}", value_text(&address)));
     }
-    draft.statement(at, &line)
+    draft.add_statement(at, &line)
 }

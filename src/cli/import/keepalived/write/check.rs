@@ -3,35 +3,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Run, Test, Track};
-use crate::import::note::{Broken, Place};
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, ScriptRunSettings, Track, TrackedCheck};
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::value_text;
 
-use super::{Target, id, params::pairs, plain};
+use super::{FailoverUnit, params::format_pairs, sanitize_name, unique_id};
 
 /// The hosts that run each check.
 #[derive(Default)]
 pub(super) struct Checks<'m> {
-    tests: BTreeMap<&'m Test, (&'m Place, BTreeSet<&'m str>)>,
+    tests: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
 }
 
 /// Returns the node attribute that holds a check's result.
-pub(super) fn attribute(test: &Test) -> String {
-    let name = plain(test.name());
+pub(super) fn result_attribute(test: &TrackedCheck) -> String {
+    let name = sanitize_name(test.name());
     match test {
-        Test::Link(_) => format!("ethmonitor-{name}"),
-        Test::Script(_) => format!("check-{name}"),
-        Test::Process(_) => format!("process-{name}"),
-        Test::File(_, 1) => format!("file-{name}"),
-        Test::File(_, factor) => format!("file-{name}-{factor}"),
+        TrackedCheck::Link(_) => format!("ethmonitor-{name}"),
+        TrackedCheck::Script(_) => format!("check-{name}"),
+        TrackedCheck::Process(_) => format!("process-{name}"),
+        TrackedCheck::File(_, 1) => format!("file-{name}"),
+        TrackedCheck::File(_, factor) => format!("file-{name}-{factor}"),
     }
 }
 
 /// Returns the id suffixes and scored rules for a tracked check.
 fn rules(track: &Track) -> Vec<(&'static str, String)> {
-    let attribute = attribute(&track.test);
-    if let Test::File(_, factor) = track.test {
+    let attribute = result_attribute(&track.test);
+    if let TrackedCheck::File(_, factor) = track.test {
         return match (factor, track.reverse) {
             (0, false) => vec![(
                 "",
@@ -58,14 +58,14 @@ fn rules(track: &Track) -> Vec<(&'static str, String)> {
 impl<'m> Checks<'m> {
     /// Generates the location rules of a target. Checks that are identical on all its hosts need no
     /// host condition.
-    pub(super) fn tracked(
+    pub(super) fn write_location_rules(
         &mut self,
-        target: &Target<'m>,
+        target: &FailoverUnit<'m>,
         name: &str,
-        draft: &mut Draft,
-    ) -> Result<(), Broken> {
+        draft: &mut ImportBuilder,
+    ) -> Result<(), BlockSyntaxError> {
         let hosts = target.hosts();
-        let mut found: Vec<(&'m Test, Vec<(&'m str, &'m Track)>)> = Vec::new();
+        let mut found: Vec<(&'m TrackedCheck, Vec<(&'m str, &'m Track)>)> = Vec::new();
         let own = target.sides.iter().flat_map(|(host, tracks, _)| {
             let host = host.name.as_str();
             tracks.iter().map(move |track| (host, track))
@@ -96,14 +96,14 @@ impl<'m> Checks<'m> {
                 && sides.iter().all(|(_, track)| rules(track) == rules(first));
             for (host, track) in &sides {
                 for (end, rule) in rules(track) {
-                    let mut location = format!("{name}-if-{}{end}", attribute(test));
+                    let mut location = format!("{name}-if-{}{end}", result_attribute(test));
                     let mut only = String::new();
                     if !alike {
                         location.push_str(&format!("-{host}"));
                         only = format!(" and #uname eq {}", value_text(host));
                     }
-                    let location = id(&location, draft);
-                    draft.statement(
+                    let location = unique_id(&location, draft);
+                    draft.add_statement(
                         &track.at,
                         &format!("location {location} {name} rule {rule}{only}"),
                     )?;
@@ -117,34 +117,39 @@ impl<'m> Checks<'m> {
     }
 
     /// Generates the resources that run the checks.
-    pub(super) fn write(&self, hosts: &'m [Host], draft: &mut Draft) -> Result<(), Broken> {
+    pub(super) fn write(
+        &self,
+        hosts: &'m [HostConfig],
+        draft: &mut ImportBuilder,
+    ) -> Result<(), BlockSyntaxError> {
         for (test, (at, looking)) in &self.tests {
             match test {
-                Test::Link(nic) => {
-                    let name = id(&format!("link-{nic}"), draft);
-                    let params = [("interface", nic.clone()), ("name", attribute(test))];
+                TrackedCheck::Link(nic) => {
+                    let name = unique_id(&format!("link-{nic}"), draft);
+                    let params = [("interface", nic.clone()), ("name", result_attribute(test))];
                     let body = format!(
                         "ocf:heartbeat:ethmonitor params {} op start interval=0 timeout=60s op stop interval=0 \
                          timeout=20s op monitor interval=10s timeout=60s",
-                        pairs(&params)
+                        format_pairs(&params)
                     );
                     let on: Vec<&str> = looking.iter().copied().collect();
-                    runs_on(at, &name, &body, &on, hosts, draft)?;
+                    write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
                 }
-                _ => scripts(test, looking, hosts, draft)?,
+                _ => write_script_resources(test, looking, hosts, draft)?,
             }
         }
         for (host, script) in hosts
             .iter()
             .flat_map(|it| it.scripts.iter().map(move |s| (it, s)))
         {
-            let looks = |(test, (_, looking)): (&&Test, &(&Place, BTreeSet<&str>))| {
-                test.is(&script.test) && looking.contains(host.name.as_str())
-            };
+            let looks =
+                |(test, (_, looking)): (&&TrackedCheck, &(&SourceLocation, BTreeSet<&str>))| {
+                    test.is_same_check(&script.test) && looking.contains(host.name.as_str())
+                };
             if !self.tests.iter().any(looks) {
-                let what = format!("{} {}", script.test.word(), script.test.name());
+                let what = format!("{} {}", script.test.keyword(), script.test.name());
                 let text = format!("no instance of {} tracks it", host.name);
-                draft.not_needed(&script.at, what, text);
+                draft.note_not_needed(&script.at, what, text);
             }
         }
         Ok(())
@@ -153,13 +158,13 @@ impl<'m> Checks<'m> {
 
 /// Generates one resource for each set of hosts that run a script identically. Each sets the same
 /// attribute on its own host.
-fn scripts(
-    test: &Test,
+fn write_script_resources(
+    test: &TrackedCheck,
     looking: &BTreeSet<&str>,
-    hosts: &[Host],
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let mut ways: Vec<(&Place, &Run, Vec<&str>)> = Vec::new();
+    hosts: &[HostConfig],
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let mut ways: Vec<(&SourceLocation, &ScriptRunSettings, Vec<&str>)> = Vec::new();
     for host in hosts
         .iter()
         .filter(|host| looking.contains(host.name.as_str()))
@@ -174,10 +179,10 @@ fn scripts(
     }
     for (at, run, on) in &ways {
         let name = match ways.len() {
-            1 => attribute(test),
-            _ => format!("{}-{}", attribute(test), on[0]),
+            1 => result_attribute(test),
+            _ => format!("{}-{}", result_attribute(test), on[0]),
         };
-        let name = id(&name, draft);
+        let name = unique_id(&name, draft);
         let what = match on.len() == hosts.len() {
             true => format!("the resource {name}, on all nodes (ocf:systole:check)"),
             false => format!(
@@ -185,24 +190,24 @@ fn scripts(
                 on.join(", ")
             ),
         };
-        draft.became(at, format!("{} {}", test.word(), test.name()), what);
-        runs_on(at, &name, &check(run, test), on, hosts, draft)?;
+        draft.note_converted(at, format!("{} {}", test.keyword(), test.name()), what);
+        write_resource_on_hosts(at, &name, &check(run, test), on, hosts, draft)?;
     }
     Ok(())
 }
 
-fn check(run: &Run, test: &Test) -> String {
+fn check(run: &ScriptRunSettings, test: &TrackedCheck) -> String {
     let limit = run.timeout.as_ref().unwrap_or(&run.interval);
     let mut params = vec![
         ("command", run.command.clone()),
-        ("attribute", attribute(test)),
+        ("attribute", result_attribute(test)),
         ("rise", run.rise.to_string()),
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
     // The agent multiplies the value that it reads, but not the initial value.
     let times = match test {
-        Test::File(_, factor) if *factor != 0 => i64::from(*factor),
+        TrackedCheck::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,
     };
     params.extend(run.first.clone().map(|first| {
@@ -211,7 +216,7 @@ fn check(run: &Run, test: &Test) -> String {
         ("first", first)
     }));
     params.extend(run.user.clone().map(|user| ("user", user)));
-    if let Test::File(_, factor) = test {
+    if let TrackedCheck::File(_, factor) = test {
         params.push(("number", "true".to_owned()));
         if !matches!(factor, 0 | 1) {
             params.push(("factor", factor.to_string()));
@@ -228,36 +233,36 @@ fn check(run: &Run, test: &Test) -> String {
     format!(
         "ocf:systole:check params {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor \
          interval={}ms timeout={timeout_s}s",
-        pairs(&params),
+        format_pairs(&params),
         ms(&run.interval),
     )
 }
 
 /// Generates a resource that runs on the hosts in `on`, and not on hosts whose files lack it.
 /// Returns the name of the resource or its clone.
-pub(super) fn runs_on(
-    at: &Place,
+pub(super) fn write_resource_on_hosts(
+    at: &SourceLocation,
     name: &str,
     body: &str,
     on: &[&str],
-    hosts: &[Host],
-    draft: &mut Draft,
-) -> Result<String, Broken> {
-    draft.statement(at, &format!("primitive {name} {body}"))?;
+    hosts: &[HostConfig],
+    draft: &mut ImportBuilder,
+) -> Result<String, BlockSyntaxError> {
+    draft.add_statement(at, &format!("primitive {name} {body}"))?;
     let everywhere = on.len() == hosts.len();
     let mut runs = name.to_owned();
     if everywhere || on.len() > 1 {
         runs = format!("{name}-clone");
-        draft.statement(at, &format!("clone {runs} {name}"))?;
+        draft.add_statement(at, &format!("clone {runs} {name}"))?;
     }
     if everywhere {
         return Ok(runs);
     }
     // Do not even probe on other hosts, where the script may be missing.
     for host in on {
-        let location = id(&format!("{name}-on-{host}"), draft);
+        let location = unique_id(&format!("{name}-on-{host}"), draft);
         let host = value_text(host);
-        draft.statement(
+        draft.add_statement(
             at,
             &format!("location {location} {runs} resource-discovery=exclusive 0: {host}"),
         )?;

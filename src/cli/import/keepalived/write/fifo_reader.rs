@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::Host;
-use crate::import::note::{Broken, Place};
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::HostConfig;
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 
-use super::params::pairs;
-use super::{Target, check, id};
+use super::params::format_pairs;
+use super::{FailoverUnit, check, unique_id};
 
 /// A script and the FIFO that it reads.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Reader<'m> {
+struct FifoReader<'m> {
     program: &'m str,
     pipe: &'m str,
     /// Whether only virtual servers write to the FIFO.
@@ -21,13 +21,13 @@ struct Reader<'m> {
 
 /// Generates all readers. `clones` are the virtual server clones.
 pub(super) fn write(
-    hosts: &[Host],
-    placed: &[(&Target<'_>, String)],
+    hosts: &[HostConfig],
+    placed: &[(&FailoverUnit<'_>, String)],
     clones: &[String],
     alerts: &str,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let mut readers: BTreeMap<Reader<'_>, (&Place, Vec<&str>)> = BTreeMap::new();
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let mut readers: BTreeMap<FifoReader<'_>, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
     for host in hosts {
         let globals = &host.globals;
         let all = globals.fifo.as_ref().map(|(_, pipe)| pipe);
@@ -49,10 +49,10 @@ pub(super) fn write(
                     "notify_fifo"
                 };
                 let why = format!("there is no {word} for it to read");
-                draft.not_needed(at, program.as_str(), why);
+                draft.note_not_needed(at, program.as_str(), why);
                 continue;
             };
-            let reader = Reader {
+            let reader = FifoReader {
                 program,
                 pipe,
                 is_for_servers,
@@ -62,7 +62,7 @@ pub(super) fn write(
         }
     }
     for (reader, (at, on)) in readers {
-        let name = id("notify-reader", draft);
+        let name = unique_id("notify-reader", draft);
         let args = format!("--reader {} {}", reader.pipe, reader.program);
         let params = [
             ("command", format!("{alerts}/alert_notify")),
@@ -71,15 +71,15 @@ pub(super) fn write(
         let body = format!(
             "ocf:systole:process params {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor \
              interval=10s timeout=20s",
-            pairs(&params)
+            format_pairs(&params)
         );
-        let runs = check::runs_on(at, &name, &body, &on, hosts, draft)?;
+        let runs = check::write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
         // The reader starts before the writers and stops after them.
         let addresses = placed.iter().map(|(_, name)| name);
         let addresses = addresses.filter(|_| !reader.is_for_servers);
         for writer in addresses.chain(clones.iter().filter(|_| reader.is_for_servers)) {
-            let order = id(&format!("{name}-before-{writer}"), draft);
-            draft.statement(at, &format!("order {order} Optional: {runs} {writer}"))?;
+            let order = unique_id(&format!("{name}-before-{writer}"), draft);
+            draft.add_statement(at, &format!("order {order} Optional: {runs} {writer}"))?;
         }
     }
     Ok(())

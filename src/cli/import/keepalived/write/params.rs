@@ -6,19 +6,19 @@ use crate::language::value_text;
 pub(super) type Params = Vec<(&'static str, String)>;
 
 /// Formats pairs as `name=value`.
-pub(super) fn pairs(params: &[(&'static str, String)]) -> String {
+pub(super) fn format_pairs(params: &[(&'static str, String)]) -> String {
     let pair = |(name, value): &(&str, String)| format!("{name}={}", value_text(value));
     params.iter().map(pair).collect::<Vec<_>>().join(" ")
 }
 
 /// Formats one `params` set with the common values, then a set with a rule for each host that has
 /// more.
-pub(super) fn by_host(sides: &[(&str, Params)]) -> String {
+pub(super) fn format_per_host(sides: &[(&str, Params)]) -> String {
     let mut common = sides
         .first()
         .map_or_else(Params::new, |(_, params)| params.clone());
     common.retain(|pair| sides.iter().all(|(_, params)| params.contains(pair)));
-    let mut text = format!("params {}", pairs(&common));
+    let mut text = format!("params {}", format_pairs(&common));
     for (host, params) in sides {
         let mut own = params.clone();
         own.retain(|pair| !common.contains(pair));
@@ -26,7 +26,7 @@ pub(super) fn by_host(sides: &[(&str, Params)]) -> String {
             text.push_str(&format!(
                 " params rule #uname eq {} {}",
                 value_text(host),
-                pairs(&own)
+                format_pairs(&own)
             ));
         }
     }

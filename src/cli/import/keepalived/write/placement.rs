@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Instance};
-use crate::import::note::{Broken, Place};
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, Instance};
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::value_text;
 
-use super::{Target, check, id};
+use super::{FailoverUnit, check, unique_id};
 
 /// One host's settings for a target.
-struct Side<'m> {
+struct HostPreference<'m> {
     host: &'m str,
-    at: &'m Place,
+    at: &'m SourceLocation,
     /// A group has the lowest priority of its instances.
     priority: i32,
     is_master: bool,
@@ -23,15 +23,15 @@ struct Side<'m> {
 }
 
 /// Returns an instance's preemption delay, rounded up to whole seconds.
-fn waits_s(it: &Instance) -> Option<u32> {
-    it.waits_s().map(|s| s.ceil() as u32)
+fn rounded_preempt_delay_s(it: &Instance) -> Option<u32> {
+    it.effective_preempt_delay_s().map(|s| s.ceil() as u32)
 }
 
-fn sides<'m>(target: &Target<'m>) -> Vec<Side<'m>> {
-    let mut sides: Vec<Side<'m>> = Vec::new();
+fn host_preferences<'m>(target: &FailoverUnit<'m>) -> Vec<HostPreference<'m>> {
+    let mut sides: Vec<HostPreference<'m>> = Vec::new();
     for (host, it) in target.instances() {
         let (at, priority) = (&it.priority.0, it.priority.1);
-        let (is_master, stays_away) = (it.is_master(), it.stays_away());
+        let (is_master, stays_away) = (it.is_master(), it.is_nopreempt());
         match sides.iter_mut().find(|side| side.host == host.name) {
             Some(side) => {
                 if priority < side.priority {
@@ -39,19 +39,19 @@ fn sides<'m>(target: &Target<'m>) -> Vec<Side<'m>> {
                 }
                 side.is_master |= is_master;
                 side.stays_away |= stays_away;
-                side.waits_s = side.waits_s.max(waits_s(it));
+                side.waits_s = side.waits_s.max(rounded_preempt_delay_s(it));
             }
-            None => sides.push(Side {
+            None => sides.push(HostPreference {
                 host: &host.name,
                 at,
                 priority,
                 is_master,
                 stays_away,
-                waits_s: waits_s(it),
+                waits_s: rounded_preempt_delay_s(it),
             }),
         }
     }
-    if stays(&sides) {
+    if is_failback_disabled(&sides) {
         // Without failback, no delay is needed.
         for side in &mut sides {
             side.waits_s = None;
@@ -62,20 +62,22 @@ fn sides<'m>(target: &Target<'m>) -> Vec<Side<'m>> {
 
 /// Whether failback is disabled. Only the highest-priority host decides, since the others cannot
 /// preempt it.
-fn stays(sides: &[Side<'_>]) -> bool {
-    best(sides).iter().any(|side| side.stays_away)
+fn is_failback_disabled(sides: &[HostPreference<'_>]) -> bool {
+    highest_priority_hosts(sides)
+        .iter()
+        .any(|side| side.stays_away)
 }
 
 /// Returns the hosts with the highest priority.
-fn best<'s, 'm>(sides: &'s [Side<'m>]) -> Vec<&'s Side<'m>> {
+fn highest_priority_hosts<'s, 'm>(sides: &'s [HostPreference<'m>]) -> Vec<&'s HostPreference<'m>> {
     let most = sides.iter().map(|side| side.priority).max();
     let best = sides.iter().filter(|side| Some(side.priority) == most);
     best.collect()
 }
 
 /// Breaks a priority tie: the host whose state is MASTER starts with the target.
-fn begins<'m>(sides: &[Side<'m>]) -> Option<&'m str> {
-    let best = best(sides);
+fn initial_master<'m>(sides: &[HostPreference<'m>]) -> Option<&'m str> {
+    let best = highest_priority_hosts(sides);
     let mut masters = best.iter().filter(|side| side.is_master);
     match (masters.next(), masters.next()) {
         (Some(side), None) if best.len() > 1 => Some(side.host),
@@ -84,19 +86,19 @@ fn begins<'m>(sides: &[Side<'m>]) -> Option<&'m str> {
 }
 
 /// Returns the `resource-stickiness` of a target.
-pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str {
-    let sides = sides(target);
-    let best = best(&sides);
-    let stays = stays(&sides);
+pub(super) fn stickiness(target: &FailoverUnit<'_>, draft: &mut ImportBuilder) -> &'static str {
+    let sides = host_preferences(target);
+    let best = highest_priority_hosts(&sides);
+    let stays = is_failback_disabled(&sides);
     for (host, it) in target.instances() {
         let Some(at) = &it.nopreempt else { continue };
         if it.is_master() {
             let why = "keepalived clears it if the state is MASTER: the address fails back to the host \
                  with the highest priority";
-            draft.not_needed(at, "nopreempt", why);
+            draft.note_not_needed(at, "nopreempt", why);
         } else if stays {
             let new = "meta resource-stickiness=INFINITY: it does not fail back";
-            draft.became(at, "nopreempt", new);
+            draft.note_converted(at, "nopreempt", new);
         } else if sides.iter().any(|side| {
             let own = sides.iter().find(|side| side.host == host.name);
             own.is_some_and(|own| side.priority < own.priority)
@@ -106,9 +108,9 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
                  to all hosts",
                 best.first().map_or("", |side| side.host)
             );
-            draft.nothing(at, "nopreempt", text);
+            draft.note_no_equivalent(at, "nopreempt", text);
         } else {
-            draft.not_needed(
+            draft.note_not_needed(
                 at,
                 "nopreempt",
                 "no host has a lower priority than this one",
@@ -118,14 +120,14 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
     let is_mixed = target.instances().any(|(host, _)| host.is_mixed);
     for (_, it) in target.instances() {
         let Some((at, _)) = &it.delay_s else { continue };
-        match waits_s(it) {
+        match rounded_preempt_delay_s(it) {
             Some(_) if stays => {
                 let why = "the host with the highest priority has nopreempt, so the address never fails \
                      back";
-                draft.not_needed(at, "preempt_delay", why);
+                draft.note_not_needed(at, "preempt_delay", why);
             }
             Some(_) if is_mixed => {
-                draft.became(
+                draft.note_converted(
                     at,
                     "preempt_delay",
                     "params preempt_delay of ocf:systole:vrrp",
@@ -135,12 +137,12 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
                 let new = format!(
                     "the host's priority applies once it has been online for {s} s, as shown by \
                      the node attribute {}",
-                    settled_name(s)
+                    uptime_attribute_name(s)
                 );
-                draft.became(at, "preempt_delay", new);
+                draft.note_converted(at, "preempt_delay", new);
             }
             None if it.nopreempt.is_some() && !it.is_master() => {
-                draft.not_needed(
+                draft.note_not_needed(
                     at,
                     "preempt_delay",
                     "with nopreempt, this host never preempts",
@@ -149,12 +151,15 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
             None => {
                 let why = "it applies only if the state is not MASTER: the address fails back \
                      immediately, as with keepalived";
-                draft.not_needed(at, "preempt_delay", why);
+                draft.note_not_needed(at, "preempt_delay", why);
             }
         }
     }
     let waits = sides.iter().any(|side| side.waits_s.is_some());
-    match (stays, waits || best.len() > 1 && begins(&sides).is_none()) {
+    match (
+        stays,
+        waits || best.len() > 1 && initial_master(&sides).is_none(),
+    ) {
         (true, _) => "INFINITY",
         // Do not preempt a host of equal priority, or before the delay has passed.
         (false, true) => "1",
@@ -163,15 +168,18 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
 }
 
 /// Generates a location score for each host.
-pub(super) fn priorities(
-    target: &Target<'_>,
+pub(super) fn write_priorities(
+    target: &FailoverUnit<'_>,
     name: &str,
-    hosts: &[Host],
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let sides = sides(target);
-    let begins = begins(&sides);
-    let best: Vec<&str> = best(&sides).iter().map(|side| side.host).collect();
+    hosts: &[HostConfig],
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let sides = host_preferences(target);
+    let begins = initial_master(&sides);
+    let best: Vec<&str> = highest_priority_hosts(&sides)
+        .iter()
+        .map(|side| side.host)
+        .collect();
     if best.len() > 1 {
         let text = match begins {
             Some(host) => format!(
@@ -185,7 +193,7 @@ pub(super) fn priorities(
             ),
         };
         for side in sides.iter().filter(|side| best.contains(&side.host)) {
-            draft.became(
+            draft.note_converted(
                 side.at,
                 format!("priority {}", side.priority),
                 text.as_str(),
@@ -199,11 +207,11 @@ pub(super) fn priorities(
         let what = format!("state {}", if *is_master { "MASTER" } else { "BACKUP" });
         if begins.is_some() && best.contains(&host.name.as_str()) {
             let new = "a score higher by 1 for the initial master, since the priorities are equal";
-            draft.became(at, what, new);
+            draft.note_converted(at, what, new);
         } else if best.len() == 1 {
-            draft.not_needed(at, what, "the priorities determine the initial master");
+            draft.note_not_needed(at, what, "the priorities determine the initial master");
         } else {
-            draft.not_needed(
+            draft.note_not_needed(
                 at,
                 what,
                 "the priorities are equal, and the initial master is undefined",
@@ -215,55 +223,55 @@ pub(super) fn priorities(
         let is_mixed = hosts.iter().any(|host| host.is_mixed);
         match side.waits_s.filter(|_| !is_mixed) {
             Some(s) => {
-                let location = id(&format!("{name}-on-{}", side.host), draft);
-                let (host, settled) = (value_text(side.host), settled_name(s));
+                let location = unique_id(&format!("{name}-on-{}", side.host), draft);
+                let (host, settled) = (value_text(side.host), uptime_attribute_name(s));
                 let rule = format!("rule {score}: {settled} eq 1 and #uname eq {host}");
-                draft.statement(side.at, &format!("location {location} {name} {rule}"))?;
+                draft.add_statement(side.at, &format!("location {location} {name} {rule}"))?;
             }
-            None => locate(side.at, name, side.host, &score.to_string(), draft)?,
+            None => write_location(side.at, name, side.host, &score.to_string(), draft)?,
         }
     }
     // Ban the target from hosts whose file lacks this instance.
     for host in hosts {
         if !sides.iter().any(|side| side.host == host.name) {
             let text = format!("never on {}, whose file does not define it", host.name);
-            draft.became(target.at, target.name, text);
-            locate(target.at, name, &host.name, "-inf", draft)?;
+            draft.note_converted(target.at, target.name, text);
+            write_location(target.at, name, &host.name, "-inf", draft)?;
         }
     }
     Ok(())
 }
 
-fn locate(
-    at: &Place,
+fn write_location(
+    at: &SourceLocation,
     name: &str,
     host: &str,
     score: &str,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let location = id(&format!("{name}-on-{host}"), draft);
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let location = unique_id(&format!("{name}-on-{host}"), draft);
     let host = value_text(host);
-    draft.statement(at, &format!("location {location} {name} {score}: {host}"))
+    draft.add_statement(at, &format!("location {location} {name} {score}: {host}"))
 }
 
 /// Returns the name of the node attribute that is 1 once a host has been online for `s` seconds.
-fn settled_name(s: u32) -> String {
+fn uptime_attribute_name(s: u32) -> String {
     format!("settled-{s}")
 }
 
 /// Generates the resources that maintain these attributes: checks that always succeed and count
 /// results from their start.
-pub(super) fn settled(
-    targets: &[Target<'_>],
-    hosts: &[Host],
-    draft: &mut Draft,
-) -> Result<(), Broken> {
+pub(super) fn write_uptime_checks(
+    targets: &[FailoverUnit<'_>],
+    hosts: &[HostConfig],
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
     if hosts.iter().any(|host| host.is_mixed) {
         return Ok(());
     }
-    let mut waits: BTreeMap<u32, (&Place, Vec<&str>)> = BTreeMap::new();
+    let mut waits: BTreeMap<u32, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
     for target in targets {
-        for side in sides(target) {
+        for side in host_preferences(target) {
             if let Some(s) = side.waits_s {
                 let (_, on) = waits.entry(s).or_insert((side.at, Vec::new()));
                 if !on.contains(&side.host) {
@@ -273,7 +281,7 @@ pub(super) fn settled(
         }
     }
     for (s, (at, on)) in waits {
-        let attribute = settled_name(s);
+        let attribute = uptime_attribute_name(s);
         // The first check runs immediately, so one more than fits into the delay is needed.
         let interval_s = s.min(10);
         let rise = s.div_ceil(interval_s) + 1;
@@ -281,8 +289,8 @@ pub(super) fn settled(
             "ocf:systole:check params command=\"/bin/true\" attribute={attribute} first=bad rise={rise} op start interval=0 \
              timeout=20s op stop interval=0 timeout=20s op monitor interval={interval_s}s timeout=20s"
         );
-        let name = id(&attribute, draft);
-        check::runs_on(at, &name, &body, &on, hosts, draft)?;
+        let name = unique_id(&attribute, draft);
+        check::write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
     }
     Ok(())
 }

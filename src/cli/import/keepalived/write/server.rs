@@ -3,23 +3,23 @@
 
 use std::collections::BTreeSet;
 
-use crate::import::draft::Draft;
-use crate::import::keepalived::model::{Host, Server};
+use crate::import::draft::ImportBuilder;
+use crate::import::keepalived::model::{HostConfig, VirtualServerBlock};
 use crate::import::keepalived::read::server_text;
-use crate::import::note::Broken;
+use crate::import::note::BlockSyntaxError;
 
-use super::alert::Told;
-use super::params::{Params, by_host};
-use super::{Target, id};
+use super::alert::MailSubjects;
+use super::params::{Params, format_per_host};
+use super::{FailoverUnit, unique_id};
 
 /// Generates all virtual servers. `placed` holds the targets with their resource names. Returns the
 /// clones.
 pub(super) fn write(
-    hosts: &[Host],
-    placed: &[(&Target<'_>, String)],
-    told: &mut Told,
-    draft: &mut Draft,
-) -> Result<Vec<String>, Broken> {
+    hosts: &[HostConfig],
+    placed: &[(&FailoverUnit<'_>, String)],
+    told: &mut MailSubjects,
+    draft: &mut ImportBuilder,
+) -> Result<Vec<String>, BlockSyntaxError> {
     let mut names: Vec<&str> = Vec::new();
     for server in hosts.iter().flat_map(|host| &host.servers) {
         if !names.contains(&server.name.as_str()) {
@@ -28,23 +28,24 @@ pub(super) fn write(
     }
     let mut clones = Vec::new();
     for name in names {
-        let has = |host: &'_ Host| host.servers.iter().position(|server| server.name == *name);
-        let sides: Vec<(&Host, &Server)> = hosts
+        let has =
+            |host: &'_ HostConfig| host.servers.iter().position(|server| server.name == *name);
+        let sides: Vec<(&HostConfig, &VirtualServerBlock)> = hosts
             .iter()
             .filter_map(|host| Some((host, &host.servers[has(host)?])))
             .collect();
-        clones.push(one(&sides, hosts, placed, told, draft)?);
+        clones.push(write_virtual_server(&sides, hosts, placed, told, draft)?);
     }
     Ok(clones)
 }
 
-fn one(
-    sides: &[(&Host, &Server)],
-    hosts: &[Host],
-    placed: &[(&Target<'_>, String)],
-    told: &mut Told,
-    draft: &mut Draft,
-) -> Result<String, Broken> {
+fn write_virtual_server(
+    sides: &[(&HostConfig, &VirtualServerBlock)],
+    hosts: &[HostConfig],
+    placed: &[(&FailoverUnit<'_>, String)],
+    told: &mut MailSubjects,
+    draft: &mut ImportBuilder,
+) -> Result<String, BlockSyntaxError> {
     let (_, first) = sides[0];
     let at = &first.at;
     let without: Vec<&str> = hosts
@@ -58,7 +59,7 @@ fn one(
              define it",
             without.join(", ")
         );
-        draft.nothing(at, first.name.as_str(), text);
+        draft.note_no_equivalent(at, first.name.as_str(), text);
     }
     // Hosts without their own definition use that of the first host.
     let params: Vec<(&str, Params)> = hosts
@@ -69,18 +70,18 @@ fn one(
             (host.name.as_str(), parameters(from, server))
         })
         .collect();
-    let name = id(&first.name, draft);
-    draft.statement(
+    let name = unique_id(&first.name, draft);
+    draft.add_statement(
         at,
         &format!(
             "primitive {name} ocf:systole:VirtualServer {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op \
              monitor interval=5s timeout=20s",
-            by_host(&params)
+            format_per_host(&params)
         ),
     )?;
-    let clone = id(&format!("{name}-all"), draft);
-    draft.statement(at, &format!("clone {clone} {name}"))?;
-    told.serves(&name, first);
+    let clone = unique_id(&format!("{name}-all"), draft);
+    draft.add_statement(at, &format!("clone {clone} {name}"))?;
+    told.add_virtual_server(&name, first);
     let addresses: BTreeSet<_> = sides
         .iter()
         .flat_map(|(_, server)| &server.addresses)
@@ -107,11 +108,11 @@ fn one(
             format!("colocation {vip}-beside-{name} inf: {vip} {clone}"),
             format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
         ] {
-            draft.statement(at, &line)?;
+            draft.add_statement(at, &line)?;
         }
     }
     if !is_tied {
-        draft.nothing(
+        draft.note_no_equivalent(
             at,
             first.name.as_str(),
             "no vrrp_instance has its address; if another resource provides it, colocate the two: \
@@ -121,7 +122,7 @@ fn one(
     Ok(clone)
 }
 
-fn parameters(host: &Host, server: &Server) -> Params {
+fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {
     let mut params = vec![
         ("address", server.fronts.join(", ")),
         ("config", server_text(&server.config)),

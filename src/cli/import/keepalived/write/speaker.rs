@@ -4,35 +4,35 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::import::draft::Draft;
+use crate::import::draft::ImportBuilder;
 use crate::import::keepalived::merge::Router;
-use crate::import::keepalived::model::{Address, Host, Instance, Test, Track};
-use crate::import::note::{Broken, Place};
+use crate::import::keepalived::model::{Address, HostConfig, Instance, Track, TrackedCheck};
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 
-use super::check::attribute;
-use super::params::{Params, by_host, pairs};
-use super::{Target, alert, id, placement, vip};
+use super::check::result_attribute;
+use super::params::{Params, format_pairs, format_per_host};
+use super::{FailoverUnit, alert, placement, unique_id, vip};
 
 /// Suffix of speaker resource names.
-const SPEAKER: &str = "-vrrp";
+const SPEAKER_SUFFIX: &str = "-vrrp";
 
 /// Maximum number of weighted checks in a priority; each one doubles the number of parameter sets.
-const WEIGHTED: usize = 4;
+const MAX_WEIGHTED_CHECKS: usize = 4;
 
 /// Generates the speakers of a target. Returns the top-level resource name and the speakers' names.
-pub(super) fn resources(
-    target: &Target<'_>,
+pub(super) fn write_speakers(
+    target: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
-    draft: &mut Draft,
-) -> Result<(String, Vec<String>), Broken> {
+    draft: &mut ImportBuilder,
+) -> Result<(String, Vec<String>), BlockSyntaxError> {
     // Use a different name than in non-mixed mode, because a running resource cannot change its
     // agent.
-    let name = id(&format!("{}{SPEAKER}", target.name), draft);
+    let name = unique_id(&format!("{}{SPEAKER_SUFFIX}", target.name), draft);
     let mut speakers: Vec<(&Router<'_>, String)> = Vec::new();
     for router in &target.routers {
         let own = match target.routers.len() {
             1 => name.clone(),
-            _ => id(&format!("{name}-{}", router.first().name), draft),
+            _ => unique_id(&format!("{name}-{}", router.first().name), draft),
         };
         speakers.push((router, own));
     }
@@ -41,18 +41,18 @@ pub(super) fn resources(
     let stickiness = placement::stickiness(target, draft);
     for (router, own) in &speakers {
         for (host, it) in &router.sides {
-            left_out(host, it, draft);
+            note_unsupported_settings(host, it, draft);
         }
-        for (ip, sides) in vip::each(router) {
+        for (ip, sides) in vip::distinct_addresses(router) {
             if !written.insert(ip) {
                 let text = "another instance already has this address, and two speakers must not hold it \
                      at the same time";
-                draft.nothing(&sides[0].2.at, ip.to_string(), text);
+                draft.note_no_equivalent(&sides[0].2.at, ip.to_string(), text);
             }
         }
-        agree(router, draft);
-        let priority = priority(router);
-        let (good, bad) = weighted(target, router, priority, draft);
+        note_mismatched_settings(router, draft);
+        let priority = cluster_priority(router);
+        let (good, bad) = weighted_priorities(target, router, priority, draft);
         let sides = router.sides.iter();
         let together: Vec<&str> = all
             .iter()
@@ -62,15 +62,15 @@ pub(super) fn resources(
         let is_last = all.last() == Some(own);
         let params: Vec<(&str, Params)> = sides
             .map(|(host, it)| {
-                let mut params = speaks(host, it, good);
+                let mut params = speaker_params(host, it, good);
                 if !together.is_empty() {
                     params.push(("together", together.join(" ")));
                 }
-                params.extend(tells(target, host, it, is_last, draft));
+                params.extend(notify_params(target, host, it, is_last, draft));
                 (host.name.as_str(), params)
             })
             .collect();
-        let body = format!("ocf:systole:vrrp {}{bad}", by_host(&params));
+        let body = format!("ocf:systole:vrrp {}{bad}", format_per_host(&params));
         let alone = match all.len() {
             1 => format!(" resource-stickiness={stickiness}"),
             _ => String::new(),
@@ -79,18 +79,18 @@ pub(super) fn resources(
             "primitive {own} {body} op start interval=0 timeout=20s op stop interval=0 timeout=20s \
              op monitor interval=2s timeout=20s meta allow-migrate=true{alone}"
         );
-        draft.statement(&router.first().at, &line)?;
+        draft.add_statement(&router.first().at, &line)?;
     }
     if all.len() > 1 {
         let line = format!(
             "group {name} {} meta resource-stickiness={stickiness}",
             all.join(" ")
         );
-        draft.statement(target.at, &line)?;
+        draft.add_statement(target.at, &line)?;
     }
     for (router, own) in &speakers {
-        if let Some((at, body)) = vip::paths(router) {
-            beside_the_master(at, own, &body, draft)?;
+        if let Some((at, body)) = vip::routes_resource_body(router) {
+            write_master_only_resource(at, own, &body, draft)?;
         }
     }
     Ok((name, all))
@@ -98,12 +98,12 @@ pub(super) fn resources(
 
 /// Returns the notification scripts that a speaker calls. A group's scripts are called by its last
 /// speaker, since members change state together.
-fn tells(
-    target: &Target<'_>,
-    host: &Host,
+fn notify_params(
+    target: &FailoverUnit<'_>,
+    host: &HostConfig,
     it: &Instance,
     is_last: bool,
-    draft: &mut Draft,
+    draft: &mut ImportBuilder,
 ) -> Params {
     if target.kind == "GROUP" {
         let mut sides = target.sides.iter();
@@ -111,24 +111,24 @@ fn tells(
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
             for (word, program) in &it.notify.commands {
                 let text = "its speaker calls only the group's scripts: call this one from them";
-                draft.nothing(&program.at, *word, text);
+                draft.note_no_equivalent(&program.at, *word, text);
             }
-            return alert::by_speaker(host, notify, target.kind, target.name);
+            return alert::speaker_notify_params(host, notify, target.kind, target.name);
         }
     }
-    alert::by_speaker(host, &it.notify, "INSTANCE", &it.name)
+    alert::speaker_notify_params(host, &it.notify, "INSTANCE", &it.name)
 }
 
 /// Generates a resource that runs only while the speaker is master.
-fn beside_the_master(
-    at: &Place,
+fn write_master_only_resource(
+    at: &SourceLocation,
     speaker: &str,
     body: &str,
-    draft: &mut Draft,
-) -> Result<(), Broken> {
-    let name = id(&format!("{speaker}-routes"), draft);
-    draft.statement(at, &format!("primitive {name} {body}"))?;
-    draft.statement(
+    draft: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let name = unique_id(&format!("{speaker}-routes"), draft);
+    draft.add_statement(at, &format!("primitive {name} {body}"))?;
+    draft.add_statement(
         at,
         &format!("location {name}-with-master {name} rule -inf: vrrp-{speaker} ne master"),
     )
@@ -136,7 +136,7 @@ fn beside_the_master(
 
 /// Reports VRRP settings that differ between hosts: routers drop mismatched adverts, and all of
 /// them become master.
-fn agree(router: &Router<'_>, draft: &mut Draft) {
+fn note_mismatched_settings(router: &Router<'_>, draft: &mut ImportBuilder) {
     let all = |it: &Instance| -> BTreeSet<IpAddr> {
         let told = it.addresses.iter().filter(|address| !address.is_excluded);
         told.map(|address| address.ip).collect()
@@ -169,7 +169,7 @@ fn agree(router: &Router<'_>, draft: &mut Draft) {
                  either host",
                 first_host.name, host.name
             );
-            draft.nothing(&it.at, differ.join(", "), text);
+            draft.note_no_equivalent(&it.at, differ.join(", "), text);
         }
     }
 }
@@ -177,18 +177,18 @@ fn agree(router: &Router<'_>, draft: &mut Draft) {
 /// Returns the cluster's priority. The cluster is one router with one priority on every node: that
 /// of the importing host, which migrates first, or else the lowest. This way the import moves
 /// nothing.
-fn priority(router: &Router<'_>) -> i32 {
+fn cluster_priority(router: &Router<'_>) -> i32 {
     let here = router.sides.iter().find(|(host, _)| host.is_here);
     let lowest = router.sides.iter().min_by_key(|(_, it)| it.priority.1);
     here.or(lowest).map_or(100, |(_, it)| it.priority.1)
 }
 
 /// Returns the speaker parameters for one host.
-fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
+fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
     let addresses = |excluded: bool| {
         let all = it.addresses.iter();
         let wanted = all.filter(|address| address.is_excluded == excluded);
-        let words: Vec<String> = wanted.map(|address| address_words(address, it)).collect();
+        let words: Vec<String> = wanted.map(|address| format_address(address, it)).collect();
         (!words.is_empty()).then(|| words.join(", "))
     };
     let mut params = Params::new();
@@ -198,10 +198,13 @@ fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
     add("addresses", addresses(false));
     add("excluded", addresses(true));
     add("priority", Some(priority.to_string()));
-    if it.stays_away() {
+    if it.is_nopreempt() {
         add("preempt", Some("false".to_owned()));
     }
-    add("preempt_delay", it.waits_s().map(|s| s.ceil().to_string()));
+    add(
+        "preempt_delay",
+        it.effective_preempt_delay_s().map(|s| s.ceil().to_string()),
+    );
     let is_v6 = it
         .addresses
         .first()
@@ -222,12 +225,12 @@ fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
         };
         add(name, Some(value.clone()));
     }
-    params.extend(vip::announced(it, host));
+    params.extend(vip::garp_params(it, host));
     params
 }
 
 /// Formats an address as a speaker parameter.
-fn address_words(address: &Address, it: &Instance) -> String {
+fn format_address(address: &Address, it: &Instance) -> String {
     let mut words = format!("{}/{}", address.ip, address.prefix);
     if let Some(dev) = &address.dev {
         words.push_str(&format!(" dev {dev}"));
@@ -239,7 +242,7 @@ fn address_words(address: &Address, it: &Instance) -> String {
 }
 
 /// Reports settings that a speaker does not support, and required settings that are missing.
-fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
+fn note_unsupported_settings(host: &HostConfig, it: &Instance, draft: &mut ImportBuilder) {
     for (is_missing, what, where_it_is) in [
         (
             it.nic.is_none(),
@@ -253,7 +256,7 @@ fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
         ),
     ] {
         if is_missing {
-            draft.nothing(
+            draft.note_no_equivalent(
                 &it.at,
                 what,
                 format!("the VRRP speaker cannot start without it: {where_it_is}"),
@@ -270,23 +273,23 @@ fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
         for (_, word) in more.iter().filter(|(has, _)| *has) {
             let text = "the VRRP speaker sets the address without it; it takes effect when you import \
                  again without --mixed";
-            draft.nothing(&address.at, *word, text);
+            draft.note_no_equivalent(&address.at, *word, text);
         }
     }
     if let Some(namespace) = &host.globals.namespace {
         let text = "the VRRP speaker runs in the daemon's network namespace: stop keepalived first, then \
              import without --mixed";
-        draft.nothing(&it.at, format!("net_namespace {namespace}"), text);
+        draft.note_no_equivalent(&it.at, format!("net_namespace {namespace}"), text);
     }
 }
 
 /// Returns the priority while all checks pass, and a parameter set for each combination of failed
 /// checks. The last matching set wins, so sets with more failed checks come later.
-fn weighted(
-    target: &Target<'_>,
+fn weighted_priorities(
+    target: &FailoverUnit<'_>,
     router: &Router<'_>,
     priority: i32,
-    draft: &mut Draft,
+    draft: &mut ImportBuilder,
 ) -> (i32, String) {
     let own = target.sides.iter().flat_map(|(_, tracks, _)| tracks.iter());
     let mut tests: Vec<&Track> = Vec::new();
@@ -294,19 +297,19 @@ fn weighted(
         if track.weight == 0 || tests.iter().any(|known| known.test == track.test) {
             continue;
         }
-        let is_number = matches!(track.test, Test::File(..));
-        if is_number || tests.len() == WEIGHTED {
+        let is_number = matches!(track.test, TrackedCheck::File(..));
+        if is_number || tests.len() == MAX_WEIGHTED_CHECKS {
             let text = match is_number {
                 true => "a tracked file moves the VRRP speaker between cluster nodes but does not \
                      affect its priority"
                     .to_owned(),
                 false => {
                     format!(
-                        "only {WEIGHTED} weights affect the priority: set the others to weight 0"
+                        "only {MAX_WEIGHTED_CHECKS} weights affect the priority: set the others to weight 0"
                     )
                 }
             };
-            draft.nothing(
+            draft.note_no_equivalent(
                 &track.at,
                 track.test.name(),
                 format!("{text}; hosts that run keepalived do not see it"),
@@ -347,17 +350,17 @@ fn weighted(
         let changed = priority + good + bad.iter().map(change).sum::<i32>();
         let rule: Vec<String> = bad
             .iter()
-            .map(|track| format!("{} eq 0", attribute(&track.test)))
+            .map(|track| format!("{} eq 0", result_attribute(&track.test)))
             .collect();
-        let params = pairs(&[("priority", changed.clamp(1, 254).to_string())]);
+        let params = format_pairs(&[("priority", changed.clamp(1, 254).to_string())]);
         text.push_str(&format!(" params rule {} {params}", rule.join(" and ")));
     }
     ((priority + good).clamp(1, 254), text)
 }
 
 /// Warns that exclusive ownership of an address cannot be guaranteed in mixed mode.
-pub(super) fn promise(at: &Place, draft: &mut Draft) {
-    draft.nothing(
+pub(super) fn warn_mixed_mode(at: &SourceLocation, draft: &mut ImportBuilder) {
+    draft.note_no_equivalent(
         at,
         "--mixed",
         "an address is never active on two cluster nodes, but this cannot be guaranteed with a \

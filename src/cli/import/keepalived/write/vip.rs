@@ -3,52 +3,52 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::import::draft::Draft;
+use crate::import::draft::ImportBuilder;
 use crate::import::keepalived::merge::Router;
-use crate::import::keepalived::model::{Address, Host, Instance, Path};
-use crate::import::note::{Broken, Place};
+use crate::import::keepalived::model::{Address, HostConfig, Instance, RouteOrRule};
+use crate::import::note::{BlockSyntaxError, SourceLocation};
 
-use super::params::{Params, by_host};
-use super::{Target, id, operations, placement};
+use super::params::{Params, format_per_host};
+use super::{FailoverUnit, operations, placement, unique_id};
 
 /// Generates the resources of a target. Returns the top-level resource name and the primitives'
 /// names.
-pub(super) fn resources(
-    target: &Target<'_>,
+pub(super) fn write_vip_resources(
+    target: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
-    draft: &mut Draft,
-) -> Result<(String, Vec<String>), Broken> {
-    let name = id(target.name, draft);
-    let mut parts: Vec<(&Place, String, String)> = Vec::new();
+    draft: &mut ImportBuilder,
+) -> Result<(String, Vec<String>), BlockSyntaxError> {
+    let name = unique_id(target.name, draft);
+    let mut parts: Vec<(&SourceLocation, String, String)> = Vec::new();
     for router in &target.routers {
         let base = match target.routers.len() {
             1 => name.clone(),
-            _ => id(&format!("{name}-{}", router.first().name), draft),
+            _ => unique_id(&format!("{name}-{}", router.first().name), draft),
         };
         let mut number = 0;
-        for (ip, sides) in each(router) {
+        for (ip, sides) in distinct_addresses(router) {
             let at = &sides[0].2.at;
             if !written.insert(ip) {
                 let text = "another instance already has this address, and two hosts must not hold it at \
                      the same time";
-                draft.nothing(at, ip.to_string(), text);
+                draft.note_no_equivalent(at, ip.to_string(), text);
                 continue;
             }
-            missing(router, &sides, draft);
+            note_partial_address(router, &sides, draft);
             number += 1;
             let params: Vec<(&str, Params)> = sides
                 .iter()
-                .map(|(host, it, address)| (host.name.as_str(), vip(address, it, host)))
+                .map(|(host, it, address)| (host.name.as_str(), vip_params(address, it, host)))
                 .collect();
             let interval_s = (!sides.iter().any(|(.., address)| address.no_track)).then_some(10);
             let body = format!(
                 "ocf:systole:IPaddr2 {} {}",
-                by_host(&params),
+                format_per_host(&params),
                 operations(interval_s)
             );
             parts.push((at, format!("{base}-ip-{number}"), body));
         }
-        if let Some((at, body)) = paths(router) {
+        if let Some((at, body)) = routes_resource_body(router) {
             parts.push((at, format!("{base}-routes"), body));
         }
     }
@@ -56,7 +56,7 @@ pub(super) fn resources(
         let text = format!(
             "{name}, a dummy resource: the instance has no address, so only its placement matters"
         );
-        draft.became(target.at, target.name, text);
+        draft.note_converted(target.at, target.name, text);
         let body = "ocf:systole:Dummy op monitor interval=10s timeout=20s".to_owned();
         parts.push((target.at, format!("{name}-place"), body));
     }
@@ -65,23 +65,23 @@ pub(super) fn resources(
         placement::stickiness(target, draft)
     );
     if let [(at, _, body)] = parts.as_slice() {
-        draft.statement(at, &format!("primitive {name} {body} {meta}"))?;
+        draft.add_statement(at, &format!("primitive {name} {body} {meta}"))?;
         return Ok((name.clone(), vec![name]));
     }
     for (at, id, body) in &parts {
-        draft.statement(at, &format!("primitive {id} {body}"))?;
+        draft.add_statement(at, &format!("primitive {id} {body}"))?;
     }
     let ids: Vec<String> = parts.into_iter().map(|(_, id, _)| id).collect();
-    draft.statement(target.at, &format!("group {name} {} {meta}", ids.join(" ")))?;
+    draft.add_statement(target.at, &format!("group {name} {} {meta}", ids.join(" ")))?;
     Ok((name, ids))
 }
 
 /// The hosts whose files define an address.
-type Sides<'m> = Vec<(&'m Host, &'m Instance, &'m Address)>;
+type AddressDefinitions<'m> = Vec<(&'m HostConfig, &'m Instance, &'m Address)>;
 
 /// Returns the distinct addresses of a router.
-pub(super) fn each<'m>(router: &Router<'m>) -> Vec<(IpAddr, Sides<'m>)> {
-    let mut found: Vec<(IpAddr, Sides<'m>)> = Vec::new();
+pub(super) fn distinct_addresses<'m>(router: &Router<'m>) -> Vec<(IpAddr, AddressDefinitions<'m>)> {
+    let mut found: Vec<(IpAddr, AddressDefinitions<'m>)> = Vec::new();
     for (host, instance) in router.sides.iter().copied() {
         for address in &instance.addresses {
             match found.iter_mut().find(|(known, _)| *known == address.ip) {
@@ -94,7 +94,11 @@ pub(super) fn each<'m>(router: &Router<'m>) -> Vec<(IpAddr, Sides<'m>)> {
 }
 
 /// Reports that an address defined on only some of an instance's hosts will also run on the others.
-fn missing(router: &Router<'_>, sides: &Sides<'_>, draft: &mut Draft) {
+fn note_partial_address(
+    router: &Router<'_>,
+    sides: &AddressDefinitions<'_>,
+    draft: &mut ImportBuilder,
+) {
     let has = |name: &str| sides.iter().any(|(host, ..)| host.name == name);
     let without = router.sides.iter().map(|(host, _)| host.name.as_str());
     let without: Vec<&str> = without.filter(|name| !has(name)).collect();
@@ -105,11 +109,11 @@ fn missing(router: &Router<'_>, sides: &Sides<'_>, draft: &mut Draft) {
             without.join(", ")
         );
         let address = sides[0].2;
-        draft.nothing(&address.at, address.ip.to_string(), text);
+        draft.note_no_equivalent(&address.at, address.ip.to_string(), text);
     }
 }
 
-fn vip(address: &Address, instance: &Instance, host: &Host) -> Params {
+fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Params {
     let mut params = vec![
         ("ip", address.ip.to_string()),
         ("cidr_netmask", address.prefix.to_string()),
@@ -127,12 +131,12 @@ fn vip(address: &Address, instance: &Instance, host: &Host) -> Params {
         "check_link_status",
         yes(instance.dont_track_primary, "false"),
     );
-    params.extend(announced(instance, host));
+    params.extend(garp_params(instance, host));
     params
 }
 
 /// Returns the gratuitous ARP parameters of an instance.
-pub(super) fn announced(instance: &Instance, host: &Host) -> Params {
+pub(super) fn garp_params(instance: &Instance, host: &HostConfig) -> Params {
     let (own, usual) = (&instance.announcing, &host.globals.announcing);
     let again_ms = own.again_s.or(usual.again_s).map(|s| u64::from(s) * 1000);
     let all = [
@@ -152,14 +156,16 @@ pub(super) fn announced(instance: &Instance, host: &Host) -> Params {
 }
 
 /// Returns an instance's routes and rules as the body of one resource.
-pub(super) fn paths<'m>(router: &Router<'m>) -> Option<(&'m Place, String)> {
+pub(super) fn routes_resource_body<'m>(
+    router: &Router<'m>,
+) -> Option<(&'m SourceLocation, String)> {
     let sides = router.sides.iter().copied();
     let params: Vec<(&str, Params)> = sides
         .clone()
         .map(|(host, it)| {
             let of = |parameter: &'static str| {
                 let words = it.paths.iter().filter(|path| path.parameter == parameter);
-                let words: Vec<String> = words.map(|path| leads(path, it)).collect();
+                let words: Vec<String> = words.map(|path| format_route(path, it)).collect();
                 (!words.is_empty()).then(|| (parameter, words.join(", ")))
             };
             (
@@ -172,14 +178,14 @@ pub(super) fn paths<'m>(router: &Router<'m>) -> Option<(&'m Place, String)> {
     let first = paths.next()?;
     let body = format!(
         "ocf:systole:Routes {} {}",
-        by_host(&params),
+        format_per_host(&params),
         operations(Some(10))
     );
     Some((&first.at, body))
 }
 
 /// Formats a route. One without a gateway or device uses the interface of its instance.
-fn leads(path: &Path, instance: &Instance) -> String {
+fn format_route(path: &RouteOrRule, instance: &Instance) -> String {
     let names_a_way = |word: &str| {
         matches!(
             word,

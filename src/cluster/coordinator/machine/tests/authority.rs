@@ -2,9 +2,9 @@
 //! command.
 
 use super::*;
-use crate::cib::status::node_state::Membership;
+use crate::cib::status::node_state::MembershipUpdate;
 
-fn effects(machine: &mut Machine, event: Event) -> Vec<Effect> {
+fn effects(machine: &mut CoordinatorMachine, event: Event) -> Vec<Effect> {
     let mut effects = Vec::new();
     machine.step(Mono(1_000), 1_700_000_000, event, &mut effects);
     effects
@@ -15,7 +15,10 @@ fn command_targets_incarnation_known_at_decision_time() {
     let mut w = World::new(&[]);
     w.lead();
     let peer = |peer| Event::Peer(NodeId(2), peer);
-    let said = effects(&mut w.machine, peer(Peer::Alive { incarnation: 21 }));
+    let said = effects(
+        &mut w.machine,
+        peer(PeerLiveness::Alive { incarnation: 21 }),
+    );
     let life = |effect: &Effect| match effect {
         Effect::Life(id, life) => Some((*id, *life)),
         _ => None,
@@ -25,9 +28,9 @@ fn command_targets_incarnation_known_at_decision_time() {
         Some((NodeId(2), Some(21))),
         "before whatever is ordered now"
     );
-    let said = effects(&mut w.machine, peer(Peer::Silent { heard: true }));
+    let said = effects(&mut w.machine, peer(PeerLiveness::Silent { heard: true }));
     assert!(!said.iter().any(|effect| life(effect).is_some()));
-    let said = effects(&mut w.machine, peer(Peer::Expired));
+    let said = effects(&mut w.machine, peer(PeerLiveness::Expired));
     assert_eq!(said.iter().find_map(life), Some((NodeId(2), None)));
     let (mut w, key) = World::shooting_h2();
     let result = Ok("power".into());
@@ -44,10 +47,10 @@ fn authority_event_is_acknowledged_before_other_effects() {
     let mut w = World::new(&[]);
     w.lead();
     for authority in [
-        Authority::Leader(Term(1)),
-        Authority::Alone(Term(1)),
-        Authority::Alone(Term(1)),
-        Authority::None,
+        CommandAuthority::Leader(Term(1)),
+        CommandAuthority::Alone(Term(1)),
+        CommandAuthority::Alone(Term(1)),
+        CommandAuthority::None,
     ] {
         let said = effects(&mut w.machine, Event::Authority(authority, w.cib.clone()));
         assert!(matches!(said.first(), Some(Effect::Heard)), "{said:?}");
@@ -62,18 +65,25 @@ fn authority_event_is_acknowledged_before_other_effects() {
 fn regaining_leadership_discards_peer_states() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
-    w.step(Event::Peer(NodeId(3), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(3), Peer::Expired));
+    w.step(Event::Peer(NodeId(3), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(3), PeerLiveness::Expired));
     w.plan(vec![]);
-    w.step(Event::Authority(Authority::Alone(Term(3)), w.cib.clone()));
+    w.step(Event::Authority(
+        CommandAuthority::Alone(Term(3)),
+        w.cib.clone(),
+    ));
     w.plan(vec![]);
-    let joined = Membership::joined(30).command(&Place::new("3", NodeName::from("h3")), 5);
+    let joined =
+        MembershipUpdate::joined(30).command(&NodeIdentity::new("3", NodeName::from("h3")), 5);
     w.write(&joined); // written by another coordinator meanwhile
     let questions = w.asked.len();
-    w.step(Event::Authority(Authority::Leader(Term(5)), w.cib.clone()));
+    w.step(Event::Authority(
+        CommandAuthority::Leader(Term(5)),
+        w.cib.clone(),
+    ));
     for id in [1, 2] {
         let incarnation = u64::from(id) * 10;
-        w.step(Event::Peer(NodeId(id), Peer::Alive { incarnation }));
+        w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
     assert_eq!(
         w.asked.len(),
@@ -88,7 +98,10 @@ fn regaining_leadership_discards_peer_states() {
         h3.is_some_and(|h3| h3.get("in_ccm") != Some("0")),
         "not lost"
     );
-    w.step(Event::Peer(NodeId(3), Peer::Alive { incarnation: 30 }));
+    w.step(Event::Peer(
+        NodeId(3),
+        PeerLiveness::Alive { incarnation: 30 },
+    ));
     assert_eq!(w.asked.len(), questions + 1);
 }
 
@@ -97,7 +110,10 @@ fn regaining_leadership_discards_peer_states() {
 fn stops_are_dispatched_before_probes() {
     let mut w = World::new(&[]);
     w.lead();
-    w.step(Event::Authority(Authority::Alone(Term(1)), w.cib.clone()));
+    w.step(Event::Authority(
+        CommandAuthority::Alone(Term(1)),
+        w.cib.clone(),
+    ));
     let mut graph: Vec<_> = (1..=20).map(|id| run(id, "monitor", 1, &[])).collect();
     graph.push(run(21, "stop", 1, &[]));
     w.plan(graph);

@@ -18,14 +18,14 @@ fn vip_then_web() -> World {
 
 impl World {
     /// Regains leadership after another coordinator left this operation pending.
-    fn leads_again_while(&mut self, going: &Order) {
-        self.step(Event::Authority(Authority::None, self.cib.clone()));
+    fn leads_again_while(&mut self, going: &ActionCommand) {
+        self.step(Event::Authority(CommandAuthority::None, self.cib.clone()));
         self.reported(going, ExecStatus::Pending, 193);
-        let authority = Authority::Leader(Term(4));
+        let authority = CommandAuthority::Leader(Term(4));
         self.step(Event::Authority(authority, self.cib.clone()));
         for id in 1..=3 {
             let incarnation = u64::from(id) * 10;
-            self.step(Event::Peer(NodeId(id), Peer::Alive { incarnation }));
+            self.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
         }
     }
 
@@ -73,7 +73,7 @@ fn dependent_waits_for_stop_of_previous_coordinator() {
 }
 
 /// A previous coordinator's start of `vip` is pending on h2, and the plan starts `web`.
-fn start_under_way() -> (World, Arc<Order>) {
+fn start_under_way() -> (World, Arc<ActionCommand>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let up = Arc::clone(&w.orders[0]);
@@ -104,7 +104,7 @@ fn dependent_waits_until_pending_start_is_withdrawn() {
     let (mut w, up) = start_under_way();
     let questions = w.asked.len();
     let op = OpKey::new("vip", "start", 0);
-    let h2 = Place::new("2", NodeName::from("h2"));
+    let h2 = NodeIdentity::new("2", NodeName::from("h2"));
     w.write(&record::withdrawn(&h2, &op, &up.key));
     assert_eq!(w.asked.len(), questions + 1, "now the policy knows");
     w.plan(vec![start(1, "web")]);
@@ -131,7 +131,7 @@ fn node_is_queried_about_foreign_pending_entry() {
     let told = w.told.len();
     w.reported(&foreign, ExecStatus::Pending, 193);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told[told..], [(NodeId(2), Deed::Account(op))]);
+    assert_eq!(w.told[told..], [(NodeId(2), NodeLevelAction::Account(op))]);
 }
 
 #[test]
@@ -160,8 +160,11 @@ fn dependent_waits_for_abandoned_start() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let up = Arc::clone(&w.orders[0]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(w.ordered_from(1), ["other"]);
@@ -174,15 +177,18 @@ fn dependent_waits_for_abandoned_start() {
 
 /// h2 is briefly unresponsive while a stop of `vip` is in flight there, and the next plan leaves
 /// `vip` on h2.
-fn stop_given_up() -> (World, Arc<Order>) {
+fn stop_given_up() -> (World, Arc<ActionCommand>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let up = Arc::clone(&w.orders[0]);
     w.result(&up, 0);
     w.plan(vec![run(1, "stop", 2, &[])]);
     let stop = Arc::clone(&w.orders[1]);
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(w.ordered_from(2), ["other"]);
@@ -193,7 +199,7 @@ fn stop_given_up() -> (World, Arc<Order>) {
 fn abandoned_stop_is_awaited_when_node_responds_again() {
     let (mut w, stop) = stop_given_up();
     let op = OpKey::new("vip", "stop", 0);
-    assert_eq!(w.told, [(NodeId(2), Deed::Account(op))]);
+    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
     let questions = w.asked.len();
     w.result(&stop, 0);
     let other = Arc::clone(&w.orders[2]);

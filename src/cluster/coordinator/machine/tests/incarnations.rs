@@ -5,7 +5,10 @@ use super::*;
 #[test]
 fn fencing_does_not_apply_to_later_incarnation() {
     let (mut w, key) = World::shooting_h2();
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
     let questions = w.asked.len();
     w.step(Event::Fenced {
         key,
@@ -25,12 +28,18 @@ fn delayed_heartbeats_are_ignored_before_fencing_is_recorded() {
         key,
         result: Ok("power".into()),
     });
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
     w.commit_slow();
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
     // A new incarnation may join.
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 30 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 30 },
+    ));
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
 }
 
@@ -43,7 +52,7 @@ fn new_leader_denies_lease_to_previously_fenced_incarnation() {
         target: "h2".into(),
         by: "power".into(),
     });
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     w.condemned.clear();
     w.lead();
     assert!(w.condemned.contains(&(NodeId(2), 20)));
@@ -61,7 +70,10 @@ fn coordinator_confirmed_as_fenced_loses_its_lease() {
     });
     assert_eq!(w.state("1", "fenced-incarnation").as_deref(), Some("10"));
     assert!(w.condemned.contains(&(NodeId(1), 10)));
-    w.step(Event::Peer(NodeId(1), Peer::Alive { incarnation: 11 }));
+    w.step(Event::Peer(
+        NodeId(1),
+        PeerLiveness::Alive { incarnation: 11 },
+    ));
     assert_eq!(w.state("1", "incarnation").as_deref(), Some("11"));
     assert_eq!(w.state("1", "probe-all").as_deref(), Some("true"));
     w.condemned.clear();
@@ -75,9 +87,12 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     w.lead();
     w.plan(vec![]);
     w.slow = Some(Vec::new());
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
-    w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.commit_slow();
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("20"));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
@@ -89,7 +104,10 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
     assert_eq!(w.condemned, [(NodeId(2), 21)]);
     // Its delayed heartbeats do not make it a member, so it is not fenced again.
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
@@ -107,7 +125,10 @@ fn h4_joins() -> World {
     w.lead();
     w.plan(vec![]);
     w.step(Event::Members(four()));
-    w.step(Event::Peer(NodeId(4), Peer::Silent { heard: false }));
+    w.step(Event::Peer(
+        NodeId(4),
+        PeerLiveness::Silent { heard: false },
+    ));
     w
 }
 
@@ -118,13 +139,19 @@ fn four() -> Vec<(NodeId, NodeName)> {
 
 /// Starts a new term in which all nodes but h4 respond.
 fn new_leader(w: &mut World) {
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
-    w.step(Event::Authority(Authority::Leader(Term(4)), w.cib.clone()));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
+    w.step(Event::Authority(
+        CommandAuthority::Leader(Term(4)),
+        w.cib.clone(),
+    ));
     for id in 1..=3 {
         let incarnation = u64::from(id) * 10;
-        w.step(Event::Peer(NodeId(id), Peer::Alive { incarnation }));
+        w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
-    w.step(Event::Peer(NodeId(4), Peer::Silent { heard: false }));
+    w.step(Event::Peer(
+        NodeId(4),
+        PeerLiveness::Silent { heard: false },
+    ));
     w.now = w.now.plus(60_000);
     w.step(Event::Tick);
 }
@@ -133,23 +160,29 @@ fn new_leader(w: &mut World) {
 fn newly_added_node_is_not_fenced() {
     let mut w = h4_joins();
     assert!(!is_unclean(&w, "h4"));
-    assert!(!w.machine.someone_is_late(), "nobody waits for it");
+    assert!(!w.machine.has_unseen_member(), "nobody waits for it");
     new_leader(&mut w);
     assert!(!is_unclean(&w, "h4"), "nor later");
-    let leader = w.machine.newest_life_of(&"h1".into());
+    let leader = w.machine.latest_incarnation_of(&"h1".into());
     assert_eq!((leader, is_unclean(&w, "h1")), (Some(10), false));
 }
 
 #[test]
 fn unresponsive_node_that_was_once_up_is_fenced() {
     let mut w = h4_joins();
-    w.step(Event::Peer(NodeId(4), Peer::Alive { incarnation: 40 }));
+    w.step(Event::Peer(
+        NodeId(4),
+        PeerLiveness::Alive { incarnation: 40 },
+    ));
     assert_eq!(w.state("4", "expected").as_deref(), Some("member"));
     let mut later = h4_joins();
-    later.step(Event::Peer(NodeId(4), Peer::Alive { incarnation: 40 }));
+    later.step(Event::Peer(
+        NodeId(4),
+        PeerLiveness::Alive { incarnation: 40 },
+    ));
     new_leader(&mut later);
     assert!(is_unclean(&later, "h4"), "also by who did not hear it");
-    w.step(Event::Peer(NodeId(4), Peer::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(4), PeerLiveness::Silent { heard: true }));
     assert!(is_unclean(&w, "h4"));
 }
 
@@ -157,7 +190,7 @@ fn unresponsive_node_that_was_once_up_is_fenced() {
 fn unseen_node_is_unclean_if_leader_missed_its_join() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
-    w.step(Event::Authority(Authority::None, w.cib.clone()));
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
     w.step(Event::Members(four()));
     new_leader(&mut w);
     assert!(is_unclean(&w, "h4"));
@@ -178,10 +211,13 @@ fn deleted_node_element_of_live_member_is_restored() {
     w.write(&Command::modify("nodes", entry("3").with("type", "normal")));
     assert!(node(&w, "3").is_some_and(|it| it.contains("type=\"member\"")));
     // An offline node's element is not restored until the node returns.
-    w.step(Event::Peer(NodeId(2), Peer::Expired));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     w.write(&Command::delete("nodes", entry("2")));
     assert_eq!(node(&w, "2"), None);
-    w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
     assert!(node(&w, "2").is_some());
 }
 
@@ -223,7 +259,10 @@ fn delete_action_runs_no_agent() {
     w.result(&stop, 0);
     w.plan(vec![run(1, "delete", 2, &[])]);
     assert_eq!(w.orders.len(), 1, "{:?}", w.orders);
-    assert_eq!(w.told, [(NodeId(2), Deed::Forget("vip".to_owned()))]);
+    assert_eq!(
+        w.told,
+        [(NodeId(2), NodeLevelAction::Forget("vip".to_owned()))]
+    );
     let forgotten = |cib: &Cib| {
         let node = cib.status()?.child_by_id("node_state", "2")?;
         let resources = node.descend(&["lrm", "lrm_resources"])?;

@@ -55,7 +55,10 @@ fn remote_command_is_queried_over_its_connection() {
     w.plan(vec![run_on_remote(1, "start")]);
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.through, [(NodeId(2), "r".into(), Deed::Account(op))]);
+    assert_eq!(
+        w.through,
+        [(NodeId(2), "r".into(), NodeLevelAction::Account(op))]
+    );
     assert_eq!(w.told, []);
 }
 

@@ -1,30 +1,30 @@
 //! Tests for the ownership check, ownership releases, and joins after a reload or reboot.
 
 use super::*;
-use crate::coordinator::ownership::{self, OnLoss, Undertaking};
-use crate::coordinator::{Lapse, Startup};
+use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
+use crate::coordinator::{Startup, TimeWithoutLease};
 
 const H2: NodeId = NodeId(2);
-const STOPS: Undertaking = Undertaking {
-    on_loss: OnLoss::Stop,
+const STOPS: ExpiryCommitment = ExpiryCommitment {
+    on_loss: LeaseExpiryAction::Stop,
     budget_ms: 2_200,
     short_lease_ms: None,
 };
 
 /// An idle cluster in which h2 owns `vip`.
-fn owned(fencing: &str, undertaking: Undertaking) -> World {
+fn owned(fencing: &str, undertaking: ExpiryCommitment) -> World {
     let mut w = World::new(&[("stonith-enabled", fencing)]);
     w.step(Event::OwnershipKept);
     w.lead();
-    let pledge = Pledge {
+    let pledge = LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 0,
         disks: Disks::NONE,
     };
     w.step(Event::Pledged(H2, pledge));
-    w.write(&ownership::merge(
-        undertaking.written_to(ownership::key("2", "vip").with("node", "h2")),
-    ));
+    w.write(&ownership::merge(undertaking.write_to(
+        ownership::identity_element("2", "vip").with("node", "h2"),
+    )));
     w.settle();
     w
 }
@@ -38,7 +38,7 @@ impl World {
 
     /// Expires the lease of h2 and plans a start of `vip` on h3.
     fn recover(&mut self) {
-        self.step(Event::Peer(H2, Peer::Expired));
+        self.step(Event::Peer(H2, PeerLiveness::Expired));
         self.plan(vec![run(1, "start", 3, &[])]);
     }
 
@@ -46,7 +46,7 @@ impl World {
         let unrenewed_ms = Some(unrenewed_ms);
         self.step(Event::Lapsed(
             H2,
-            Lapse {
+            TimeWithoutLease {
                 unrenewed_ms,
                 expired_ms,
             },
@@ -59,7 +59,7 @@ impl World {
 
     fn restart(&mut self, id: u32, incarnation: u64, boot: u64, resumed: bool) {
         self.step(Event::Started(NodeId(id), Startup { boot, resumed }));
-        self.step(Event::Peer(NodeId(id), Peer::Alive { incarnation }));
+        self.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
 }
 
@@ -75,14 +75,14 @@ fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
 
 #[test]
 fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
-    let kept = Undertaking {
-        on_loss: OnLoss::Keep,
+    let kept = ExpiryCommitment {
+        on_loss: LeaseExpiryAction::Keep,
         ..STOPS
     };
     for (undertaking, failed) in [(kept, "false"), (STOPS, "true")] {
         let mut w = owned("false", undertaking);
         w.write(&ownership::merge(
-            ownership::key("2", "vip").with("stop-failed", failed),
+            ownership::identity_element("2", "vip").with("stop-failed", failed),
         ));
         w.recover();
         w.lapsed(u64::MAX, Some(u64::MAX));
@@ -94,7 +94,7 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
             "{:?}",
             w.said
         );
-        let (target, by) = ("h2".into(), join::OPERATOR.into());
+        let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
         w.step(Event::FencedOutside { target, by });
         // The first answer is to a request from before the confirmation was written.
         while w.orders.is_empty() && w.machine.picture().busy {
@@ -121,13 +121,13 @@ fn neither_a_restart_nor_a_removal_of_the_owner_releases_anything() {
 
 #[test]
 fn an_address_moves_off_a_suspected_node_when_its_short_lease_has_ended() {
-    let address = Undertaking {
+    let address = ExpiryCommitment {
         budget_ms: 350,
         short_lease_ms: Some(1_100),
         ..STOPS
     };
     let mut w = owned("false", address);
-    w.step(Event::Peer(H2, Peer::Suspect { heard: true }));
+    w.step(Event::Peer(H2, PeerLiveness::Suspect { heard: true }));
     w.lapsed(1_449, None);
     assert!(w.is_owned());
     w.lapsed(1_450, None);
@@ -135,17 +135,17 @@ fn an_address_moves_off_a_suspected_node_when_its_short_lease_has_ended() {
     assert_eq!(w.state("2", "join").as_deref(), Some("member"));
     let ban = "short-lease-ended-vip-on-h2";
     assert!(w.machine.planning_input().root().find_id(ban).is_some());
-    w.step(Event::Peer(H2, Peer::Alive { incarnation: 20 }));
+    w.step(Event::Peer(H2, PeerLiveness::Alive { incarnation: 20 }));
     assert!(w.machine.planning_input().root().find_id(ban).is_none());
 }
 
 #[test]
 fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
     let mut w = owned("true", STOPS);
-    w.step(Event::Peer(H2, Peer::Suspect { heard: true }));
+    w.step(Event::Peer(H2, PeerLiveness::Suspect { heard: true }));
     assert_eq!(w.state("2", "join").as_deref(), Some("member"));
-    w.step(Event::Peer(H2, Peer::Silent { heard: true }));
-    let (alive, mut effects) = (Peer::Alive { incarnation: 20 }, Vec::new());
+    w.step(Event::Peer(H2, PeerLiveness::Silent { heard: true }));
+    let (alive, mut effects) = (PeerLiveness::Alive { incarnation: 20 }, Vec::new());
     w.machine
         .step(w.now, 0, Event::Peer(H2, alive), &mut effects);
     assert!(
@@ -158,7 +158,7 @@ fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
 #[test]
 fn reload_keeps_transient_attributes_and_reboot_clears_them_and_ownership() {
     let mut w = owned("false", STOPS);
-    let place = Place::new(2, "h2");
+    let place = NodeIdentity::new(2, "h2");
     w.write(&crate::cib::status::attribute::set(
         &place,
         None,
@@ -182,7 +182,10 @@ fn tickets_are_dropped_only_when_no_member_stayed_up() {
             .with("id", "site")
             .with("granted", "true");
         w.write(&Command::modify("status", Element::new("tickets").with_child(ticket)).or_create());
-        w.step(Event::Authority(Authority::Leader(Term(4)), w.cib.clone()));
+        w.step(Event::Authority(
+            CommandAuthority::Leader(Term(4)),
+            w.cib.clone(),
+        ));
         for id in 1..=3 {
             w.restart(id, 100 + u64::from(id), 5, resumed && id == 3);
         }
@@ -195,7 +198,7 @@ fn tickets_are_dropped_only_when_no_member_stayed_up() {
 fn a_node_that_was_cut_off_from_its_storage_rejoins_only_after_a_reboot() {
     let mut w = owned("true", STOPS);
     w.restart(2, 21, 5, true);
-    let place = Place::new(2, "h2");
+    let place = NodeIdentity::new(2, "h2");
     w.write(&crate::cib::status::attribute::set(
         &place,
         None,
@@ -243,5 +246,5 @@ fn the_boot_of_a_node_that_has_already_joined_is_recorded() {
     let (boot, resumed) = (77, false);
     w.step(Event::Started(H2, Startup { boot, resumed }));
     let state = crate::coordinator::state_of(&w.cib, H2).unwrap();
-    assert_eq!(state.get(crate::coordinator::BOOT), Some("77"));
+    assert_eq!(state.get(crate::coordinator::BOOT_ID_ATTRIBUTE), Some("77"));
 }

@@ -224,7 +224,7 @@ struct Lab {
     _bus: Bus,
     _server: zbus::Connection,
     world: World,
-    place: Place,
+    place: AgentEnvironment,
     dir: tempfile::TempDir,
 }
 
@@ -248,7 +248,7 @@ impl Lab {
             .build()
             .await
             .expect("the bus is there");
-        let place = Place {
+        let place = AgentEnvironment {
             node: NodeName::from("h1"),
             ocf_root: PathBuf::new(),
             own_agents: PathBuf::new(),
@@ -382,7 +382,7 @@ async fn reports_missing_unit_action_and_bus() {
     assert_eq!((status, rc), (ExecStatus::Error, 3));
     // No bus at all.
     let nowhere = Lab {
-        place: Place {
+        place: AgentEnvironment {
             bus: Some("unix:path=/nonexistent".into()),
             ..lab.place.clone()
         },

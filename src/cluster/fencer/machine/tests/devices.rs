@@ -35,7 +35,7 @@ fn registering_a_level_again_appends_its_devices() {
             index: 1,
             devices: vec![device.into()],
         };
-        net.tell("h1", Event::Asked(1, Question::Level(level)));
+        net.tell("h1", Event::Asked(1, FencerToolRequest::Level(level)));
     }
     net.log();
     net.fence("h1", "h2", Action::Off);
@@ -58,7 +58,7 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
     let machine = net.nodes.get_mut("h1").expect("a node");
     machine.step(
         now,
-        Event::Asked(1, Question::Register(device)),
+        Event::Asked(1, FencerToolRequest::Register(device)),
         &mut Vec::new(),
     );
     net.fence("h1", "h2", Action::Reboot);

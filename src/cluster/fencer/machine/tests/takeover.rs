@@ -19,7 +19,7 @@ impl Net {
 
     fn fence_for_silence(&mut self, action: Action) {
         let request = Request {
-            client: FOR_SILENCE[0].into(),
+            client: UNRESPONSIVE_NODE_CLIENT[0].into(),
             action,
             ..request("h3")
         };

@@ -122,7 +122,7 @@ fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() 
 #[test]
 fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
     let mut w = settled();
-    let roll = Roll { term: 1, index: 9 };
+    let roll = VoterConfigId { term: 1, index: 9 };
     for id in [1, 3] {
         w.step(id, Event::RollSeen(roll));
         w.step(id, Event::Roll(roll));

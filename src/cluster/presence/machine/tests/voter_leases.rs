@@ -174,7 +174,7 @@ fn leader_granted_lease_is_awaited_after_switch() {
     let raised = w.now;
     w.run(12 * SECOND);
     let expired = w.expired(1, 3).expect("proven");
-    assert!(expired.since(raised) >= Lengths::AGREED.longest_ms);
+    assert!(expired.since(raised) >= LeaseDurations::STANDARD.longest_ms);
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn node_with_slower_profile_gets_its_own_timeouts() {
 
 #[test]
 fn leader_learns_latest_expiry_policy_from_other_voters() {
-    let keeps = |lets_go| Pledge {
+    let keeps = |lets_go| LeaseExpiryPolicy {
         lets_go,
         watchdog_ms: 0,
         disks: Disks::NONE,
@@ -248,13 +248,13 @@ fn voter_restart_costs_no_node_its_lease() {
     w.isolate(3);
     w.run(15 * SECOND);
     let expired = w.expired(1, 3).expect("proven");
-    assert!(expired.since(restarted) > Lengths::AGREED.longest_ms);
+    assert!(expired.since(restarted) > LeaseDurations::STANDARD.longest_ms);
 }
 
 #[test]
 fn restarted_voter_with_note_does_not_delay_recovery() {
     let mut w = promising(3);
-    let roll = Roll { term: 1, index: 9 };
+    let roll = VoterConfigId { term: 1, index: 9 };
     for id in 1..=3 {
         w.step(id, Event::Roll(roll));
     }
@@ -286,7 +286,7 @@ fn voter_makes_long_promises_once_limit_is_persisted() {
     w.step(3, Event::Fenced(true));
     w.run(SECOND);
     for id in 1..=3 {
-        assert_eq!(w.notes[&id].longest_ms, Lengths::AGREED.longest_ms);
+        assert_eq!(w.notes[&id].longest_ms, LeaseDurations::STANDARD.longest_ms);
     }
     let left = w.nodes[2].view(w.now).left_ms;
     assert!(left > 2 * T.lease_ms, "{left}");
@@ -304,7 +304,7 @@ fn sole_voter_gets_its_lease_immediately() {
 #[test]
 fn node_with_outdated_voter_configuration_gets_no_promise() {
     let mut w = promising(3);
-    let roll = Roll { term: 1, index: 9 };
+    let roll = VoterConfigId { term: 1, index: 9 };
     for id in [1, 2] {
         w.step(id, Event::Roll(roll));
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::files::seal;
 use crate::raft::Level;
-use crate::raft::codec::{Form, head};
+use crate::raft::codec::{RecordEncoding, encode_format_header};
 use crate::raft::network::{Message, Reply, decode, encode};
 use crate::raft::store::Write;
 use crate::raft::tests::open;
@@ -46,14 +46,14 @@ async fn rejected_snapshot_changes_nothing() {
         last_membership: metrics.membership_config.as_ref().clone(),
         snapshot_id: "from another release".into(),
     };
-    let mut newer = head(9);
+    let mut newer = encode_format_header(9);
     newer.extend([0x18, 5]);
     for (snapshot, expected) in [
         (seal("snapshot", &newer), "upgrade this node"),
         (b"neither seal nor content".to_vec(), "digest"),
     ] {
         let message = Message::Snapshot(metrics.vote, about.clone());
-        let message = encode(Form::Numbered, &message, &snapshot);
+        let message = encode(RecordEncoding::Numbered, &message, &snapshot);
         let answer = follower.receive(leader, &message).await;
         let (reply, ..) = decode::<Reply>(&answer).expect("an answer");
         let Reply::Refused(why) = reply else {
@@ -76,7 +76,8 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     let cluster = Cluster::of_three().await;
     let raised = |id| {
         let node = cluster.node(NodeId(id));
-        node.local().level() == Level::OURS && node.inner.store.form() == Form::Numbered
+        node.local().level() == Level::OURS
+            && node.inner.store.encoding() == RecordEncoding::Numbered
     };
     cluster
         .until("all are at this release's level", || (1..=3).all(raised))
@@ -118,8 +119,8 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
         log_id,
         payload: openraft::EntryPayload::Normal(Request(vec![write])),
     };
-    store.note_committed(Some(log_id));
-    let append = Write::Append(vec![(log_id.index, store.form().write(&entry))]);
+    store.set_committed(Some(log_id));
+    let append = Write::Append(vec![(log_id.index, store.encoding().encode_value(&entry))]);
     store.write_wait(append).await.expect("written");
     store.close();
     let error = cluster.try_start(first).await.err();

@@ -4,7 +4,7 @@
 use super::*;
 use crate::raft::MemberRole;
 use crate::raft::two_node::Phase;
-use crate::raft::two_node_driver::Want;
+use crate::raft::two_node_driver::TwoNodeRequest;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -38,7 +38,7 @@ async fn of_two() -> Cluster {
 async fn shot(raft: &Raft) -> u64 {
     let mut wants = raft.wants().expect("taken once");
     let want = tokio::time::timeout(Duration::from_secs(20), wants.recv()).await;
-    let Ok(Some(Want::Fence { number, .. })) = want else {
+    let Ok(Some(TwoNodeRequest::Fence { number, .. })) = want else {
         panic!("it does not want its peer fenced: {want:?}");
     };
     number

@@ -4,8 +4,8 @@ use crate::cib::{
     status::{attribute::get, history},
 };
 
-fn place() -> Place {
-    Place::new(1, "n1")
+fn place() -> NodeIdentity {
+    NodeIdentity::new(1, "n1")
 }
 
 fn execution(op: &str, status: ExecStatus, rc: i32, target: i32) -> Execution {
@@ -42,7 +42,10 @@ fn execution(op: &str, status: ExecStatus, rc: i32, target: i32) -> Execution {
 
 fn after(executions: &[Execution]) -> Cib {
     executions.iter().fold(Cib::empty(), |cib, execution| {
-        let applied = apply(&cib, &result(&place(), execution, Counting::default()));
+        let applied = apply(
+            &cib,
+            &result(&place(), execution, FailCountOffsets::default()),
+        );
         applied.answer.unwrap();
         applied.cib
     })
@@ -204,7 +207,11 @@ fn pending_entries_are_overwritten_and_cancelled_ones_deleted() {
     let monitor = execution("a_monitor_10000", ExecStatus::Done, 0, 0);
     let pending = apply(&Cib::empty(), &pending(&place(), &monitor)).cib;
     assert_eq!(entries(&pending), "a_monitor_10000 monitor -1:193");
-    let done = apply(&pending, &result(&place(), &monitor, Counting::default())).cib;
+    let done = apply(
+        &pending,
+        &result(&place(), &monitor, FailCountOffsets::default()),
+    )
+    .cib;
     assert_eq!(entries(&done), "a_monitor_10000 monitor 0:0");
     let cancel = |call_id| cancelled(&place(), &monitor.op, Some(call_id), Some(&monitor.key));
     assert_eq!(
@@ -221,7 +228,7 @@ fn written_entries_are_found_in_the_patch() {
         &result(
             &place(),
             &execution("a_start_0", ExecStatus::Done, 0, 0),
-            Counting::default(),
+            FailCountOffsets::default(),
         ),
     );
     let seen = history::written(&first.patch.unwrap());
@@ -234,7 +241,10 @@ fn written_entries_are_found_in_the_patch() {
         (1, "1", "a")
     );
     let next = execution("a_stop_0", ExecStatus::Done, 0, 0);
-    let second = apply(&first.cib, &result(&place(), &next, Counting::default()));
+    let second = apply(
+        &first.cib,
+        &result(&place(), &next, FailCountOffsets::default()),
+    );
     let seen = history::written(&second.patch.unwrap());
     assert_eq!(
         (seen.len(), seen[0].entry.op.to_string().as_str()),

@@ -6,33 +6,33 @@ use std::net::SocketAddr;
 
 use super::message::{Command, Dest, Message, Service};
 use crate::balance::dataplane::names;
-use crate::balance::table::{Front, Method, Server, Table};
+use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
 
 /// Flag that the kernel sets in responses.
-const HASHED: u32 = 2;
+const HASHED_FLAG: u32 = 2;
 
 /// A service with its real servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Virtual {
+pub(super) struct ServiceWithDests {
     pub(super) service: Service,
     pub(super) dests: Vec<Dest>,
 }
 
 /// One request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct IpvsOperation {
     pub(super) command: Command,
     pub(super) service: Service,
     pub(super) dest: Option<Dest>,
 }
 
-impl Step {
+impl IpvsOperation {
     pub(super) fn message(&self) -> Message {
         Message::new(self.command, Some(&self.service), self.dest.as_ref())
     }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for IpvsOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match self.command {
             Command::NewService | Command::NewDest | Command::NewDaemon => "add",
@@ -46,8 +46,8 @@ impl fmt::Display for Step {
             write!(f, "server {dest} of ")?;
         }
         match self.service.front {
-            Front::Mark { mark, .. } => write!(f, "virtual server fwmark {mark}"),
-            Front::Address(ip, port) => {
+            Frontend::Mark { mark, .. } => write!(f, "virtual server fwmark {mark}"),
+            Frontend::Address(ip, port) => {
                 let protocol = names::protocol(self.service.protocol);
                 write!(f, "virtual server {protocol} {}", SocketAddr::new(ip, port))
             }
@@ -56,19 +56,19 @@ impl fmt::Display for Step {
 }
 
 /// Converts the table to IPVS services.
-pub(super) fn wanted(table: &Table) -> Vec<Virtual> {
-    let virtual_server = |front: &Front| Virtual {
-        service: service(table, *front),
+pub(super) fn desired_services(table: &Table) -> Vec<ServiceWithDests> {
+    let virtual_server = |front: &Frontend| ServiceWithDests {
+        service: to_ipvs_service(table, *front),
         dests: table
             .servers
             .iter()
-            .filter_map(|s| dest(s, *front))
+            .filter_map(|s| to_ipvs_dest(s, *front))
             .collect(),
     };
     table.fronts.iter().map(virtual_server).collect()
 }
 
-pub(super) fn service(table: &Table, front: Front) -> Service {
+pub(super) fn to_ipvs_service(table: &Table, front: Frontend) -> Service {
     let flags = [
         table.persistence.is_some(),
         false,
@@ -91,23 +91,28 @@ pub(super) fn service(table: &Table, front: Front) -> Service {
     }
 }
 
-fn is_v6(front: Front) -> bool {
+fn is_v6(front: Frontend) -> bool {
     match front {
-        Front::Address(ip, _) => ip.is_ipv6(),
-        Front::Mark { v6, .. } => v6,
+        Frontend::Address(ip, _) => ip.is_ipv6(),
+        Frontend::Mark { v6, .. } => v6,
     }
 }
 
 /// Returns the IPVS destination for this front end, or `None` if its packets cannot reach the
 /// server.
-pub(super) fn dest(server: &Server, front: Front) -> Option<Dest> {
-    if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, Method::Tunnel(_)) {
+pub(super) fn to_ipvs_dest(server: &Server, front: Frontend) -> Option<Dest> {
+    if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, ForwardingMethod::Tunnel(_))
+    {
         return None;
     }
     let port = match front {
         // Only NAT can change a port.
-        Front::Address(_, port) if server.method != Method::Nat || server.port == 0 => port,
-        Front::Mark { .. } if server.method != Method::Nat => 0,
+        Frontend::Address(_, port)
+            if server.method != ForwardingMethod::Nat || server.port == 0 =>
+        {
+            port
+        }
+        Frontend::Mark { .. } if server.method != ForwardingMethod::Nat => 0,
         _ => server.port,
     };
     Some(Dest {
@@ -121,60 +126,65 @@ pub(super) fn dest(server: &Server, front: Front) -> Option<Dest> {
 }
 
 /// Whether both identify the same service.
-pub(super) fn is_same(a: &Service, b: &Service) -> bool {
-    let marked = matches!(a.front, Front::Mark { .. });
+pub(super) fn is_same_service(a: &Service, b: &Service) -> bool {
+    let marked = matches!(a.front, Frontend::Mark { .. });
     a.front == b.front && (marked || a.protocol == b.protocol)
 }
 
 /// Whether both have the same address and port.
-pub(super) fn is_at(a: &Dest, b: &Dest) -> bool {
+pub(super) fn is_same_dest(a: &Dest, b: &Dest) -> bool {
     (a.ip, a.port) == (b.ip, b.port)
 }
 
 /// Returns the requests that turn `seen` into `wanted`.
-pub(super) fn steps(wanted: &[Virtual], seen: &[Virtual]) -> Vec<Step> {
+pub(super) fn diff_services(
+    wanted: &[ServiceWithDests],
+    seen: &[ServiceWithDests],
+) -> Vec<IpvsOperation> {
     let mut steps = Vec::new();
     for want in wanted {
-        let has = seen.iter().find(|s| is_same(&s.service, &want.service));
-        let step = |command, dest: Option<&Dest>| Step {
+        let has = seen
+            .iter()
+            .find(|s| is_same_service(&s.service, &want.service));
+        let step = |command, dest: Option<&Dest>| IpvsOperation {
             command,
             service: want.service.clone(),
             dest: dest.cloned(),
         };
         match has {
             None => steps.push(step(Command::NewService, None)),
-            Some(has) if !is_set(&want.service, &has.service) => {
+            Some(has) if !service_matches(&want.service, &has.service) => {
                 steps.push(step(Command::SetService, None));
             }
             Some(_) => {}
         }
         let there = has.map_or(&[][..], |has| &has.dests);
         for dest in &want.dests {
-            match there.iter().find(|d| is_at(d, dest)) {
+            match there.iter().find(|d| is_same_dest(d, dest)) {
                 None => steps.push(step(Command::NewDest, Some(dest))),
-                Some(old) if !is_dest_set(dest, old) => {
+                Some(old) if !dest_matches(dest, old) => {
                     steps.push(step(Command::SetDest, Some(dest)))
                 }
                 Some(_) => {}
             }
         }
-        let gone = |old: &&Dest| !want.dests.iter().any(|d| is_at(d, old));
+        let gone = |old: &&Dest| !want.dests.iter().any(|d| is_same_dest(d, old));
         let gone = there.iter().filter(gone);
         steps.extend(gone.map(|old| step(Command::DelDest, Some(old))));
     }
     steps
 }
 
-fn is_set(want: &Service, has: &Service) -> bool {
+fn service_matches(want: &Service, has: &Service) -> bool {
     let has = Service {
-        flags: has.flags & !HASHED,
+        flags: has.flags & !HASHED_FLAG,
         protocol: want.protocol,
         ..has.clone()
     };
     *want == has
 }
 
-fn is_dest_set(want: &Dest, has: &Dest) -> bool {
+fn dest_matches(want: &Dest, has: &Dest) -> bool {
     let has = Dest {
         method: has.method.or(want.method),
         ..has.clone()
@@ -185,23 +195,23 @@ fn is_dest_set(want: &Dest, has: &Dest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balance::table::{Flags, Persistence, Protocol, Scheduler, Timeouts};
+    use crate::balance::table::{Persistence, Protocol, Scheduler, SchedulerFlags, Timeouts};
 
     fn table(servers: &[(&str, u32)]) -> Table {
         let server = |(ip, weight): &(&str, u32)| Server {
             ip: ip.parse().unwrap(),
             port: 8080,
             weight: *weight,
-            method: Method::Nat,
+            method: ForwardingMethod::Nat,
             upper: 0,
             lower: 0,
         };
         Table {
             name: "web".to_owned(),
-            fronts: vec![Front::Address("192.0.2.100".parse().unwrap(), 80)],
+            fronts: vec![Frontend::Address("192.0.2.100".parse().unwrap(), 80)],
             protocol: Protocol::Tcp,
             scheduler: Scheduler::Wrr,
-            flags: Flags::default(),
+            flags: SchedulerFlags::default(),
             persistence: None,
             one_packet: false,
             timeouts: Timeouts::default(),
@@ -210,22 +220,22 @@ mod tests {
     }
 
     /// Renders the requests, one per line.
-    fn change(from: &[Virtual], to: &Table) -> String {
-        let steps = steps(&wanted(to), from);
-        let lines: Vec<String> = steps.iter().map(Step::to_string).collect();
+    fn change(from: &[ServiceWithDests], to: &Table) -> String {
+        let steps = diff_services(&desired_services(to), from);
+        let lines: Vec<String> = steps.iter().map(IpvsOperation::to_string).collect();
         lines.join("\n")
     }
 
     #[test]
     fn only_differences_are_applied() {
-        let old = wanted(&table(&[("10.0.0.1", 1), ("10.0.0.2", 1), ("10.0.0.3", 1)]));
+        let old = desired_services(&table(&[("10.0.0.1", 1), ("10.0.0.2", 1), ("10.0.0.3", 1)]));
         let new = table(&[("10.0.0.4", 1), ("10.0.0.2", 1), ("10.0.0.3", 0)]);
         insta::assert_snapshot!(change(&old, &new), @"
             add server 10.0.0.4:8080 of virtual server tcp 192.0.2.100:80
             change server 10.0.0.3:8080 of virtual server tcp 192.0.2.100:80
             remove server 10.0.0.1:8080 of virtual server tcp 192.0.2.100:80
         ");
-        assert_eq!(change(&wanted(&new), &new), "");
+        assert_eq!(change(&desired_services(&new), &new), "");
         insta::assert_snapshot!(change(&[], &new), @"
             add virtual server tcp 192.0.2.100:80
             add server 10.0.0.4:8080 of virtual server tcp 192.0.2.100:80
@@ -237,8 +247,8 @@ mod tests {
     #[test]
     fn existing_service_is_adopted() {
         let mut new = table(&[("10.0.0.1", 1)]);
-        let mut there = wanted(&new);
-        there[0].service.flags |= HASHED;
+        let mut there = desired_services(&new);
+        there[0].service.flags |= HASHED_FLAG;
         // A local server.
         there[0].dests[0].method = None;
         assert_eq!(change(&there, &new), "");
@@ -255,8 +265,8 @@ mod tests {
     #[test]
     fn ports_are_changed_by_nat_only() {
         let mut new = table(&[("10.0.0.1", 1), ("fd00::1", 1)]);
-        new.servers[0].method = Method::Direct;
-        new.fronts.push(Front::Mark { mark: 5, v6: true });
+        new.servers[0].method = ForwardingMethod::Direct;
+        new.fronts.push(Frontend::Mark { mark: 5, v6: true });
         insta::assert_snapshot!(change(&[], &new), @"
             add virtual server tcp 192.0.2.100:80
             add server 10.0.0.1:80 of virtual server tcp 192.0.2.100:80

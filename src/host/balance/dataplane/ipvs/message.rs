@@ -8,7 +8,7 @@ use netlink_packet_core::{
 };
 use netlink_packet_generic::{GenlFamily, GenlHeader};
 
-use crate::balance::table::{Checksum, Front, Method, Protocol, Timeouts, Tunnel};
+use crate::balance::table::{Checksum, ForwardingMethod, Frontend, Protocol, Timeouts, Tunnel};
 
 const VERSION: u8 = 1;
 const INET: u16 = 2;
@@ -35,7 +35,7 @@ pub(super) enum Command {
 /// The kernel's representation of a virtual server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Service {
-    pub(super) front: Front,
+    pub(super) front: Frontend,
     pub(super) protocol: Protocol,
     /// Empty if the message only identifies the service.
     pub(super) scheduler: String,
@@ -53,7 +53,7 @@ pub(super) struct Dest {
     pub(super) ip: IpAddr,
     pub(super) port: u16,
     /// `None` in responses about a local server, which needs no forwarding.
-    pub(super) method: Option<Method>,
+    pub(super) method: Option<ForwardingMethod>,
     pub(super) weight: u32,
     pub(super) upper: u32,
     pub(super) lower: u32,
@@ -68,8 +68,8 @@ pub(super) struct Message {
 
 impl Message {
     pub(super) fn new(command: Command, service: Option<&Service>, dest: Option<&Dest>) -> Self {
-        let service = service.map(|s| nested(1, &s.attributes()));
-        let dest = dest.map(|d| nested(2, &d.attributes()));
+        let service = service.map(|s| nested_attribute(1, &s.attributes()));
+        let dest = dest.map(|d| nested_attribute(2, &d.attributes()));
         Self {
             command: command as u8,
             attributes: service.into_iter().chain(dest).collect(),
@@ -77,7 +77,7 @@ impl Message {
     }
 
     /// Builds a sync daemon message.
-    pub(super) fn of_daemon(command: Command, daemon: Option<DefaultNla>) -> Self {
+    pub(super) fn for_sync_daemon(command: Command, daemon: Option<DefaultNla>) -> Self {
         Self {
             command: command as u8,
             attributes: daemon.into_iter().collect(),
@@ -85,13 +85,13 @@ impl Message {
     }
 
     /// Builds a message that sets idle timeouts. Unspecified ones stay unchanged.
-    pub(super) fn of_timeouts(timeouts: Timeouts) -> Self {
+    pub(super) fn for_timeouts(timeouts: Timeouts) -> Self {
         let all = [
             (4, timeouts.tcp_s),
             (5, timeouts.tcp_end_s),
             (6, timeouts.udp_s),
         ];
-        let named = |(kind, seconds): (u16, Option<u32>)| Some(long(kind, seconds?));
+        let named = |(kind, seconds): (u16, Option<u32>)| Some(u32_attribute(kind, seconds?));
         Self {
             command: Command::SetConfig as u8,
             attributes: all.into_iter().filter_map(named).collect(),
@@ -100,28 +100,28 @@ impl Message {
 
     /// Returns the sync daemon in this message.
     pub(super) fn daemon(&self) -> Option<Attributes> {
-        self.inside(3)
+        self.nested_attributes(3)
     }
 
     /// Returns the service in this message.
     pub(super) fn service(&self) -> Option<Service> {
-        Service::read(&self.inside(1)?)
+        Service::parse(&self.nested_attributes(1)?)
     }
 
     /// Returns the real server in this message and its active connection count. Old kernels omit
     /// the address family, which then equals that of the queried service `of`.
     pub(super) fn dest(&self, of: &Service) -> Option<(Dest, u32)> {
-        Dest::read(&self.inside(2)?, of)
+        Dest::parse(&self.nested_attributes(2)?, of)
     }
 
-    fn inside(&self, kind: u16) -> Option<Attributes> {
+    fn nested_attributes(&self, kind: u16) -> Option<Attributes> {
         let found = self
             .attributes
             .iter()
             .find(|a| a.kind() & !NLA_F_NESTED == kind)?;
         let mut bytes = vec![0; found.value_len()];
         found.emit_value(&mut bytes);
-        Some(Attributes::read(&bytes))
+        Some(Attributes::parse(&bytes))
     }
 }
 
@@ -164,63 +164,67 @@ impl ParseableParametrized<[u8], GenlHeader> for Message {
 impl Service {
     fn is_v6(&self) -> bool {
         match self.front {
-            Front::Address(ip, _) => ip.is_ipv6(),
-            Front::Mark { v6, .. } => v6,
+            Frontend::Address(ip, _) => ip.is_ipv6(),
+            Frontend::Mark { v6, .. } => v6,
         }
     }
 
     fn attributes(&self) -> Vec<DefaultNla> {
-        let mut all = vec![short(1, if self.is_v6() { INET6 } else { INET })];
+        let mut all = vec![u16_attribute(1, if self.is_v6() { INET6 } else { INET })];
         match self.front {
-            Front::Address(ip, port) => {
-                all.push(short(2, protocol_number(self.protocol)));
-                all.push(address(3, ip));
+            Frontend::Address(ip, port) => {
+                all.push(u16_attribute(2, protocol_number(self.protocol)));
+                all.push(address_attribute(3, ip));
                 all.push(DefaultNla::new(4, port.to_be_bytes().to_vec()));
             }
-            Front::Mark { mark, .. } => all.push(long(5, mark)),
+            Frontend::Mark { mark, .. } => all.push(u32_attribute(5, mark)),
         }
-        all.push(text(6, &self.scheduler));
+        all.push(string_attribute(6, &self.scheduler));
         let flags = [self.flags.to_ne_bytes(), u32::MAX.to_ne_bytes()].concat();
         all.push(DefaultNla::new(7, flags));
-        all.push(long(8, self.timeout_s));
+        all.push(u32_attribute(8, self.timeout_s));
         all.push(if self.is_v6() {
-            long(9, u32::from(self.prefix))
+            u32_attribute(9, u32::from(self.prefix))
         } else {
             let mask = u32::MAX.checked_shl(32 - u32::from(self.prefix.min(32)));
             DefaultNla::new(9, mask.unwrap_or(0).to_be_bytes().to_vec())
         });
-        all.extend(self.engine.as_deref().map(|engine| text(11, engine)));
+        all.extend(
+            self.engine
+                .as_deref()
+                .map(|engine| string_attribute(11, engine)),
+        );
         all
     }
 
-    fn read(inside: &Attributes) -> Option<Self> {
-        let v6 = inside.short(1)? == INET6;
-        let (front, protocol) = match inside.long(5) {
-            Some(mark) => (Front::Mark { mark, v6 }, Protocol::Tcp),
+    fn parse(inside: &Attributes) -> Option<Self> {
+        let v6 = inside.get_u16(1)? == INET6;
+        let (front, protocol) = match inside.get_u32(5) {
+            Some(mark) => (Frontend::Mark { mark, v6 }, Protocol::Tcp),
             None => {
                 let port = u16::from_be_bytes(inside.array(4)?);
-                let protocol = match inside.short(2)? {
+                let protocol = match inside.get_u16(2)? {
                     6 => Protocol::Tcp,
                     17 => Protocol::Udp,
                     132 => Protocol::Sctp,
                     _ => return None,
                 };
-                (Front::Address(inside.address(3, v6)?, port), protocol)
+                (Frontend::Address(inside.address(3, v6)?, port), protocol)
             }
         };
         let prefix = if v6 {
-            inside.long(9)? as u8
+            inside.get_u32(9)? as u8
         } else {
             u32::from_be_bytes(inside.array(9)?).leading_ones() as u8
         };
         Some(Self {
             front,
             protocol,
-            scheduler: inside.text(6)?,
-            flags: inside.long(7)?,
-            timeout_s: inside.long(8)?,
+            scheduler: inside.get_string(6)?,
+            flags: inside.get_u32(7)?,
+            timeout_s: inside.get_u32(8)?,
             prefix,
-            engine: inside.text(11).filter(|engine| !engine.is_empty()),
+            engine: inside.get_string(11).filter(|engine| !engine.is_empty()),
         })
     }
 }
@@ -229,10 +233,10 @@ impl Dest {
     fn attributes(&self) -> Vec<DefaultNla> {
         let family = if self.ip.is_ipv6() { INET6 } else { INET };
         let (method, tunnel) = match self.method {
-            Some(Method::Nat) => (0, None),
+            Some(ForwardingMethod::Nat) => (0, None),
             None => (1, None),
-            Some(Method::Tunnel(tunnel)) => (2, Some(tunnel)),
-            Some(Method::Direct) => (3, None),
+            Some(ForwardingMethod::Tunnel(tunnel)) => (2, Some(tunnel)),
+            Some(ForwardingMethod::Direct) => (3, None),
         };
         let checksum = |checksum| match checksum {
             Checksum::No => 0u16,
@@ -245,48 +249,48 @@ impl Dest {
             Some(Tunnel::Gre { checksum: c }) => (2, 0, checksum(c)),
         };
         vec![
-            short(11, family),
-            address(1, self.ip),
+            u16_attribute(11, family),
+            address_attribute(1, self.ip),
             DefaultNla::new(2, self.port.to_be_bytes().to_vec()),
-            long(3, method),
-            long(4, self.weight),
+            u32_attribute(3, method),
+            u32_attribute(4, self.weight),
             DefaultNla::new(13, vec![kind]),
             DefaultNla::new(14, port.to_be_bytes().to_vec()),
-            short(15, flags),
-            long(5, self.upper),
-            long(6, self.lower),
+            u16_attribute(15, flags),
+            u32_attribute(5, self.upper),
+            u32_attribute(6, self.lower),
         ]
     }
 
-    fn read(inside: &Attributes, of: &Service) -> Option<(Self, u32)> {
+    fn parse(inside: &Attributes, of: &Service) -> Option<(Self, u32)> {
         let v6 = inside
-            .short(11)
+            .get_u16(11)
             .map_or(of.is_v6(), |family| family == INET6);
-        let checksum = match inside.short(15).unwrap_or(0) {
+        let checksum = match inside.get_u16(15).unwrap_or(0) {
             0 => Checksum::No,
             1 => Checksum::Yes,
             _ => Checksum::Remote,
         };
-        let method = match (inside.long(3)? & 7, inside.array(13)) {
-            (0, _) => Some(Method::Nat),
-            (2, Some([1])) => Some(Method::Tunnel(Tunnel::Gue {
+        let method = match (inside.get_u32(3)? & 7, inside.array(13)) {
+            (0, _) => Some(ForwardingMethod::Nat),
+            (2, Some([1])) => Some(ForwardingMethod::Tunnel(Tunnel::Gue {
                 port: inside.array(14).map_or(0, u16::from_be_bytes),
                 checksum,
             })),
-            (2, Some([2])) => Some(Method::Tunnel(Tunnel::Gre { checksum })),
-            (2, _) => Some(Method::Tunnel(Tunnel::Ipip)),
-            (3, _) => Some(Method::Direct),
+            (2, Some([2])) => Some(ForwardingMethod::Tunnel(Tunnel::Gre { checksum })),
+            (2, _) => Some(ForwardingMethod::Tunnel(Tunnel::Ipip)),
+            (3, _) => Some(ForwardingMethod::Direct),
             _ => None,
         };
         let dest = Self {
             ip: inside.address(1, v6)?,
             port: u16::from_be_bytes(inside.array(2)?),
             method,
-            weight: inside.long(4)?,
-            upper: inside.long(5)?,
-            lower: inside.long(6)?,
+            weight: inside.get_u32(4)?,
+            upper: inside.get_u32(5)?,
+            lower: inside.get_u32(6)?,
         };
-        Some((dest, inside.long(7).unwrap_or(0)))
+        Some((dest, inside.get_u32(7).unwrap_or(0)))
     }
 }
 
@@ -298,15 +302,15 @@ fn protocol_number(protocol: Protocol) -> u16 {
     }
 }
 
-pub(super) fn short(kind: u16, value: u16) -> DefaultNla {
+pub(super) fn u16_attribute(kind: u16, value: u16) -> DefaultNla {
     DefaultNla::new(kind, value.to_ne_bytes().to_vec())
 }
 
-pub(super) fn long(kind: u16, value: u32) -> DefaultNla {
+pub(super) fn u32_attribute(kind: u16, value: u32) -> DefaultNla {
     DefaultNla::new(kind, value.to_ne_bytes().to_vec())
 }
 
-pub(super) fn text(kind: u16, value: &str) -> DefaultNla {
+pub(super) fn string_attribute(kind: u16, value: &str) -> DefaultNla {
     DefaultNla::new(kind, [value.as_bytes(), &[0]].concat())
 }
 
@@ -318,13 +322,13 @@ pub(super) fn address_bytes(ip: IpAddr) -> Vec<u8> {
 }
 
 /// Encodes an address as 16 bytes, for both families.
-fn address(kind: u16, ip: IpAddr) -> DefaultNla {
+fn address_attribute(kind: u16, ip: IpAddr) -> DefaultNla {
     let mut bytes = address_bytes(ip);
     bytes.resize(16, 0);
     DefaultNla::new(kind, bytes)
 }
 
-pub(super) fn nested(kind: u16, inside: &[DefaultNla]) -> DefaultNla {
+pub(super) fn nested_attribute(kind: u16, inside: &[DefaultNla]) -> DefaultNla {
     let mut bytes = vec![0; inside.buffer_len()];
     inside.emit(&mut bytes);
     DefaultNla::new(kind | NLA_F_NESTED, bytes)
@@ -334,7 +338,7 @@ pub(super) fn nested(kind: u16, inside: &[DefaultNla]) -> DefaultNla {
 pub(super) struct Attributes(Vec<(u16, Vec<u8>)>);
 
 impl Attributes {
-    pub(super) fn read(bytes: &[u8]) -> Self {
+    pub(super) fn parse(bytes: &[u8]) -> Self {
         let read = |nla: NlaBuffer<&[u8]>| (nla.kind(), nla.value().to_vec());
         Self(NlasIterator::new(bytes).flatten().map(read).collect())
     }
@@ -348,15 +352,15 @@ impl Attributes {
         self.value(kind)?.first_chunk().copied()
     }
 
-    pub(super) fn short(&self, kind: u16) -> Option<u16> {
+    pub(super) fn get_u16(&self, kind: u16) -> Option<u16> {
         self.array(kind).map(u16::from_ne_bytes)
     }
 
-    pub(super) fn long(&self, kind: u16) -> Option<u32> {
+    pub(super) fn get_u32(&self, kind: u16) -> Option<u32> {
         self.array(kind).map(u32::from_ne_bytes)
     }
 
-    pub(super) fn text(&self, kind: u16) -> Option<String> {
+    pub(super) fn get_string(&self, kind: u16) -> Option<String> {
         let value = self.value(kind)?;
         let end = value.iter().position(|b| *b == 0).unwrap_or(value.len());
         Some(String::from_utf8_lossy(&value[..end]).into_owned())
@@ -377,7 +381,7 @@ mod tests {
 
     fn service(scheduler: &str) -> Service {
         Service {
-            front: Front::Address("192.0.2.100".parse().unwrap(), 80),
+            front: Frontend::Address("192.0.2.100".parse().unwrap(), 80),
             protocol: Protocol::Tcp,
             scheduler: scheduler.to_owned(),
             flags: 0,
@@ -412,7 +416,7 @@ mod tests {
         let dest = Dest {
             ip: "192.0.2.11".parse().unwrap(),
             port: 8080,
-            method: Some(Method::Nat),
+            method: Some(ForwardingMethod::Nat),
             weight: 3,
             upper: 0,
             lower: 0,
@@ -428,7 +432,7 @@ mod tests {
         let services = [
             service("wlc"),
             Service {
-                front: Front::Address("fd00::1".parse().unwrap(), 0),
+                front: Frontend::Address("fd00::1".parse().unwrap(), 0),
                 protocol: Protocol::Udp,
                 flags: 1,
                 timeout_s: 360,
@@ -437,20 +441,20 @@ mod tests {
                 ..service("sh")
             },
             Service {
-                front: Front::Mark { mark: 7, v6: false },
+                front: Frontend::Mark { mark: 7, v6: false },
                 prefix: 0,
                 ..service("rr")
             },
         ];
         let methods = [
-            Method::Nat,
-            Method::Direct,
-            Method::Tunnel(Tunnel::Ipip),
-            Method::Tunnel(Tunnel::Gue {
+            ForwardingMethod::Nat,
+            ForwardingMethod::Direct,
+            ForwardingMethod::Tunnel(Tunnel::Ipip),
+            ForwardingMethod::Tunnel(Tunnel::Gue {
                 port: 5555,
                 checksum: Checksum::Remote,
             }),
-            Method::Tunnel(Tunnel::Gre {
+            ForwardingMethod::Tunnel(Tunnel::Gre {
                 checksum: Checksum::Yes,
             }),
         ];

@@ -19,22 +19,22 @@ use netlink_packet_generic::ctrl::{GenlCtrl, GenlCtrlCmd};
 use netlink_proto::sys::protocols::NETLINK_GENERIC;
 use nix::errno::Errno;
 
-use super::netlink::Line;
-use super::{PlaneError, Roles, SyncDaemon};
+use super::netlink::NetlinkSocket;
+use super::{DataPlaneError, SyncDaemon, SyncRoles};
 use crate::balance::table::{Table, Timeouts};
-use diff::{Step, Virtual};
+use diff::{IpvsOperation, ServiceWithDests};
 use message::{Command, Message, Service};
 
-const SWITCHES: &str = "/proc/sys/net/ipv4/vs";
+const SYSCTL_DIR: &str = "/proc/sys/net/ipv4/vs";
 /// Sysctls for connections whose server is removed or drained, or that started on another director.
 /// // spec keepalived §5.3
-const WANTED_SWITCHES: [&str; 3] = [
+const REQUIRED_SYSCTLS: [&str; 3] = [
     "expire_nodest_conn",
     "expire_quiescent_template",
     "sloppy_tcp",
 ];
 /// Maximum attempts to apply a table that is being modified concurrently.
-const LOOKS: u32 = 3;
+const MAX_APPLY_ATTEMPTS: u32 = 3;
 
 /// Handle to the kernel's IPVS.
 #[derive(Debug)]
@@ -45,15 +45,15 @@ pub(super) struct Ipvs {
 
 impl Ipvs {
     /// Returns `None` if the kernel lacks IPVS. The kernel loads the module on demand.
-    pub(super) async fn find() -> Result<Option<Self>, PlaneError> {
-        let refused = |e: io::Error| refused("query the kernel for IPVS", &e);
-        let line = Line::open(NETLINK_GENERIC).map_err(refused)?;
+    pub(super) async fn detect() -> Result<Option<Self>, DataPlaneError> {
+        let refused = |e: io::Error| kernel_error("query the kernel for IPVS", &e);
+        let line = NetlinkSocket::open(NETLINK_GENERIC).map_err(refused)?;
         let mut question = GenlMessage::from_payload(GenlCtrl {
             cmd: GenlCtrlCmd::GetFamily,
             nlas: vec![GenlCtrlAttrs::FamilyName("IPVS".to_owned())],
         });
         question.finalize();
-        let told = match line.ask(question).await {
+        let told = match line.query(question).await {
             Err(e) if e.raw_os_error() == Some(Errno::ENOENT as i32) => return Ok(None),
             told => told.map_err(refused)?,
         };
@@ -64,24 +64,24 @@ impl Ipvs {
         }))
     }
 
-    pub(super) async fn put(&self, table: &Table) -> Result<bool, PlaneError> {
+    pub(super) async fn apply(&self, table: &Table) -> Result<bool, DataPlaneError> {
         let line = open()?;
-        self.remember(&line, table.timeouts).await?;
-        let wanted = diff::wanted(table);
+        self.set_timeouts(&line, table.timeouts).await?;
+        let wanted = diff::desired_services(table);
         let mut differed = false;
         let mut trouble = None;
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_APPLY_ATTEMPTS {
             let services = self.services(&line).await?;
             if services.is_empty() {
-                set_switches();
+                set_sysctls();
             }
-            let seen = self.seen(&line, &wanted, services).await?;
-            let steps = diff::steps(&wanted, &seen);
+            let seen = self.current_state(&line, &wanted, services).await?;
+            let steps = diff::diff_services(&wanted, &seen);
             if steps.is_empty() {
                 return Ok(differed);
             }
             differed = true;
-            trouble = self.take(&line, &steps).await.err();
+            trouble = self.execute_operations(&line, &steps).await.err();
             if trouble.is_none() {
                 return Ok(true);
             }
@@ -89,54 +89,54 @@ impl Ipvs {
         trouble.map_or(Ok(true), Err)
     }
 
-    async fn take(
+    async fn execute_operations(
         &self,
-        line: &Line<GenlMessage<Message>>,
-        steps: &[Step],
-    ) -> Result<(), PlaneError> {
+        line: &NetlinkSocket<GenlMessage<Message>>,
+        steps: &[IpvsOperation],
+    ) -> Result<(), DataPlaneError> {
         for step in steps {
-            let told = line.tell(self.message(step.message())).await;
-            told.map_err(|e| self::trouble(step, &e))?;
+            let told = line.execute(self.message(step.message())).await;
+            told.map_err(|e| self::operation_error(step, &e))?;
         }
         Ok(())
     }
 
-    pub(super) async fn remove(&self, table: &Table) -> Result<(), PlaneError> {
+    pub(super) async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
         let line = open()?;
-        for virtual_server in diff::wanted(table) {
-            let step = Step {
+        for virtual_server in diff::desired_services(table) {
+            let step = IpvsOperation {
                 command: Command::DelService,
                 service: virtual_server.service,
                 dest: None,
             };
-            match line.tell(self.message(step.message())).await {
+            match line.execute(self.message(step.message())).await {
                 Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => {}
-                told => told.map_err(|e| trouble(&step, &e))?,
+                told => told.map_err(|e| operation_error(&step, &e))?,
             }
         }
         Ok(())
     }
 
-    pub(super) async fn holds(&self, table: &Table) -> Result<bool, PlaneError> {
+    pub(super) async fn is_applied(&self, table: &Table) -> Result<bool, DataPlaneError> {
         let line = open()?;
-        let wanted = diff::wanted(table);
+        let wanted = diff::desired_services(table);
         let services = self.services(&line).await?;
-        let seen = self.seen(&line, &wanted, services).await?;
-        Ok(diff::steps(&wanted, &seen).is_empty())
+        let seen = self.current_state(&line, &wanted, services).await?;
+        Ok(diff::diff_services(&wanted, &seen).is_empty())
     }
 
-    pub(super) async fn connections(&self, table: &Table) -> Result<Vec<u32>, PlaneError> {
+    pub(super) async fn connections(&self, table: &Table) -> Result<Vec<u32>, DataPlaneError> {
         let line = open()?;
         let mut counts = vec![0u32; table.servers.len()];
         let services = self.services(&line).await?;
         for front in &table.fronts {
-            let wanted = diff::service(table, *front);
-            if !services.iter().any(|s| diff::is_same(s, &wanted)) {
+            let wanted = diff::to_ipvs_service(table, *front);
+            if !services.iter().any(|s| diff::is_same_service(s, &wanted)) {
                 continue;
             }
             for (dest, active) in self.dests(&line, &wanted).await? {
                 let at = |s: &crate::balance::table::Server| {
-                    diff::dest(s, *front).is_some_and(|d| diff::is_at(&d, &dest))
+                    diff::to_ipvs_dest(s, *front).is_some_and(|d| diff::is_same_dest(&d, &dest))
                 };
                 if let Some(place) = table.servers.iter().position(at) {
                     counts[place] = counts[place].saturating_add(active);
@@ -147,80 +147,93 @@ impl Ipvs {
     }
 
     /// Starts or stops the sync daemons that send and receive connection state.
-    pub(super) async fn share(&self, sync: &SyncDaemon, roles: Roles) -> Result<(), PlaneError> {
+    pub(super) async fn configure_sync(
+        &self,
+        sync: &SyncDaemon,
+        roles: SyncRoles,
+    ) -> Result<(), DataPlaneError> {
         let line = open()?;
-        let question = self.message(Message::of_daemon(Command::GetDaemon, None));
-        let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the IPVS sync daemons", &e))?;
+        let question = self.message(Message::for_sync_daemon(Command::GetDaemon, None));
+        let told = line.dump(question).await;
+        let told = told.map_err(|e| kernel_error("list the IPVS sync daemons", &e))?;
         let seen: Vec<_> = told.iter().filter_map(|m| m.payload.daemon()).collect();
-        for (role, is_wanted) in sync::numbered(roles) {
-            let is_there = seen.iter().any(|daemon| daemon.long(1) == Some(role));
-            let fits = seen.iter().any(|daemon| sync::fits(daemon, role, sync));
+        for (role, is_wanted) in sync::kernel_roles(roles) {
+            let is_there = seen.iter().any(|daemon| daemon.get_u32(1) == Some(role));
+            let fits = seen
+                .iter()
+                .any(|daemon| sync::daemon_matches(daemon, role, sync));
             // There is one daemon per role, and it cannot be modified.
             if is_there && !(is_wanted && fits) {
-                self.end(&line, role, sync).await?;
+                self.stop_sync_daemon(&line, role, sync).await?;
             }
             if is_wanted && !fits {
-                let new = Message::of_daemon(Command::NewDaemon, Some(sync::daemon(role, sync)));
-                let done = line.tell(self.message(new)).await;
+                let new = Message::for_sync_daemon(
+                    Command::NewDaemon,
+                    Some(sync::daemon_attribute(role, sync)),
+                );
+                let done = line.execute(self.message(new)).await;
                 let what = format!("synchronize connections on interface {}", sync.interface);
-                done.map_err(|e| refused(&what, &e))?;
+                done.map_err(|e| kernel_error(&what, &e))?;
             }
         }
         Ok(())
     }
 
     /// Sets the idle connection timeouts, which all virtual servers of a network namespace share.
-    async fn remember(
+    async fn set_timeouts(
         &self,
-        line: &Line<GenlMessage<Message>>,
+        line: &NetlinkSocket<GenlMessage<Message>>,
         timeouts: Timeouts,
-    ) -> Result<(), PlaneError> {
+    ) -> Result<(), DataPlaneError> {
         if timeouts == Timeouts::default() {
             return Ok(());
         }
         let told = line
-            .tell(self.message(Message::of_timeouts(timeouts)))
+            .execute(self.message(Message::for_timeouts(timeouts)))
             .await;
-        told.map_err(|e| refused("set the IPVS timeouts", &e))
+        told.map_err(|e| kernel_error("set the IPVS timeouts", &e))
     }
 
-    async fn end(
+    async fn stop_sync_daemon(
         &self,
-        line: &Line<GenlMessage<Message>>,
+        line: &NetlinkSocket<GenlMessage<Message>>,
         role: u32,
         sync: &SyncDaemon,
-    ) -> Result<(), PlaneError> {
-        let old = Message::of_daemon(Command::DelDaemon, Some(sync::daemon(role, sync)));
-        match line.tell(self.message(old)).await {
+    ) -> Result<(), DataPlaneError> {
+        let old =
+            Message::for_sync_daemon(Command::DelDaemon, Some(sync::daemon_attribute(role, sync)));
+        match line.execute(self.message(old)).await {
             Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(()),
-            done => done.map_err(|e| refused("stop an IPVS sync daemon", &e)),
+            done => done.map_err(|e| kernel_error("stop an IPVS sync daemon", &e)),
         }
     }
 
     async fn services(
         &self,
-        line: &Line<GenlMessage<Message>>,
-    ) -> Result<Vec<Service>, PlaneError> {
+        line: &NetlinkSocket<GenlMessage<Message>>,
+    ) -> Result<Vec<Service>, DataPlaneError> {
         let question = self.message(Message::new(Command::GetService, None, None));
-        let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the IPVS virtual servers", &e))?;
+        let told = line.dump(question).await;
+        let told = told.map_err(|e| kernel_error("list the IPVS virtual servers", &e))?;
         Ok(told.iter().filter_map(|m| m.payload.service()).collect())
     }
 
     /// Returns the current kernel state of the wanted services.
-    async fn seen(
+    async fn current_state(
         &self,
-        line: &Line<GenlMessage<Message>>,
-        wanted: &[Virtual],
+        line: &NetlinkSocket<GenlMessage<Message>>,
+        wanted: &[ServiceWithDests],
         services: Vec<Service>,
-    ) -> Result<Vec<Virtual>, PlaneError> {
+    ) -> Result<Vec<ServiceWithDests>, DataPlaneError> {
         let mut seen = Vec::new();
         for service in services {
-            if wanted.iter().any(|w| diff::is_same(&w.service, &service)) {
+            if wanted
+                .iter()
+                .any(|w| diff::is_same_service(&w.service, &service))
+            {
                 let dests = self.dests(line, &service).await?;
                 let dests = dests.into_iter().map(|(dest, _)| dest).collect();
-                seen.push(Virtual { service, dests });
+                seen.push(ServiceWithDests { service, dests });
             }
         }
         Ok(seen)
@@ -228,12 +241,12 @@ impl Ipvs {
 
     async fn dests(
         &self,
-        line: &Line<GenlMessage<Message>>,
+        line: &NetlinkSocket<GenlMessage<Message>>,
         service: &Service,
-    ) -> Result<Vec<(message::Dest, u32)>, PlaneError> {
+    ) -> Result<Vec<(message::Dest, u32)>, DataPlaneError> {
         let question = self.message(Message::new(Command::GetDest, Some(service), None));
-        let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the IPVS real servers", &e))?;
+        let told = line.dump(question).await;
+        let told = told.map_err(|e| kernel_error("list the IPVS real servers", &e))?;
         Ok(told
             .iter()
             .filter_map(|m| m.payload.dest(service))
@@ -248,27 +261,28 @@ impl Ipvs {
     }
 }
 
-fn open() -> Result<Line<GenlMessage<Message>>, PlaneError> {
-    Line::open(NETLINK_GENERIC).map_err(|e| refused("open an IPVS netlink socket", &e))
+fn open() -> Result<NetlinkSocket<GenlMessage<Message>>, DataPlaneError> {
+    NetlinkSocket::open(NETLINK_GENERIC)
+        .map_err(|e| kernel_error("open an IPVS netlink socket", &e))
 }
 
 /// Sets the sysctls. Called only for the first virtual server, so later changes by the
 /// administrator are kept.
-fn set_switches() {
-    for switch in WANTED_SWITCHES {
-        if let Err(error) = std::fs::write(format!("{SWITCHES}/{switch}"), "1") {
-            tracing::warn!("failed to set {SWITCHES}/{switch} to 1: {error}");
+fn set_sysctls() {
+    for switch in REQUIRED_SYSCTLS {
+        if let Err(error) = std::fs::write(format!("{SYSCTL_DIR}/{switch}"), "1") {
+            tracing::warn!("failed to set {SYSCTL_DIR}/{switch} to 1: {error}");
         }
     }
 }
 
-fn trouble(step: &Step, error: &io::Error) -> PlaneError {
+fn operation_error(step: &IpvsOperation, error: &io::Error) -> DataPlaneError {
     let adds = matches!(step.command, Command::NewService | Command::SetService);
     if adds && error.raw_os_error() == Some(Errno::ENOENT as i32) {
         let service = &step.service;
         let engine = service.engine.as_deref();
         let engine = engine.map_or(String::new(), |e| format!(", or no persistence engine {e}"));
-        return PlaneError::Refused {
+        return DataPlaneError::Refused {
             what: step.to_string(),
             cause: format!(
                 "this kernel has no scheduler {}{engine}; choose another one, or plane=nftables",
@@ -276,14 +290,14 @@ fn trouble(step: &Step, error: &io::Error) -> PlaneError {
             ),
         };
     }
-    refused(&step.to_string(), error)
+    kernel_error(&step.to_string(), error)
 }
 
-fn refused(what: &str, error: &io::Error) -> PlaneError {
+fn kernel_error(what: &str, error: &io::Error) -> DataPlaneError {
     if error.kind() == io::ErrorKind::PermissionDenied {
-        return PlaneError::Permission(what.to_owned());
+        return DataPlaneError::Permission(what.to_owned());
     }
-    PlaneError::Refused {
+    DataPlaneError::Refused {
         what: what.to_owned(),
         cause: error.to_string(),
     }

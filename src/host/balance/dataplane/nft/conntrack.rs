@@ -14,15 +14,15 @@ use netlink_proto::sys::protocols::NETLINK_NETFILTER;
 use nix::errno::Errno;
 
 use super::text::Family;
-use crate::balance::dataplane::netlink::Line;
-use crate::balance::table::{Front, Protocol, Server, Table};
+use crate::balance::dataplane::netlink::NetlinkSocket;
+use crate::balance::table::{Frontend, Protocol, Server, Table};
 
 /// The kernel's value for the TCP state `ESTABLISHED`.
 const ESTABLISHED: u8 = 3;
 
 /// A connection with destination NAT.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Tracked {
+pub(super) struct TrackedConnection {
     protocol: u8,
     /// Original destination.
     front: SocketAddr,
@@ -34,8 +34,8 @@ pub(super) struct Tracked {
     name: Vec<Tuple>,
 }
 
-impl Tracked {
-    fn read(message: &NetfilterMessage) -> Option<Self> {
+impl TrackedConnection {
+    fn parse(message: &NetfilterMessage) -> Option<Self> {
         let NetfilterMessageInner::Conntrack(ConntrackMessage::New(attributes)) = &message.inner
         else {
             return None;
@@ -50,8 +50,8 @@ impl Tracked {
             }
         }
         let (there, back) = (there?, back?);
-        let (protocol, _, front) = ends(there)?;
-        let (_, server, _) = ends(back)?;
+        let (protocol, _, front) = tuple_endpoints(there)?;
+        let (_, server, _) = tuple_endpoints(back)?;
         (front != server).then(|| Self {
             protocol,
             front,
@@ -63,7 +63,7 @@ impl Tracked {
 
     /// Whether the connection is addressed to this virtual server. Firewall marks are not reported,
     /// so they cannot be matched.
-    fn is_of(&self, table: &Table) -> bool {
+    fn belongs_to(&self, table: &Table) -> bool {
         let protocol = match table.protocol {
             Protocol::Tcp => 6,
             Protocol::Udp => 17,
@@ -71,14 +71,14 @@ impl Tracked {
         };
         self.protocol == protocol
             && table.fronts.iter().any(|front| match front {
-                Front::Address(ip, port) => {
+                Frontend::Address(ip, port) => {
                     *ip == self.front.ip() && (*port == 0 || *port == self.front.port())
                 }
-                Front::Mark { .. } => false,
+                Frontend::Mark { .. } => false,
             })
     }
 
-    fn is_at(&self, server: &Server) -> bool {
+    fn is_served_by(&self, server: &Server) -> bool {
         let port = if server.port == 0 {
             self.front.port()
         } else {
@@ -100,7 +100,7 @@ fn tcp_state(info: &[ProtoInfo]) -> Option<u8> {
 }
 
 /// Returns the protocol, source and destination.
-fn ends(tuple: &[Tuple]) -> Option<(u8, SocketAddr, SocketAddr)> {
+fn tuple_endpoints(tuple: &[Tuple]) -> Option<(u8, SocketAddr, SocketAddr)> {
     let (mut from, mut to): (Option<IpAddr>, Option<IpAddr>) = (None, None);
     let (mut protocol, mut from_port, mut to_port) = (None, None, None);
     for part in tuple {
@@ -140,26 +140,33 @@ fn message(family: Family, inner: ConntrackMessage) -> NetfilterMessage {
 }
 
 /// Lists all connections of one family that have destination NAT.
-async fn list(line: &Line<NetfilterMessage>, family: Family) -> io::Result<Vec<Tracked>> {
+async fn list_connections(
+    line: &NetlinkSocket<NetfilterMessage>,
+    family: Family,
+) -> io::Result<Vec<TrackedConnection>> {
     let told = line
-        .list(message(family, ConntrackMessage::Get(Vec::new())))
+        .dump(message(family, ConntrackMessage::Get(Vec::new())))
         .await?;
-    Ok(told.iter().filter_map(Tracked::read).collect())
+    Ok(told.iter().filter_map(TrackedConnection::parse).collect())
 }
 
 /// Counts the active connections of each server.
-pub(super) async fn count(table: &Table) -> io::Result<Vec<u32>> {
-    let line = Line::open(NETLINK_NETFILTER)?;
+pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
+    let line = NetlinkSocket::open(NETLINK_NETFILTER)?;
     let mut counts = vec![0; table.servers.len()];
-    let marked = |f: &Front| matches!(f, Front::Mark { .. });
+    let marked = |f: &Frontend| matches!(f, Frontend::Mark { .. });
     let any_mark = table.fronts.iter().any(marked);
     for family in Family::BOTH {
-        if !table.servers.iter().any(|s| Family::of(s.ip) == family) {
+        if !table
+            .servers
+            .iter()
+            .any(|s| Family::from_ip(s.ip) == family)
+        {
             continue;
         }
-        for tracked in list(&line, family).await? {
-            let is_ours = tracked.is_active && (any_mark || tracked.is_of(table));
-            let place = table.servers.iter().position(|s| tracked.is_at(s));
+        for tracked in list_connections(&line, family).await? {
+            let is_ours = tracked.is_active && (any_mark || tracked.belongs_to(table));
+            let place = table.servers.iter().position(|s| tracked.is_served_by(s));
             if let Some(place) = place.filter(|_| is_ours) {
                 counts[place] += 1;
             }
@@ -171,19 +178,23 @@ pub(super) async fn count(table: &Table) -> io::Result<Vec<u32>> {
 /// Deletes the conntrack entries of removed servers. The client's next packet then goes to another
 /// server, which resets the connection so that the client reconnects immediately. `gone` lists the
 /// removed servers, to cover connections matched by a firewall mark.
-pub(super) async fn forget(table: &Table, family: Family, gone: &[SocketAddr]) -> io::Result<()> {
-    let line = Line::open(NETLINK_NETFILTER)?;
-    for tracked in list(&line, family).await? {
-        let stays = table.servers.iter().any(|s| tracked.is_at(s));
+pub(super) async fn delete_connections(
+    table: &Table,
+    family: Family,
+    gone: &[SocketAddr],
+) -> io::Result<()> {
+    let line = NetlinkSocket::open(NETLINK_NETFILTER)?;
+    for tracked in list_connections(&line, family).await? {
+        let stays = table.servers.iter().any(|s| tracked.is_served_by(s));
         let at = |gone: &SocketAddr| {
             gone.ip() == tracked.server.ip() && [0, tracked.server.port()].contains(&gone.port())
         };
-        if stays || !(tracked.is_of(table) || gone.iter().any(at)) {
+        if stays || !(tracked.belongs_to(table) || gone.iter().any(at)) {
             continue;
         }
         let name = vec![ConntrackAttribute::CtaTupleOrig(tracked.name)];
         match line
-            .tell(message(family, ConntrackMessage::Delete(name)))
+            .execute(message(family, ConntrackMessage::Delete(name)))
             .await
         {
             // The connection has already closed.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::text::ENDED_S;
+use super::text::CLOSED_TIMEOUT_S;
 
 /// Returns the number of elements in each set, excluding closed connections.
-pub(super) fn read(listed: &str) -> Result<BTreeMap<String, u32>, String> {
+pub(super) fn parse_set_counts(listed: &str) -> Result<BTreeMap<String, u32>, String> {
     let listed: Value =
         serde_json::from_str(listed).map_err(|e| format!("nft printed no JSON: {e}"))?;
     let mut counts = BTreeMap::new();
@@ -16,7 +16,7 @@ pub(super) fn read(listed: &str) -> Result<BTreeMap<String, u32>, String> {
         let entries = set["elem"].as_array().into_iter().flatten();
         let lasts = |entry: &&Value| {
             let left_s = entry["elem"]["expires"].as_u64();
-            left_s.is_some_and(|left_s| left_s > u64::from(ENDED_S))
+            left_s.is_some_and(|left_s| left_s > u64::from(CLOSED_TIMEOUT_S))
         };
         let count = entries.filter(lasts).count() as u32;
         counts.extend(set["name"].as_str().map(|name| (name.to_owned(), count)));
@@ -35,11 +35,11 @@ mod tests {
                 {"elem": {"val": {"concat": ["10.0.0.9", 5000]}, "expires": 3599}},
                 {"elem": {"val": {"concat": ["10.0.0.9", 5001]}, "expires": 90}}]}},
             {"set": {"name": "open_10.0.0.2/80"}}]}"#;
-        let counts = read(listed).unwrap();
+        let counts = parse_set_counts(listed).unwrap();
         assert_eq!(counts["open_10.0.0.1/80"], 1);
         assert_eq!(counts["open_10.0.0.2/80"], 0);
         assert!(
-            read("Error")
+            parse_set_counts("Error")
                 .unwrap_err()
                 .starts_with("nft printed no JSON")
         );

@@ -5,14 +5,14 @@
 use md5::{Digest, Md5};
 
 /// Available table sizes. They are primes so that each server's permutation covers all slots.
-const SIZES: [usize; 3] = [251, 1021, 4093];
+const TABLE_SIZES: [usize; 3] = [251, 1021, 4093];
 /// Minimum number of slots for the server with the lowest weight.
-const FAIR: u64 = 20;
+const MIN_SLOTS_PER_SERVER: u64 = 20;
 
 /// Returns a smooth weighted round-robin sequence of indexes into `weights`. Weights 3 and 1 give a
 /// a b a.
-pub(super) fn turns(weights: &[u32]) -> Vec<usize> {
-    let weights = reduced(weights);
+pub(super) fn weighted_round_robin(weights: &[u32]) -> Vec<usize> {
+    let weights = reduce_weights(weights);
     let sum: i64 = weights.iter().sum();
     let mut credit = vec![0; weights.len()];
     let mut turns = Vec::new();
@@ -32,32 +32,32 @@ pub(super) fn turns(weights: &[u32]) -> Vec<usize> {
 
 /// Divides the weights by their GCD, and scales them down further if they still need too many
 /// slots.
-fn reduced(weights: &[u32]) -> Vec<i64> {
-    let common = weights.iter().fold(0, |a, b| divisor(a, *b)).max(1);
-    let most = SIZES[SIZES.len() - 1] as u64;
+fn reduce_weights(weights: &[u32]) -> Vec<i64> {
+    let common = weights.iter().fold(0, |a, b| gcd(a, *b)).max(1);
+    let most = TABLE_SIZES[TABLE_SIZES.len() - 1] as u64;
     let sum: u64 = weights.iter().map(|w| u64::from(w / common)).sum();
     let rough = sum.div_ceil(most).max(1);
     let share = |w: &u32| (u64::from(w / common) / rough).max(u64::from(*w > 0)) as i64;
     weights.iter().map(share).collect()
 }
 
-fn divisor(a: u32, b: u32) -> u32 {
-    if b == 0 { a } else { divisor(b, a % b) }
+fn gcd(a: u32, b: u32) -> u32 {
+    if b == 0 { a } else { gcd(b, a % b) }
 }
 
 /// Builds a Maglev hash table: each server claims free slots in its own permutation order. When one
 /// is removed, the others keep nearly all their slots. // spec keepalived §4.2, `mh`
-pub(super) fn hashed(servers: &[(String, u32)]) -> Vec<usize> {
+pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
     let greatest = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
     if greatest == 0 {
         return Vec::new();
     }
-    let size = size(servers, greatest);
+    let size = choose_table_size(servers, greatest);
     let mut order: Vec<usize> = (0..servers.len()).filter(|i| servers[*i].1 > 0).collect();
     order.sort_by(|a, b| servers[*a].0.cmp(&servers[*b].0));
-    let mut steps: Vec<Steps> = order
+    let mut steps: Vec<SlotPermutation> = order
         .iter()
-        .map(|i| Steps::new(&servers[*i].0, size))
+        .map(|i| SlotPermutation::new(&servers[*i].0, size))
         .collect();
     let mut taken = vec![None; size];
     let mut free = size;
@@ -80,23 +80,23 @@ pub(super) fn hashed(servers: &[(String, u32)]) -> Vec<usize> {
     }
 }
 
-fn size(servers: &[(String, u32)], greatest: u64) -> usize {
+fn choose_table_size(servers: &[(String, u32)], greatest: u64) -> usize {
     let sum: u64 = servers.iter().map(|s| u64::from(s.1)).sum();
     let least = servers.iter().map(|s| u64::from(s.1)).filter(|w| *w > 0);
     let least = least.min().unwrap_or(greatest);
-    let needed = FAIR.saturating_mul(sum / least);
-    let fits = SIZES.iter().find(|size| **size as u64 >= needed);
-    *fits.unwrap_or(&SIZES[SIZES.len() - 1])
+    let needed = MIN_SLOTS_PER_SERVER.saturating_mul(sum / least);
+    let fits = TABLE_SIZES.iter().find(|size| **size as u64 >= needed);
+    *fits.unwrap_or(&TABLE_SIZES[TABLE_SIZES.len() - 1])
 }
 
 /// Slot permutation of one server.
-struct Steps {
+struct SlotPermutation {
     next: usize,
     step: usize,
     size: usize,
 }
 
-impl Steps {
+impl SlotPermutation {
     fn new(name: &str, size: usize) -> Self {
         let digest: [u8; 16] = Md5::digest(name.as_bytes()).into();
         let half = |at: usize| {
@@ -139,32 +139,32 @@ mod tests {
 
     #[test]
     fn turns_are_interleaved() {
-        assert_eq!(turns(&[3, 1]), [0, 0, 1, 0]);
-        assert_eq!(turns(&[10, 10]), [0, 1]);
-        assert_eq!(turns(&[0, 5]), [1]);
-        assert_eq!(turns(&[]), [0; 0]);
-        assert_eq!(turns(&[0, 0]), [0; 0]);
+        assert_eq!(weighted_round_robin(&[3, 1]), [0, 0, 1, 0]);
+        assert_eq!(weighted_round_robin(&[10, 10]), [0, 1]);
+        assert_eq!(weighted_round_robin(&[0, 5]), [1]);
+        assert_eq!(weighted_round_robin(&[]), [0; 0]);
+        assert_eq!(weighted_round_robin(&[0, 0]), [0; 0]);
     }
 
     #[test]
     fn coprime_weights_need_bounded_slots() {
-        let turns = turns(&[65535, 65521, 1]);
+        let turns = weighted_round_robin(&[65535, 65521, 1]);
         assert!(turns.len() < 4200, "{}", turns.len());
         assert_eq!(shares(&turns, 3)[2], 1);
     }
 
     #[test]
     fn hash_slots_follow_weights() {
-        assert_eq!(shares(&hashed(&servers(&[1, 1])), 2), [126, 125]);
-        let shares = shares(&hashed(&servers(&[3, 1, 0, 2])), 4);
+        assert_eq!(shares(&maglev_table(&servers(&[1, 1])), 2), [126, 125]);
+        let shares = shares(&maglev_table(&servers(&[3, 1, 0, 2])), 4);
         assert_eq!(shares, [126, 42, 0, 83]);
-        assert_eq!(hashed(&servers(&[0])), [0; 0]);
+        assert_eq!(maglev_table(&servers(&[0])), [0; 0]);
     }
 
     #[test]
     fn removing_server_moves_few_clients() {
-        let before = hashed(&servers(&[1, 1, 1, 1, 1]));
-        let after = hashed(&servers(&[1, 1, 0, 1, 1]));
+        let before = maglev_table(&servers(&[1, 1, 1, 1, 1]));
+        let after = maglev_table(&servers(&[1, 1, 0, 1, 1]));
         let moved = |(a, b): &(&usize, &usize)| **a != 2 && a != b;
         let moved = before.iter().zip(&after).filter(moved).count();
         assert!(moved * 10 < before.len(), "{moved} of {}", before.len());
@@ -174,7 +174,7 @@ mod tests {
     fn the_order_of_servers_does_not_matter() {
         let forth = servers(&[1, 2, 3]);
         let back: Vec<_> = forth.iter().rev().cloned().collect();
-        let mirrored: Vec<usize> = hashed(&back).iter().map(|i| 2 - i).collect();
-        assert_eq!(hashed(&forth), mirrored);
+        let mirrored: Vec<usize> = maglev_table(&back).iter().map(|i| 2 - i).collect();
+        assert_eq!(maglev_table(&forth), mirrored);
     }
 }

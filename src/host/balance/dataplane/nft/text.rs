@@ -21,19 +21,19 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use super::slots;
 use crate::balance::dataplane::names;
 use crate::balance::table::{
-    Front, Method, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
+    ForwardingMethod, Frontend, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
 };
 
 /// Maximum number of clients or connections in a set.
-const REMEMBERED: u32 = 1_048_576;
+const MAX_SET_SIZE: u32 = 1_048_576;
 /// Idle timeout of an untracked connection, counted from the client's last data. A client may send
 /// none for a long time during a large download.
 const IDLE_TCP_S: u32 = 3600;
 const IDLE_UDP_S: u32 = 300;
 /// Timeout after a connection was closed.
-pub(super) const ENDED_S: u32 = 120;
+pub(super) const CLOSED_TIMEOUT_S: u32 = 120;
 /// Hash seed, identical on all directors.
-const SEED: u32 = 0x5157;
+const HASH_SEED: u32 = 0x5157;
 
 /// Address family. Each has its own table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,36 +45,36 @@ pub(super) enum Family {
 impl Family {
     pub(super) const BOTH: [Self; 2] = [Self::V4, Self::V6];
 
-    pub(super) fn of(ip: IpAddr) -> Self {
+    pub(super) fn from_ip(ip: IpAddr) -> Self {
         if ip.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 
     /// `ip` or `ip6`.
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn keyword(self) -> &'static str {
         match self {
             Self::V4 => "ip",
             Self::V6 => "ip6",
         }
     }
 
-    fn address(self) -> &'static str {
+    fn address_type(self) -> &'static str {
         match self {
             Self::V4 => "ipv4_addr",
             Self::V6 => "ipv6_addr",
         }
     }
 
-    fn has(self, front: &Front) -> bool {
+    fn matches_frontend(self, front: &Frontend) -> bool {
         match front {
-            Front::Address(ip, _) => Self::of(*ip) == self,
-            Front::Mark { v6, .. } => *v6 == (self == Self::V6),
+            Frontend::Address(ip, _) => Self::from_ip(*ip) == self,
+            Frontend::Mark { v6, .. } => *v6 == (self == Self::V6),
         }
     }
 }
 
 /// Desired contents of one family's table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct FamilyTable {
     pub(super) family: Family,
     /// Conntrack timeout policies: name and declaration. A name always has the same declaration.
     pub(super) ages: Vec<(String, String)>,
@@ -84,7 +84,7 @@ pub(super) struct Part {
     pub(super) chains: Vec<(String, Vec<String>)>,
 }
 
-impl Part {
+impl FamilyTable {
     /// Renders the body of the table.
     pub(super) fn body(&self) -> String {
         let mut text = String::new();
@@ -108,7 +108,7 @@ impl Part {
 
 /// Returns the table name of a resource. Characters that are invalid in `nft` names are
 /// hex-escaped.
-pub(super) fn name(table: &str) -> String {
+pub(super) fn nft_table_name(table: &str) -> String {
     let mut name = "systole_lb_".to_owned();
     for byte in table.bytes() {
         match byte {
@@ -125,45 +125,58 @@ pub(super) fn name(table: &str) -> String {
 
 /// Builds the table of one family, or `None` if no front end uses it. `here` lists the local
 /// addresses.
-pub(super) fn part(table: &Table, family: Family, here: &[IpAddr]) -> Option<Part> {
-    let fronts: Vec<&Front> = table.fronts.iter().filter(|f| family.has(f)).collect();
+pub(super) fn build_family_table(
+    table: &Table,
+    family: Family,
+    here: &[IpAddr],
+) -> Option<FamilyTable> {
+    let fronts: Vec<&Frontend> = table
+        .fronts
+        .iter()
+        .filter(|f| family.matches_frontend(f))
+        .collect();
     let servers: Vec<&Server> = table
         .servers
         .iter()
-        .filter(|s| Family::of(s.ip) == family && !matches!(s.method, Method::Tunnel(_)))
+        .filter(|s| {
+            Family::from_ip(s.ip) == family && !matches!(s.method, ForwardingMethod::Tunnel(_))
+        })
         .collect();
     if fronts.is_empty() {
         return None;
     }
-    let mut writer = Writer {
+    let mut writer = RuleBuilder {
         table,
         family,
         fronts,
         servers,
         here,
-        part: Part {
+        part: FamilyTable {
             family,
             ages: Vec::new(),
             sets: Vec::new(),
             chains: Vec::new(),
         },
     };
-    if passes_on(table) {
-        writer.pass_on();
+    if uses_direct_routing(table) {
+        writer.add_direct_routing_rules();
     } else {
-        writer.translate();
+        writer.add_nat_rules();
     }
     Some(writer.part)
 }
 
 /// Whether any server uses direct routing.
-pub(super) fn passes_on(table: &Table) -> bool {
-    table.servers.iter().any(|s| s.method == Method::Direct)
+pub(super) fn uses_direct_routing(table: &Table) -> bool {
+    table
+        .servers
+        .iter()
+        .any(|s| s.method == ForwardingMethod::Direct)
 }
 
 /// How new connections are distributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Spread {
+enum Distribution {
     Turns,
     Client { port: bool },
     Destination,
@@ -172,74 +185,76 @@ enum Spread {
 
 /// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so those
 /// schedulers hash instead. // spec keepalived §6.3
-fn spread(table: &Table) -> Spread {
+fn distribution_for(table: &Table) -> Distribution {
     match table.scheduler {
-        Scheduler::Rr | Scheduler::Wrr => Spread::Turns,
-        Scheduler::Sh | Scheduler::Mh => Spread::Client {
+        Scheduler::Rr | Scheduler::Wrr => Distribution::Turns,
+        Scheduler::Sh | Scheduler::Mh => Distribution::Client {
             port: table.flags.port,
         },
-        Scheduler::Dh | Scheduler::Lblc | Scheduler::Lblcr => Spread::Destination,
-        Scheduler::Fo | Scheduler::Ovf => Spread::Greatest,
+        Scheduler::Dh | Scheduler::Lblc | Scheduler::Lblcr => Distribution::Destination,
+        Scheduler::Fo | Scheduler::Ovf => Distribution::Greatest,
         Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => {
-            Spread::Client { port: true }
+            Distribution::Client { port: true }
         }
     }
 }
 
 /// Whether the scheduler treats all nonzero weights as equal.
-fn is_even(scheduler: Scheduler) -> bool {
+fn ignores_weights(scheduler: Scheduler) -> bool {
     matches!(
         scheduler,
         Scheduler::Rr | Scheduler::Lc | Scheduler::Dh | Scheduler::Lblc | Scheduler::Lblcr
     )
 }
 
-struct Writer<'a> {
+struct RuleBuilder<'a> {
     table: &'a Table,
     family: Family,
-    fronts: Vec<&'a Front>,
+    fronts: Vec<&'a Frontend>,
     servers: Vec<&'a Server>,
     here: &'a [IpAddr],
-    part: Part,
+    part: FamilyTable,
 }
 
-impl Writer<'_> {
-    fn translate(&mut self) {
-        let spread = self.spread("jump", "to", spread(self.table));
+impl RuleBuilder<'_> {
+    fn add_nat_rules(&mut self) {
+        let spread = self.scheduling_chain("jump", "to", distribution_for(self.table));
         self.part.chains.push(("spread".to_owned(), spread));
         for server in self.servers.clone() {
-            let mut lines = Vec::from_iter(self.bound(server));
-            lines.extend(self.keep(server));
+            let mut lines = Vec::from_iter(self.connection_limit_rule(server));
+            lines.extend(self.persistence_rule(server));
             lines.push(self.dnat(server));
-            self.part.chains.push((label("to", server), lines));
+            self.part
+                .chains
+                .push((server_object_name("to", server), lines));
         }
-        self.enter(
+        self.add_base_chain(
             "nat hook prerouting priority dstnat",
             "arrive",
             "goto spread",
         );
         // Local clients.
-        self.enter("nat hook output priority -100", "leave", "goto spread");
-        self.age();
+        self.add_base_chain("nat hook output priority -100", "leave", "goto spread");
+        self.add_timeout_rules();
     }
 
     /// Applies the configured conntrack timeouts, before DNAT and after marks are set.
-    fn age(&mut self) {
-        let Some((name, declared)) = age(self.table, self.family) else {
+    fn add_timeout_rules(&mut self) {
+        let Some((name, declared)) = timeout_policy(self.table, self.family) else {
             return;
         };
         let then = format!("ct state new ct timeout set \"{name}\"");
         self.part.ages.push((name, declared));
         for (hook, chain) in [("prerouting", "arrive_age"), ("output", "leave_age")] {
             let hook = format!("filter hook {hook} priority mangle + 5");
-            self.enter(&hook, chain, &then);
+            self.add_base_chain(&hook, chain, &then);
         }
     }
 
-    fn pass_on(&mut self) {
-        let word = self.family.word();
+    fn add_direct_routing_rules(&mut self) {
+        let word = self.family.keyword();
         let key = format!("{word} saddr . th sport . {word} daddr . th dport");
-        let address = self.family.address();
+        let address = self.family.address_type();
         let kind = format!("{address} . inet_service . {address} . inet_service");
         let is_tcp = self.table.protocol == Protocol::Tcp;
         let idle_s = if self.table.protocol == Protocol::Udp {
@@ -253,34 +268,40 @@ impl Writer<'_> {
             // A client may reuse a port for a new connection.
             known.push("tcp flags & (fin|syn|rst|ack) == syn goto spread".to_owned());
         }
-        let belongs = |s: &&Server| format!("{key} @{} goto {}", open(s), label("via", s));
+        let belongs = |s: &&Server| {
+            format!(
+                "{key} @{} goto {}",
+                connection_set_name(s),
+                server_object_name("via", s)
+            )
+        };
         known.extend(self.servers.iter().map(belongs));
         known.push("goto spread".to_owned());
         self.part.chains.push(("known".to_owned(), known));
 
-        let by = match spread(self.table) {
-            Spread::Turns => Spread::Client { port: true },
+        let by = match distribution_for(self.table) {
+            Distribution::Turns => Distribution::Client { port: true },
             other => other,
         };
-        let spread = self.spread("goto", "via", by);
+        let spread = self.scheduling_chain("goto", "via", by);
         self.part.chains.push(("spread".to_owned(), spread));
 
         let mut translated = Vec::new();
         for server in self.servers.clone() {
-            let open = open(server);
+            let open = connection_set_name(server);
             let mut lines = Vec::new();
             if is_tcp {
                 // The final ACK follows the FIN and must not refresh the entry.
                 let (says, ends) = ("tcp flags & (syn|psh) != 0", "tcp flags & (fin|rst) != 0");
                 lines.push(format!("{says} update @{open} {{ {key} }}"));
                 lines.push(format!(
-                    "{ends} update @{open} {{ {key} timeout {ENDED_S}s }}"
+                    "{ends} update @{open} {{ {key} timeout {CLOSED_TIMEOUT_S}s }}"
                 ));
             } else {
                 lines.push(format!("update @{open} {{ {key} }}"));
             }
-            lines.extend(self.keep(server));
-            if server.method == Method::Nat {
+            lines.extend(self.persistence_rule(server));
+            if server.method == ForwardingMethod::Nat {
                 translated.push(format!("{key} @{open} {}", self.dnat(server)));
                 lines.push("accept".to_owned());
             } else if self.here.contains(&server.ip) {
@@ -289,11 +310,16 @@ impl Writer<'_> {
                 lines.push(format!("dup to {}", server.ip));
                 lines.push("drop".to_owned());
             }
-            self.part.sets.push((open, remembering(&kind, idle_s)));
-            self.part.chains.push((label("via", server), lines));
+            self.part.sets.push((open, dynamic_set_spec(&kind, idle_s)));
+            self.part
+                .chains
+                .push((server_object_name("via", server), lines));
         }
         // Marks are set by chains of priority mangle.
-        let marks = self.fronts.iter().any(|f| matches!(f, Front::Mark { .. }));
+        let marks = self
+            .fronts
+            .iter()
+            .any(|f| matches!(f, Frontend::Mark { .. }));
         let priority = if marks { "mangle + 5" } else { "raw" };
         let hook = format!("filter hook prerouting priority {priority}");
         // A standby director that is also a real server holds the address on `lo` and must not
@@ -301,16 +327,16 @@ impl Writer<'_> {
         let both = self
             .servers
             .iter()
-            .any(|s| s.method == Method::Direct && self.here.contains(&s.ip));
+            .any(|s| s.method == ForwardingMethod::Direct && self.here.contains(&s.ip));
         let active = if both {
             "fib daddr . iif type local "
         } else {
             ""
         };
-        self.enter(&hook, "pass", &format!("{active}goto known"));
+        self.add_base_chain(&hook, "pass", &format!("{active}goto known"));
         if !translated.is_empty() {
             self.part.chains.push(("translate".to_owned(), translated));
-            self.enter(
+            self.add_base_chain(
                 "nat hook prerouting priority dstnat",
                 "arrive",
                 "goto translate",
@@ -320,21 +346,24 @@ impl Writer<'_> {
 
     /// Builds the chain for new connections: persistent clients first, then the scheduler, then any
     /// remaining server.
-    fn spread(&self, verb: &str, chain: &str, by: Spread) -> Vec<String> {
+    fn scheduling_chain(&self, verb: &str, chain: &str, by: Distribution) -> Vec<String> {
         let mut lines = Vec::new();
         let live = || self.servers.iter().filter(|s| s.weight > 0);
         if let Some(persistence) = &self.table.persistence {
-            let client = self.client(persistence);
+            let client = self.client_key(persistence);
             let stays = |s: &&Server| {
-                let (kept, to) = (kept(s, persistence), label(chain, s));
+                let (kept, to) = (
+                    persistence_set_name(s, persistence),
+                    server_object_name(chain, s),
+                );
                 format!("{client} @{kept} {verb} {to}")
             };
             lines.extend(live().map(stays));
         }
-        lines.extend(self.choose(verb, chain, by));
+        lines.extend(self.selection_rule(verb, chain, by));
         // The chain of a full server returns; try the others.
         if verb == "jump" && self.servers.iter().any(|s| s.upper > 0) {
-            lines.extend(live().map(|s| format!("jump {}", label(chain, s))));
+            lines.extend(live().map(|s| format!("jump {}", server_object_name(chain, s))));
         }
         // No server is available: reject immediately, as IPVS does. A nat chain is skipped unless
         // some rule enables connection tracking.
@@ -346,9 +375,9 @@ impl Writer<'_> {
 
     /// Builds the rule that returns from a server's chain at its connection limit. The count is
     /// kept in a set so that it survives rule changes.
-    fn bound(&mut self, server: &Server) -> Option<String> {
+    fn connection_limit_rule(&mut self, server: &Server) -> Option<String> {
         let most = Some(server.upper).filter(|n| *n > 0)?;
-        let set = format!("{}/{most}", label("load", server));
+        let set = format!("{}/{most}", server_object_name("load", server));
         let declared = "type inet_proto; flags dynamic; size 256;";
         let line = format!("add @{set} {{ meta l4proto ct count over {most} }} return");
         self.part.sets.push((set, declared.to_owned()));
@@ -356,13 +385,13 @@ impl Writer<'_> {
     }
 
     /// Builds the rule that records the client's persistence entry.
-    fn keep(&mut self, server: &Server) -> Option<String> {
+    fn persistence_rule(&mut self, server: &Server) -> Option<String> {
         // A drained server keeps no persistent clients.
         let persistence = self.table.persistence.as_ref();
         let persistence = persistence.filter(|_| server.weight > 0)?;
-        let set = kept(server, persistence);
-        let line = format!("update @{set} {{ {} }}", self.client(persistence));
-        let declared = remembering(self.family.address(), persistence.timeout_s.max(1));
+        let set = persistence_set_name(server, persistence);
+        let line = format!("update @{set} {{ {} }}", self.client_key(persistence));
+        let declared = dynamic_set_spec(self.family.address_type(), persistence.timeout_s.max(1));
         self.part.sets.push((set, declared));
         Some(line)
     }
@@ -377,12 +406,14 @@ impl Writer<'_> {
     }
 
     /// Adds a base chain that matches traffic to the virtual server.
-    fn enter(&mut self, hook: &str, name: &str, then: &str) {
-        let (word, protocol) = (self.family.word(), self.protocol());
-        let rule = |front: &&Front| match front {
-            Front::Address(ip, 0) => format!("{word} daddr {ip} meta l4proto {protocol} {then}"),
-            Front::Address(ip, port) => format!("{word} daddr {ip} {protocol} dport {port} {then}"),
-            Front::Mark { mark, .. } => format!("meta mark {mark} {then}"),
+    fn add_base_chain(&mut self, hook: &str, name: &str, then: &str) {
+        let (word, protocol) = (self.family.keyword(), self.protocol());
+        let rule = |front: &&Frontend| match front {
+            Frontend::Address(ip, 0) => format!("{word} daddr {ip} meta l4proto {protocol} {then}"),
+            Frontend::Address(ip, port) => {
+                format!("{word} daddr {ip} {protocol} dport {port} {then}")
+            }
+            Frontend::Mark { mark, .. } => format!("meta mark {mark} {then}"),
         };
         let mut lines = vec![format!("type {hook};")];
         lines.extend(self.fronts.iter().map(rule));
@@ -390,20 +421,20 @@ impl Writer<'_> {
     }
 
     /// Builds the rule that selects a server for a new connection, or `None` if there is no server.
-    fn choose(&self, verb: &str, chain: &str, spread: Spread) -> Option<String> {
-        let even = is_even(self.table.scheduler);
+    fn selection_rule(&self, verb: &str, chain: &str, spread: Distribution) -> Option<String> {
+        let even = ignores_weights(self.table.scheduler);
         let weight = |s: &&Server| if even { s.weight.min(1) } else { s.weight };
-        let target = |i: usize| format!("{verb} {}", label(chain, self.servers[i]));
-        let word = self.family.word();
+        let target = |i: usize| format!("{verb} {}", server_object_name(chain, self.servers[i]));
+        let word = self.family.keyword();
         let by = match spread {
-            Spread::Turns => None,
-            Spread::Client { port: true } => Some(format!("{word} saddr . th sport")),
-            Spread::Client { port: false } => Some(match &self.table.persistence {
-                Some(persistence) => self.client(persistence),
+            Distribution::Turns => None,
+            Distribution::Client { port: true } => Some(format!("{word} saddr . th sport")),
+            Distribution::Client { port: false } => Some(match &self.table.persistence {
+                Some(persistence) => self.client_key(persistence),
                 None => format!("{word} saddr"),
             }),
-            Spread::Destination => Some(format!("{word} daddr")),
-            Spread::Greatest => {
+            Distribution::Destination => Some(format!("{word} daddr")),
+            Distribution::Greatest => {
                 let live = (0..self.servers.len()).filter(|i| self.servers[*i].weight > 0);
                 return live
                     .rev()
@@ -412,10 +443,12 @@ impl Writer<'_> {
             }
         };
         let numbers = match by {
-            None => slots::turns(&self.servers.iter().map(weight).collect::<Vec<_>>()),
+            None => {
+                slots::weighted_round_robin(&self.servers.iter().map(weight).collect::<Vec<_>>())
+            }
             Some(_) => {
                 let named = |s: &&Server| (format!("{} {}", s.ip, s.port), weight(s));
-                slots::hashed(&self.servers.iter().map(named).collect::<Vec<_>>())
+                slots::maglev_table(&self.servers.iter().map(named).collect::<Vec<_>>())
             }
         };
         let first = *numbers.first()?;
@@ -425,7 +458,7 @@ impl Writer<'_> {
         let count = numbers.len();
         let number = match by {
             None => format!("numgen inc mod {count}"),
-            Some(key) => format!("jhash {key} mod {count} seed {SEED:#x}"),
+            Some(key) => format!("jhash {key} mod {count} seed {HASH_SEED:#x}"),
         };
         let entries: Vec<String> = (0..)
             .zip(numbers)
@@ -439,7 +472,7 @@ impl Writer<'_> {
     }
 
     /// Returns the expression that identifies a client for persistence.
-    fn client(&self, persistence: &Persistence) -> String {
+    fn client_key(&self, persistence: &Persistence) -> String {
         let bits = u32::from(persistence.prefix);
         match self.family {
             Family::V4 if bits < 32 => {
@@ -450,13 +483,13 @@ impl Writer<'_> {
                 let mask = Ipv6Addr::from(!(u128::MAX >> bits));
                 format!("ip6 saddr & {mask}")
             }
-            family => format!("{} saddr", family.word()),
+            family => format!("{} saddr", family.keyword()),
         }
     }
 }
 
 /// Builds a conntrack timeout policy whose name contains its values.
-fn age(table: &Table, family: Family) -> Option<(String, String)> {
+fn timeout_policy(table: &Table, family: Family) -> Option<(String, String)> {
     let Timeouts {
         tcp_s,
         tcp_end_s,
@@ -485,7 +518,7 @@ fn age(table: &Table, family: Family) -> Option<(String, String)> {
         .iter()
         .map(|(state, s)| format!("{state} : {s}"))
         .collect();
-    let word = family.word();
+    let word = family.keyword();
     Some((
         name,
         format!(
@@ -495,29 +528,33 @@ fn age(table: &Table, family: Family) -> Option<(String, String)> {
     ))
 }
 
-fn remembering(kind: &str, timeout_s: u32) -> String {
-    format!("type {kind}; flags dynamic,timeout; timeout {timeout_s}s; size {REMEMBERED};")
+fn dynamic_set_spec(kind: &str, timeout_s: u32) -> String {
+    format!("type {kind}; flags dynamic,timeout; timeout {timeout_s}s; size {MAX_SET_SIZE};")
 }
 
 /// Returns the name of a per-server chain or set.
-fn label(what: &str, server: &Server) -> String {
+fn server_object_name(what: &str, server: &Server) -> String {
     let ip = server.ip.to_string().replace(':', "_");
     format!("{what}_{ip}/{}", server.port)
 }
 
 /// Returns the name of a server's persistence set. A set's timeout is immutable, so it is part of
 /// the name.
-fn kept(server: &Server, persistence: &Persistence) -> String {
-    format!("{}/{}s", label("kept", server), persistence.timeout_s)
+fn persistence_set_name(server: &Server, persistence: &Persistence) -> String {
+    format!(
+        "{}/{}s",
+        server_object_name("kept", server),
+        persistence.timeout_s
+    )
 }
 
 /// Returns the name of the set of a server's untracked connections.
-pub(super) fn open(server: &Server) -> String {
-    label("open", server)
+pub(super) fn connection_set_name(server: &Server) -> String {
+    server_object_name("open", server)
 }
 
 /// Returns the server that a chain belongs to.
-pub(super) fn served(chain: &str) -> Option<SocketAddr> {
+pub(super) fn server_of_chain(chain: &str) -> Option<SocketAddr> {
     let name = chain.strip_prefix("to_").or(chain.strip_prefix("via_"))?;
     let (ip, port) = name.split_once('/')?;
     let ip = ip.replace('_', ":").parse().ok()?;
@@ -525,9 +562,9 @@ pub(super) fn served(chain: &str) -> Option<SocketAddr> {
 }
 
 /// Describes the features that nftables approximates or ignores. // spec keepalived §5.5
-pub(in crate::balance::dataplane) fn unsupported(table: &Table) -> Vec<String> {
+pub(in crate::balance::dataplane) fn unsupported_features(table: &Table) -> Vec<String> {
     let mut said = Vec::new();
-    let direct = passes_on(table);
+    let direct = uses_direct_routing(table);
     let scheduler = names::scheduler(table.scheduler);
     let instead = match table.scheduler {
         Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => {
@@ -561,7 +598,7 @@ pub(in crate::balance::dataplane) fn unsupported(table: &Table) -> Vec<String> {
     }
     for server in &table.servers {
         let name = SocketAddr::new(server.ip, server.port);
-        if matches!(server.method, Method::Tunnel(_)) {
+        if matches!(server.method, ForwardingMethod::Tunnel(_)) {
             said.push(format!(
                 "server {name}: gets no traffic, because nftables does not support tunnels; use \
                  NAT or DR"

@@ -10,38 +10,38 @@ use std::net::SocketAddr;
 
 use md5::{Digest, Md5};
 
-use super::text::{self, Family, Part};
+use super::text::{self, Family, FamilyTable};
 
-const SEAL: &str = "seal_";
+const SEAL_PREFIX: &str = "seal_";
 
 /// One `nft` transaction.
 #[derive(Debug)]
-pub(super) struct Change(String);
+pub(super) struct NftTransaction(String);
 
-impl Change {
+impl NftTransaction {
     /// Builds the transaction from the listed table to the desired one; either may be absent.
     pub(super) fn new(
         name: &str,
         family: Family,
-        wanted: Option<&Part>,
+        wanted: Option<&FamilyTable>,
         listed: Option<&str>,
     ) -> Self {
-        let table = format!("{} {name}", family.word());
+        let table = format!("{} {name}", family.keyword());
         let Some(part) = wanted else {
             return Self(format!("delete table {table}\n"));
         };
         // The table may have been deleted since it was listed.
         let mut text = format!("add table {table}\nflush table {table}\n");
         let listed = listed.unwrap_or_default();
-        for chain in named(listed, "chain") {
+        for chain in object_names(listed, "chain") {
             text.push_str(&format!("delete chain {table} {chain}\n"));
         }
         let is_wanted = |set: &&str| part.sets.iter().any(|(name, _)| name == set);
-        for set in named(listed, "set").filter(|set| !is_wanted(set)) {
+        for set in object_names(listed, "set").filter(|set| !is_wanted(set)) {
             text.push_str(&format!("delete set {table} {set}\n"));
         }
         let is_wanted = |age: &&str| part.ages.iter().any(|(name, _)| name == age);
-        for age in ages(listed).filter(|age| !is_wanted(age)) {
+        for age in timeout_policy_names(listed).filter(|age| !is_wanted(age)) {
             text.push_str(&format!("delete ct timeout {table} {age}\n"));
         }
         text.push_str(&format!("table {table} {{\n{}}}\n", part.body()));
@@ -54,14 +54,14 @@ impl Change {
 }
 
 /// Returns the listed servers that are no longer wanted.
-pub(super) fn gone(listed: &str, wanted: &Part) -> Vec<SocketAddr> {
+pub(super) fn removed_servers(listed: &str, wanted: &FamilyTable) -> Vec<SocketAddr> {
     let stays = |chain: &&str| wanted.chains.iter().any(|(name, _)| name == chain);
-    let gone = named(listed, "chain").filter(|chain| !stays(chain));
-    gone.filter_map(text::served).collect()
+    let gone = object_names(listed, "chain").filter(|chain| !stays(chain));
+    gone.filter_map(text::server_of_chain).collect()
 }
 
 /// Returns the names of all objects of one kind in a listed table.
-fn named<'a>(listed: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
+fn object_names<'a>(listed: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
     listed.lines().filter_map(move |line| {
         let mut words = line.split_whitespace();
         (words.next() == Some(kind) && line.ends_with('{')).then(|| words.next())?
@@ -69,19 +69,21 @@ fn named<'a>(listed: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
 }
 
 /// Returns the names of the `ct timeout` objects in a listed table.
-fn ages(listed: &str) -> impl Iterator<Item = &str> {
+fn timeout_policy_names(listed: &str) -> impl Iterator<Item = &str> {
     let lines = listed.lines().map(str::trim);
     lines.filter_map(|line| line.strip_prefix("ct timeout ")?.strip_suffix(" {"))
 }
 
 /// Returns the seal chain name, which certifies that the listing was produced from `part` and is
 /// unmodified.
-pub(super) fn seal(part: &Part, listed: &str) -> String {
+pub(super) fn seal_chain_name(part: &FamilyTable, listed: &str) -> String {
     let mut hasher = Md5::new();
     hasher.update(part.body());
     let mut skipping = false;
     for line in listed.lines().filter(|l| !l.trim().is_empty()) {
-        let is_seal = line.trim_start().starts_with(&format!("chain {SEAL}"));
+        let is_seal = line
+            .trim_start()
+            .starts_with(&format!("chain {SEAL_PREFIX}"));
         skipping = is_seal || skipping;
         if !skipping {
             hasher.update(line.trim());
@@ -90,16 +92,16 @@ pub(super) fn seal(part: &Part, listed: &str) -> String {
         skipping = skipping && line.trim() != "}";
     }
     let digest: [u8; 16] = hasher.finalize().into();
-    format!("{SEAL}{:032x}", u128::from_be_bytes(digest))
+    format!("{SEAL_PREFIX}{:032x}", u128::from_be_bytes(digest))
 }
 
 /// Whether the listed table matches the desired one.
-pub(super) fn is_sealed(wanted: Option<&Part>, listed: Option<&str>) -> bool {
+pub(super) fn is_sealed(wanted: Option<&FamilyTable>, listed: Option<&str>) -> bool {
     match (wanted, listed) {
         (None, None) => true,
         (Some(part), Some(listed)) => {
-            let seal = seal(part, listed);
-            seals(listed).eq([seal.as_str()])
+            let seal = seal_chain_name(part, listed);
+            seal_chain_names(listed).eq([seal.as_str()])
         }
         _ => false,
     }
@@ -107,11 +109,11 @@ pub(super) fn is_sealed(wanted: Option<&Part>, listed: Option<&str>) -> bool {
 
 /// Whether the table has no seal yet because it is being written.
 pub(super) fn is_unfinished(listed: &str) -> bool {
-    seals(listed).next().is_none()
+    seal_chain_names(listed).next().is_none()
 }
 
-fn seals(listed: &str) -> impl Iterator<Item = &str> {
-    named(listed, "chain").filter(|name| name.starts_with(SEAL))
+fn seal_chain_names(listed: &str) -> impl Iterator<Item = &str> {
+    object_names(listed, "chain").filter(|name| name.starts_with(SEAL_PREFIX))
 }
 
 #[cfg(test)]
@@ -132,9 +134,9 @@ mod tests {
 }
 ";
 
-    fn part(chains: &[&str]) -> Part {
+    fn part(chains: &[&str]) -> FamilyTable {
         let chain = |name: &&str| ((*name).to_owned(), vec!["accept".to_owned()]);
-        Part {
+        FamilyTable {
             family: Family::V4,
             ages: Vec::new(),
             sets: Vec::new(),
@@ -147,7 +149,9 @@ mod tests {
         let mut part = part(&["to_10.0.0.2/80"]);
         let set = |name: &str| (name.to_owned(), "type ipv4_addr;".to_owned());
         part.sets = vec![set("open_10.0.0.2/80")];
-        let text = |part: &Part| Change::new("web", Family::V4, Some(part), Some(LISTED)).text();
+        let text = |part: &FamilyTable| {
+            NftTransaction::new("web", Family::V4, Some(part), Some(LISTED)).text()
+        };
         insta::assert_snapshot!(text(&part), @"
             add table ip web
             flush table ip web
@@ -170,7 +174,7 @@ mod tests {
     fn a_changed_rule_breaks_the_seal() {
         let part = part(&["to_10.0.0.1/80"]);
         let sealed = |listed: &str| {
-            let seal = seal(&part, listed);
+            let seal = seal_chain_name(&part, listed);
             let end = listed.rfind('}').unwrap();
             format!("{}\n\tchain {seal} {{\n\t}}\n}}\n", &listed[..end])
         };
@@ -189,7 +193,7 @@ mod tests {
 
     #[test]
     fn removed_servers_are_found_by_chain_name() {
-        let gone = gone(LISTED, &part(&["to_10.0.0.1/80"]));
+        let gone = removed_servers(LISTED, &part(&["to_10.0.0.1/80"]));
         assert_eq!(gone, ["[fd00::1]:8080".parse().unwrap()]);
     }
 }

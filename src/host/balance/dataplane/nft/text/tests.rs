@@ -1,7 +1,7 @@
 use super::*;
-use crate::balance::table::{Flags, Timeouts};
+use crate::balance::table::{SchedulerFlags, Timeouts};
 
-fn server(ip: &str, weight: u32, method: Method) -> Server {
+fn server(ip: &str, weight: u32, method: ForwardingMethod) -> Server {
     Server {
         ip: ip.parse().unwrap(),
         port: 8080,
@@ -15,28 +15,28 @@ fn server(ip: &str, weight: u32, method: Method) -> Server {
 fn table() -> Table {
     Table {
         name: "web".to_owned(),
-        fronts: vec![Front::Address("192.0.2.100".parse().unwrap(), 80)],
+        fronts: vec![Frontend::Address("192.0.2.100".parse().unwrap(), 80)],
         protocol: Protocol::Tcp,
         scheduler: Scheduler::Wrr,
-        flags: Flags::default(),
+        flags: SchedulerFlags::default(),
         persistence: None,
         one_packet: false,
         timeouts: Timeouts::default(),
         servers: vec![
-            server("10.0.1.1", 3, Method::Nat),
-            server("10.0.2.1", 1, Method::Nat),
+            server("10.0.1.1", 3, ForwardingMethod::Nat),
+            server("10.0.2.1", 1, ForwardingMethod::Nat),
         ],
     }
 }
 
 /// Renders all tables of a resource.
 fn text(table: &Table, here: &[IpAddr]) -> String {
-    let parts = Family::BOTH.map(|family| part(table, family, here));
-    let text = |part: &Part| {
-        let family = part.family.word();
+    let parts = Family::BOTH.map(|family| build_family_table(table, family, here));
+    let text = |part: &FamilyTable| {
+        let family = part.family.keyword();
         format!(
             "table {family} {} {{\n{}}}\n",
-            name(&table.name),
+            nft_table_name(&table.name),
             part.body()
         )
     };
@@ -57,7 +57,9 @@ fn clients_that_stay_a_full_server_and_a_drained_one() {
         engine: None,
     });
     table.servers[0].upper = 100;
-    table.servers.push(server("10.0.3.1", 0, Method::Nat));
+    table
+        .servers
+        .push(server("10.0.3.1", 0, ForwardingMethod::Nat));
     insta::assert_snapshot!(text(&table, &[]));
 }
 
@@ -66,11 +68,13 @@ fn marks_of_both_families_and_the_greatest_weight() {
     let mut table = table();
     table.scheduler = Scheduler::Fo;
     table.fronts = vec![
-        Front::Mark { mark: 7, v6: false },
-        Front::Mark { mark: 7, v6: true },
+        Frontend::Mark { mark: 7, v6: false },
+        Frontend::Mark { mark: 7, v6: true },
     ];
     table.servers[1].weight = 9;
-    table.servers.push(server("fd00::1", 1, Method::Nat));
+    table
+        .servers
+        .push(server("fd00::1", 1, ForwardingMethod::Nat));
     insta::assert_snapshot!(text(&table, &[]));
 }
 
@@ -79,9 +83,11 @@ fn marks_of_both_families_and_the_greatest_weight() {
 fn packets_that_go_on_unchanged() {
     let mut table = table();
     table.scheduler = Scheduler::Fo;
-    table.servers[0].method = Method::Direct;
-    table.servers[1].method = Method::Direct;
-    table.servers.push(server("10.0.3.1", 0, Method::Nat));
+    table.servers[0].method = ForwardingMethod::Direct;
+    table.servers[1].method = ForwardingMethod::Direct;
+    table
+        .servers
+        .push(server("10.0.3.1", 0, ForwardingMethod::Nat));
     let here = table.servers[1].ip;
     insta::assert_snapshot!(text(&table, &[here]));
 }
@@ -102,17 +108,17 @@ fn hash_scheduler_distributes_by_client() {
 
 #[test]
 fn resource_names_are_escaped_for_nft() {
-    assert_eq!(name("web-1.a_b"), "systole_lb_web-1.a_b");
-    assert_eq!(name("a b:0"), "systole_lb_a/20b/3a0");
+    assert_eq!(nft_table_name("web-1.a_b"), "systole_lb_web-1.a_b");
+    assert_eq!(nft_table_name("a b:0"), "systole_lb_a/20b/3a0");
 }
 
 #[test]
 fn what_is_missing_is_said() {
     let mut table = table();
-    assert_eq!(unsupported(&table), [""; 0]);
+    assert_eq!(unsupported_features(&table), [""; 0]);
     table.scheduler = Scheduler::Wlc;
     table.one_packet = true;
     table.servers[0].lower = 5;
-    table.servers[1].method = Method::Tunnel(crate::balance::table::Tunnel::Ipip);
-    insta::assert_snapshot!(unsupported(&table).join("\n"));
+    table.servers[1].method = ForwardingMethod::Tunnel(crate::balance::table::Tunnel::Ipip);
+    insta::assert_snapshot!(unsupported_features(&table).join("\n"));
 }
