@@ -32,7 +32,7 @@ pub(crate) mod tool;
 #[doc(hidden)]
 pub use attrd_updater as updater;
 #[doc(hidden)]
-pub use crmadmin as ops;
+pub use crmadmin as admin;
 #[doc(hidden)]
 pub use {
     crate::dispatch::{called_as, names},
