@@ -71,7 +71,7 @@ enum Command {
              Can also be invoked as pacemaker-remoted; bundle containers do so, and get their \
              certificate\nfrom the cluster."
     )]
-    Remote(RemoteArgs),
+    Remote(RemoteCommandLine),
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::StopArgs),
@@ -204,7 +204,7 @@ enum LabCommand {
 }
 
 #[derive(Debug, Args)]
-struct RemoteArgs {
+struct RemoteCommandLine {
     #[command(subcommand)]
     command: Option<RemoteCommand>,
     #[command(flatten)]
