@@ -120,3 +120,36 @@ fn stops_are_dispatched_before_probes() {
     let tasks: Vec<&str> = w.orders.iter().map(|o| o.action.task.as_str()).collect();
     assert_eq!(tasks, ["stop", "monitor", "monitor", "monitor"]);
 }
+
+#[test]
+fn losing_authority_discards_transition() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
+    let stop = Arc::clone(&w.orders[0]);
+    w.result(&stop, 0);
+    assert_eq!(w.orders.len(), 1);
+}
+
+#[test]
+fn without_quorum_only_local_actions_run_and_no_fencing() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![]);
+    let alone = crate::coordinator::alone(&w.cib, NodeId(1));
+    assert_eq!(alone.root().get("have-quorum"), Some("0"));
+    w.cib = alone.clone();
+    w.step(Event::Authority(CommandAuthority::Alone(Term(3)), alone));
+    w.plan(vec![
+        run(1, "stop", 1, &[]),
+        run(2, "stop", 2, &[]),
+        synapse(3, ActionKind::Cluster, "stonith", 2, &[]),
+    ]);
+    assert_eq!(w.orders.len(), 1);
+    assert_eq!(
+        w.orders[0].action.node.as_ref().map(|n| n.name.as_str()),
+        Some("h1")
+    );
+    assert!(w.fenced.is_empty());
+}
