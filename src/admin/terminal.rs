@@ -87,7 +87,7 @@ fn wrap_line(out: &mut String, line: &str, columns: usize) {
 
 /// Returns the sequence that redraws the screen without flicker: cursor home, each line with its
 /// remainder erased, then erase below. Lines that do not fit are counted, so the top stays visible.
-/// For [`super::out::Out::paint`].
+/// For [`super::out::OutputWriter::write_styled`].
 pub fn redraw_sequence(text: &str) -> String {
     let (columns, rows) = size(stdout());
     let text = wrap_text(&escape_controls(text), columns);

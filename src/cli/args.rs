@@ -1,5 +1,10 @@
 //! Command-line argument types. Help and completion are generated from the same definitions.
 
+#![allow(
+    rustdoc::broken_intra_doc_links,
+    reason = "help texts put optional arguments in brackets"
+)]
+
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
 mod cluster;

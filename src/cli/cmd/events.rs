@@ -60,7 +60,7 @@ fn tags_of(events: &[ClusterEventRecord]) -> Vec<&str> {
     for event in events {
         match event.kind {
             ClusterEventKind::Change | ClusterEventKind::Fencing => {
-                drop(tags.insert(event.kind.as_str()))
+                tags.insert(event.kind.as_str());
             }
             ClusterEventKind::Transition => {}
             // The first entry of `about` is the node.

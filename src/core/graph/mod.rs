@@ -20,6 +20,10 @@ pub use svg::svg;
 pub use task::{Point, Task};
 pub use xml::{ReadError, read, write};
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::DotGraph as Drawing;
+
 /// Test access to the recorded cases stored next to the project.
 #[cfg(test)]
 pub(crate) mod tests_support {
@@ -35,7 +39,3 @@ pub(crate) mod tests_support {
             .collect()
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DotGraph as Drawing;
