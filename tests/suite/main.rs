@@ -17,6 +17,7 @@ mod doc_links;
 mod examples;
 mod fencing_live;
 mod first_use;
+mod foreign_input;
 mod i18n;
 mod import;
 mod launcher;

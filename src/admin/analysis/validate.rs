@@ -67,6 +67,13 @@ pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
 /// Returns the schema violations and policy engine warnings for a CIB, in the order found, without
 /// querying local agents. The flag is true for errors.
 pub fn validate_without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
+    validate_offline(root, lines, true)
+}
+
+/// Like [`validate_without_agents`], but reports unclean nodes only if `has_status` is set: a
+/// document that came without a status section says nothing about the state of its nodes.
+#[doc(hidden)]
+pub fn validate_offline(root: &Element, lines: bool, has_status: bool) -> Vec<(bool, String)> {
     let mut found: Vec<(bool, String)> = Vec::new();
     let schema = schema_violations(root, None, lines).into_iter();
     found.extend(schema.map(|finding| (true, finding.text)));
@@ -81,7 +88,7 @@ pub fn validate_without_agents(root: &Element, lines: bool) -> Vec<(bool, String
     }
     found.extend(constraints::read(&facts, root).warnings.iter().map(of));
     let unclean = facts.node_order.iter().copied();
-    let unclean = unclean.filter(|node| facts.nodes[*node].unclean);
+    let unclean = unclean.filter(|node| has_status && facts.nodes[*node].unclean);
     found.extend(
         unclean
             .filter(|node| !facts.can_fence(Some(*node)))

@@ -67,14 +67,18 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             .cure("use --live-check, --xml-file, --xml-text or --xml-pipe"));
     };
     let live = matches!(source, Source::Live) && tool.access.live();
-    let root = read(tool, source)?;
+    let mut root = read(tool, source)?;
+    let has_status = root.child("status").is_some();
+    // Treat missing sections as empty, as the daemon does.
+    root.child_or_new("configuration");
+    root.child_or_new("status");
     if let Some(path) = &save {
         access::store_atomically(path, &write::pretty(&root))?;
     }
     // Upgrade first, as the cluster would.
     let root = upgrade::to_check(&root);
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
-    let found = validate::validate_without_agents(&root, !live);
+    let found = validate::validate_offline(&root, !live, has_status);
     if verbose && !quiet {
         // The cluster accepts these, so they are only warnings.
         for doubt in validate::unparsable_values(&root, None, !live) {
@@ -89,7 +93,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             let level = if *error { "error" } else { "warning" };
             tool.error(&format!("{level}: {text}"));
         }
-        tool.error("error: CIB did not pass schema validation");
+        if found.iter().any(|(error, _)| *error) {
+            tool.error("error: CIB did not pass schema validation");
+        }
     }
     if !quiet {
         tool.error("Configuration invalid");
@@ -118,14 +124,11 @@ fn read(tool: &mut Tool, source: Source) -> Result<Element, Failure> {
             ("standard input".to_owned(), bytes)
         }
     };
-    let mut root = xml::parse(&bytes, &Limits::STORED)
+    let root = xml::parse(&bytes, &Limits::STORED)
         .map_err(|error| Failure::new(CrmExit::DATA, format!("{name}: {error}")))?;
     if !root.is("cib") {
         let text = format!("{name} contains a <{}> instead of a <cib>", root.tag());
         return Err(Failure::new(CrmExit::DATA, text));
     }
-    // Treat missing sections as empty, as the daemon does.
-    root.child_or_new("configuration");
-    root.child_or_new("status");
     Ok(root)
 }

@@ -1,0 +1,71 @@
+//! Input written by or for other tools (crmsh, pcs, Pacemaker) means the same here.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests start the program as a user does"
+)]
+
+use std::process::Command;
+
+/// A temporary directory whose `cib.xml` is the `CIB_file`.
+struct CibFile(tempfile::TempDir);
+
+impl CibFile {
+    fn new(cib: &str) -> Self {
+        let file = Self(tempfile::tempdir().expect("a temporary directory"));
+        file.write("cib.xml", cib);
+        file
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.0.path().join(name), text).expect("the file is writable");
+    }
+
+    /// Returns the exit code, and standard output followed by standard error.
+    fn run(&self, line: &str) -> (Option<i32>, String) {
+        let output = Command::new(env!("CARGO_BIN_EXE_systole"))
+            .args(line.split(' '))
+            .current_dir(self.0.path())
+            .env("CIB_file", self.0.path().join("cib.xml"))
+            .env("SYSTOLE_DIR", self.0.path())
+            .output()
+            .expect("the program starts");
+        let text = [output.stdout, output.stderr].concat();
+        (
+            output.status.code(),
+            String::from_utf8_lossy(&text).into_owned(),
+        )
+    }
+
+    fn ok(&self, line: &str) -> String {
+        let (code, text) = self.run(line);
+        assert_eq!(code, Some(0), "{line}: {text}");
+        text
+    }
+}
+
+const NODES: &str = r#"<node id="1" uname="n1"/><node id="2" uname="n2"/>"#;
+const FENCE: &str = r#"<primitive id="fence" class="stonith" type="fence_dummy"/>"#;
+
+fn cib(nodes: &str, resources: &str, status: &str) -> String {
+    format!(
+        r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0"><configuration>
+          <crm_config/><nodes>{nodes}</nodes><resources>{resources}</resources><constraints/>
+        </configuration>{status}</cib>"#
+    )
+}
+
+/// crmsh verifies every change this way before it commits.
+#[test]
+fn verify_ignores_node_state_without_a_status_section() {
+    let file = CibFile::new(&cib(NODES, FENCE, ""));
+    assert_eq!(file.ok("crm_verify -VV -x cib.xml"), "");
+
+    file.write("cib.xml", &cib(NODES, FENCE, "<status/>"));
+    let (code, text) = file.run("crm_verify -VV -x cib.xml");
+    assert_eq!(code, Some(78), "{text}");
+    assert!(
+        text.contains("n1 is unclean") && !text.contains("schema"),
+        "{text}"
+    );
+}
