@@ -69,3 +69,10 @@ fn verify_ignores_node_state_without_a_status_section() {
         "{text}"
     );
 }
+
+#[test]
+fn verify_suggests_verbose_in_words_that_pcs_recognizes() {
+    let (code, text) = CibFile::new(&cib("", "", "")).run("crm_verify -x cib.xml");
+    assert_eq!(code, Some(78), "{text}");
+    assert!(text.ends_with("-V may provide more details\n"), "{text}");
+}

@@ -100,7 +100,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if !quiet {
         tool.error("Configuration invalid");
         if !(verbose || tool.is_xml()) {
-            tool.error("(-V shows the errors)");
+            // pcs matches this line and replaces it with a hint at its own option.
+            tool.error("-V may provide more details");
         }
     }
     Err(Failure::new(CrmExit::CONFIG, ""))
