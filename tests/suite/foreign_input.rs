@@ -76,3 +76,25 @@ fn verify_suggests_verbose_in_words_that_pcs_recognizes() {
     assert_eq!(code, Some(78), "{text}");
     assert!(text.ends_with("-V may provide more details\n"), "{text}");
 }
+
+#[test]
+fn op_status_stands_in_for_a_missing_or_invalid_rc_code() {
+    let app = r#"<primitive id="app" class="ocf" provider="pacemaker" type="Dummy"/>"#;
+    for (task, result, expected) in [
+        ("start", r#"op-status="0""#, "Started n1"),
+        ("monitor", r#"op-status="0""#, "Started n1"),
+        ("stop", r#"op-status="0""#, "Stopped"),
+        ("start", r#"op-status="4""#, "FAILED n1"),
+        ("stop", r#"op-status="2" rc-code="-2""#, "FAILED n1"),
+    ] {
+        let status = format!(
+            r#"<status><node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member">
+              <lrm id="1"><lrm_resources><lrm_resource id="app" class="ocf" provider="pacemaker" type="Dummy">
+                <lrm_rsc_op id="app_last_0" operation="{task}" operation_key="app_{task}_0" interval="0" call-id="7"
+                  transition-key="3:1:0:7f0a7a0e-0000-4000-8000-000000000001" {result}/>
+              </lrm_resource></lrm_resources></lrm></node_state></status>"#
+        );
+        let text = CibFile::new(&cib(NODES, app, &status)).ok("crm_mon -1r");
+        assert!(text.contains(expected), "{task} {result}: {text}");
+    }
+}

@@ -218,7 +218,7 @@ pub struct HistoryOp {
     pub interval_ms: u64,
     /// `call-id`, or -1.
     pub call_id: i64,
-    /// `rc-code`, if valid.
+    /// `rc-code` if valid, or else the exit status that `op-status` implies.
     pub rc: Option<i32>,
     /// `op-status`, if valid.
     pub status: Option<i32>,
@@ -304,14 +304,23 @@ impl HistoryOp {
             .get("transition-key")
             .and_then(|key| key.parse::<TransitionKey>().ok())
             .map_or(-1, |key| key.target_rc);
+        let status = small("op-status", -1, 11).filter(|&status| status != 1);
+        // Dropping such a result would hide an active resource or a failed stop.
+        // rules/input §22.1
+        let implied_rc = match status {
+            Some(-1) if !element.has("rc-code") => Some(193),
+            Some(0) if !element.has("rc-code") => Some(0),
+            Some(2..) => Some(1),
+            _ => None,
+        };
         Self {
             task: element.get("operation").unwrap_or_default().into(),
             interval_ms: number("interval")
                 .and_then(|ms| u64::try_from(ms).ok())
                 .unwrap_or(0),
             call_id: number("call-id").unwrap_or(-1),
-            rc: small("rc-code", 0, 255),
-            status: small("op-status", -1, 11).filter(|&status| status != 1),
+            rc: small("rc-code", 0, 255).or(implied_rc),
+            status,
             target_rc,
             last_rc_change: number("last-rc-change"),
             marks: OpFlags::read(element),
@@ -454,9 +463,7 @@ fn active_range(ops: &[HistoryOp]) -> (i32, i32) {
             Verb::Stop if op.element.get("op-status") == Some("0") => stop = at,
             Verb::Start | Verb::MigrateFrom => start = at,
             Verb::Promote | Verb::Demote => role_change = at,
-            Verb::Monitor
-                if monitored <= stop && matches!(op.element.get("rc-code"), Some("0" | "8")) =>
-            {
+            Verb::Monitor if monitored <= stop && matches!(op.rc, Some(0 | 8)) => {
                 monitored = at;
             }
             _ => {}
