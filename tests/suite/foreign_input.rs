@@ -98,3 +98,40 @@ fn op_status_stands_in_for_a_missing_or_invalid_rc_code() {
         assert!(text.contains(expected), "{task} {result}: {text}");
     }
 }
+
+#[test]
+fn nodes_of_another_cluster_do_not_take_the_ids_of_members() {
+    for mode in ["update", "replace"] {
+        let file = CibFile::new(&cib(NODES, "", "<status/>"));
+        file.write(
+            "in.crm",
+            "node 1: alpha attributes rack=a\nnode 2: n1\nnode 7: beta\nnode 7: gamma\n",
+        );
+        file.ok(&format!("crm configure load {mode} in.crm"));
+        let text = file.ok("cibadmin -Q -o nodes");
+        let nodes = systole::xml::parse(&text, &systole::xml::Limits::CIB).expect("XML");
+        let pairs = nodes
+            .children()
+            .filter_map(|node| node.get("uname").zip(node.id()));
+        let mut pairs: Vec<_> = pairs.collect();
+        pairs.sort_unstable();
+        let expected = [
+            ("alpha", "alpha"),
+            ("beta", "7"),
+            ("gamma", "gamma"),
+            ("n1", "1"),
+            ("n2", "2"),
+        ];
+        assert_eq!(pairs, expected, "{mode}");
+    }
+}
+
+#[test]
+fn duplicate_node_ids_are_reported_but_do_not_block_other_changes() {
+    let nodes = format!(r#"{NODES}<node id="1" uname="alpha"/>"#);
+    let file = CibFile::new(&cib(&nodes, FENCE, "<status/>"));
+    let (code, text) = file.run("crm_verify -V -x cib.xml");
+    assert_eq!(code, Some(78), "{text}");
+    assert!(text.contains(r#"several nodes have the id "1""#), "{text}");
+    file.ok("crm configure property maintenance-mode=false");
+}

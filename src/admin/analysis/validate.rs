@@ -35,6 +35,7 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
         id.is_none_or(|id| known.get(id).copied() != Some(element))
     };
     let mut findings = schema_violations(new, Some(old), true);
+    findings.extend(duplicate_node_ids(new, Some(old)));
     findings.extend(unparsable_values(new, Some(old), true));
     findings.extend(collect_findings(
         new,
@@ -48,6 +49,7 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
 /// numbers when the user has seen the XML text.
 pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
     let mut findings = schema_violations(root, None, lines);
+    findings.extend(duplicate_node_ids(root, None));
     findings.extend(unparsable_values(root, None, lines));
     findings.extend(collect_findings(
         root,
@@ -76,7 +78,8 @@ pub fn validate_without_agents(root: &Element, lines: bool) -> Vec<(bool, String
 pub fn validate_offline(root: &Element, lines: bool, has_status: bool) -> Vec<(bool, String)> {
     let mut found: Vec<(bool, String)> = Vec::new();
     let schema = schema_violations(root, None, lines).into_iter();
-    found.extend(schema.map(|finding| (true, finding.text)));
+    let errors = schema.chain(duplicate_node_ids(root, None));
+    found.extend(errors.map(|finding| (true, finding.text)));
     let facts = facts_of(&Cib::new(root.clone()));
     let of = |warning: &Warning| (warning.invalid, warning.text.clone());
     found.extend(facts.warnings.iter().map(of));
@@ -140,6 +143,25 @@ fn schema_violations(root: &Element, old: Option<&Element>, lines: bool) -> Vec<
         cure: None,
     };
     found.into_iter().map(refused).collect()
+}
+
+/// Returns an error for each node id that several nodes share, unless they already do in `old`.
+/// The schema allows this.
+fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFinding> {
+    fn duplicates(root: &Element) -> BTreeSet<&str> {
+        let nodes = root.descend(&["configuration", "nodes"]).into_iter();
+        let ids = nodes.flat_map(Element::children).filter_map(Element::id);
+        let mut seen = BTreeSet::new();
+        ids.filter(|id| !seen.insert(*id)).collect()
+    }
+    let known = old.map(duplicates).unwrap_or_default();
+    let error = |id: &&str| {
+        ValidationFinding::error(
+            format!("several nodes have the id {id:?}"),
+            "give each node its own id, or delete the node that is not a member".to_owned(),
+        )
+    };
+    duplicates(root).difference(&known).map(error).collect()
 }
 
 /// Returns warnings for values that pass the schema as text but cannot be parsed.

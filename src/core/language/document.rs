@@ -309,6 +309,9 @@ impl Document {
                 if place == ObjectSection::Node {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
+            } else if object.place == ObjectSection::Node {
+                // The id's holder may be kept although the input omits it.
+                old.assign_node_id(&mut object.element, None);
             }
             object
         });
@@ -481,9 +484,7 @@ impl Document {
                 .cloned()
         });
         let mut element = object.element;
-        if !element.has("id") {
-            element.set("id", former.as_ref().and_then(Element::id).unwrap_or(&name));
-        }
+        self.assign_node_id(&mut element, former.as_ref());
         if let Some(former) = former {
             if mode != Mode::Define {
                 element = merge_attribute_sets(&former, &element);
@@ -495,6 +496,23 @@ impl Document {
             let nodes = configuration.child_or_new("nodes");
             upsert_element(nodes, element, "uname");
         });
+    }
+
+    /// Gives a node an id that no other node has. Ids in the input may come from another cluster,
+    /// and the scheduler would take the node for the member with that id.
+    fn assign_node_id(&self, node: &mut Element, former: Option<&Element>) {
+        let name = node.get("uname").unwrap_or_default().to_owned();
+        let is_free = |id: &&str| {
+            let nodes = self.configuration.child("nodes").into_iter();
+            let mut nodes = nodes.flat_map(Element::children);
+            !nodes.any(|other| other.id() == Some(*id) && other.get("uname") != Some(&name))
+        };
+        let wanted = node.id().filter(is_free).or(former.and_then(Element::id));
+        let mut id = wanted.unwrap_or(&name).to_owned();
+        while former.is_none() && !is_free(&id.as_str()) {
+            id.push('_');
+        }
+        node.set("id", &id);
     }
 
     fn put_resource(&mut self, object: Object, mode: Mode) -> Result<(), SyntaxError> {
