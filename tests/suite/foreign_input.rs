@@ -135,3 +135,37 @@ fn duplicate_node_ids_are_reported_but_do_not_block_other_changes() {
     assert!(text.contains(r#"several nodes have the id "1""#), "{text}");
     file.ok("crm configure property maintenance-mode=false");
 }
+
+/// Returns a CIB with two nodes, the primitives `a`, `b` and `c`, and these statements.
+fn configured(statements: &str) -> CibFile {
+    let file = CibFile::new(&cib(NODES, "", "<status/>"));
+    let primitives = ["a", "b", "c"].map(|id| format!("primitive {id} ocf:systole:Dummy\n"));
+    file.write("in.crm", &(primitives.concat() + statements));
+    file.ok("crm configure load update in.crm");
+    file
+}
+
+#[test]
+fn first_member_inherits_the_constraints_of_a_deleted_collective() {
+    for (collective, deleted) in [
+        ("clone x a", "x"),
+        ("group x a b", "x"),
+        ("group g a b\nclone x g", "g"),
+    ] {
+        let file = configured(&format!(
+            "{collective}\nlocation l x -inf: n2\ncolocation k inf: c x\n"
+        ));
+        let text = file.ok(&format!("crm configure delete {deleted}"));
+        assert!(
+            text.contains("l now refers to a, because x was deleted"),
+            "{text}"
+        );
+        let shown = file.ok("crm configure show k l");
+        assert_eq!(shown, "colocation k inf: c a\nlocation l a -inf: n2\n");
+    }
+    let file = configured(
+        "clone x a meta promotable=true\ncolocation k inf: c x:Promoted\norder o x:promote c:start\n",
+    );
+    let text = file.ok("crm configure delete x");
+    assert_eq!(text, "also deleted: k\nalso deleted: o\n");
+}

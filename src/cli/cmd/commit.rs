@@ -224,15 +224,24 @@ pub(crate) fn apply_change(
 ) -> Result<(), Failure> {
     let session = shell.session()?;
     work(session)?;
+    let mut notes = Vec::new();
     for it in session.document.followed() {
+        let exists = |id: &str| session.document.find(id).is_some();
         let now = match it.to {
+            Some(_) if !exists(&it.from) && !exists(&it.constraint) => continue,
+            Some(to) if !exists(&it.from) => {
+                format!("now refers to {to}, because {} was deleted", it.from)
+            }
             Some(to) => format!("now refers to {to}, which contains {}", it.from),
             None => format!(
                 "was removed: it referred to two members of the same resource, including {}",
                 it.from
             ),
         };
-        shell.warn(&format!("the constraint {} {now}", it.constraint));
+        notes.push(format!("the constraint {} {now}", it.constraint));
+    }
+    for note in notes {
+        shell.warn(&note);
     }
     if shell.deferred {
         Ok(())

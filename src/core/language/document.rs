@@ -123,7 +123,7 @@ impl Document {
         }
     }
 
-    /// Takes the constraints that were redirected to a new collective since the last call.
+    /// Takes the constraints that were redirected to another resource since the last call.
     pub fn followed(&mut self) -> Vec<RedirectedConstraint> {
         std::mem::take(&mut self.followed)
     }

@@ -1,12 +1,19 @@
 //! Deletes objects, along with references to them and parents that become empty.
 
-use super::{Document, ids, index::PositionIndex, is_resource, object_name, tree::path_to};
+use std::collections::BTreeSet;
+
+use super::{
+    Document, ids, index::PositionIndex, is_resource, object_name,
+    redirect_constraints::redirect_references, tree::path_to,
+};
 use crate::cib::config::constraint::ENDS;
 use crate::language::parse::ObjectSection;
+use crate::terms::text;
 use crate::xml::Element;
 
 impl Document {
-    /// Deletes an object. A resource's constraints are deleted too, and its members are kept.
+    /// Deletes an object. The members of a group or clone are kept, and the first one inherits its
+    /// constraints. Those of any other resource are deleted.
     /// Returns the ids of the other deleted objects.
     pub fn delete(&mut self, id: &str) -> Result<Vec<String>, String> {
         let Some((place, element)) = self.find(id) else {
@@ -20,7 +27,11 @@ impl Document {
             self.configuration
                 .retain_children(|section| !section.is("fencing-topology"));
         } else if place == ObjectSection::Resource {
-            self.delete_resource(&element, &mut gone)?;
+            let first = element.children().find(|child| is_resource(child.tag()));
+            let heir = first
+                .and_then(Element::id)
+                .filter(|_| !element.is("bundle"));
+            self.delete_resource(&element, heir, &mut gone)?;
         } else {
             if element.is("acl_role") {
                 let users = self
@@ -51,7 +62,12 @@ impl Document {
         Ok(gone)
     }
 
-    fn delete_resource(&mut self, element: &Element, gone: &mut Vec<String>) -> Result<(), String> {
+    fn delete_resource(
+        &mut self,
+        element: &Element,
+        heir: Option<&str>,
+        gone: &mut Vec<String>,
+    ) -> Result<(), String> {
         let id = element.id().unwrap_or_default().to_owned();
         let objects = self.objects();
         if element.is("template")
@@ -79,6 +95,21 @@ impl Document {
             ));
         }
         if let Some(section) = self.configuration.child_mut("constraints") {
+            if let Some(heir) = heir {
+                // The member alone is never promoted, so these could not be satisfied.
+                let promotable = is_promotable(element);
+                let except: BTreeSet<String> = section
+                    .children()
+                    .filter(|constraint| promotable && depends_on_promotion(constraint))
+                    .filter_map(|constraint| constraint.id().map(str::to_owned))
+                    .collect();
+                for redirected in redirect_references(section, &id, heir, &except) {
+                    match redirected.to {
+                        Some(_) => self.followed.push(redirected),
+                        None => gone.push(redirected.constraint),
+                    }
+                }
+            }
             let mut kept = Vec::new();
             for constraint in section.children() {
                 match without_reference(constraint, &id) {
@@ -114,10 +145,30 @@ impl Document {
             .for_each(|member| resources.push(member));
         if empty {
             gone.push(parent.id().unwrap_or_default().to_owned());
-            self.delete_resource(&parent, gone)?;
+            self.delete_resource(&parent, heir, gone)?;
         }
         Ok(())
     }
+}
+
+fn is_promotable(collective: &Element) -> bool {
+    let mut meta = collective
+        .children_named("meta_attributes")
+        .flat_map(Element::children);
+    collective.is("master")
+        || meta.any(|pair| {
+            pair.get("name") == Some("promotable")
+                && pair.get("value").and_then(text::boolean) == Some(true)
+        })
+}
+
+/// Whether a constraint names a role or an action that only promotable clones have.
+fn depends_on_promotion(constraint: &Element) -> bool {
+    let mut attributes = constraint.descendants().flat_map(Element::attrs);
+    attributes.any(|(name, value)| {
+        (name.ends_with("role") && !matches!(value, "Started" | "Stopped"))
+            || (name.ends_with("action") && matches!(value, "promote" | "demote"))
+    })
 }
 
 /// Removes a resource from a constraint. Returns `None` if too few resources remain.

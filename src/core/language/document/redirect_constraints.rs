@@ -9,14 +9,15 @@ use crate::{
     xml::Element,
 };
 
-/// A constraint that was redirected from a member to its new collective.
+/// A constraint that was redirected from a member to its new collective, or from a deleted
+/// collective to its first member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedirectedConstraint {
     /// The constraint id.
     pub constraint: String,
-    /// The member that it referenced.
+    /// The resource that it referenced.
     pub from: String,
-    /// The collective that it references now; `None` if it only related two members and was
+    /// The resource that it references now; `None` if it only related two members and was
     /// deleted.
     pub to: Option<String>,
 }
