@@ -169,3 +169,12 @@ fn first_member_inherits_the_constraints_of_a_deleted_collective() {
     let text = file.ok("crm configure delete x");
     assert_eq!(text, "also deleted: k\nalso deleted: o\n");
 }
+
+#[test]
+fn an_id_may_be_written_as_a_pair() {
+    let file = configured("clone id=x a\nlocation id=\"l\" x 1: n1\n");
+    assert_eq!(
+        file.ok("crm configure show x l"),
+        "clone x a\nlocation l x 1: n1\n"
+    );
+}

@@ -10,7 +10,7 @@ mod other;
 mod resource;
 mod set;
 
-use std::ops::Range;
+use std::{borrow::Cow, ops::Range};
 
 pub use set::split_score;
 
@@ -174,8 +174,9 @@ pub fn parse_all(source: &str) -> Result<Vec<Object>, SyntaxError> {
 
 /// Parses one statement.
 pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
+    let words = without_id_prefix(&statement.words);
     let mut cursor = Cursor {
-        words: &statement.words,
+        words: &words,
         at: 0,
         end: statement.span.end,
     };
@@ -293,6 +294,29 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
         name_span,
         references,
     })
+}
+
+/// Reduces `id=NAME` after the keyword to `NAME`; crmsh accepts both.
+fn without_id_prefix(words: &[StatementToken]) -> Cow<'_, [StatementToken]> {
+    // In these statements the second word is not the object's id.
+    const UNNAMED: &[&str] = &[
+        "node",
+        "property",
+        "rsc_defaults",
+        "op_defaults",
+        "fencing_topology",
+    ];
+    match words {
+        [keyword, id, ..]
+            if matches!(id.pair(), Some(("id", name)) if !name.is_empty())
+                && !UNNAMED.contains(&keyword.text.as_str()) =>
+        {
+            let mut words = words.to_vec();
+            words[1] = id.substring("id=".len(), id.text.len());
+            Cow::Owned(words)
+        }
+        _ => Cow::Borrowed(words),
+    }
 }
 
 /// Normalizes role names to the schema's spelling.
