@@ -178,3 +178,10 @@ fn an_id_may_be_written_as_a_pair() {
         "clone x a\nlocation l x 1: n1\n"
     );
 }
+
+#[test]
+fn a_permission_may_have_a_description() {
+    let file = configured("role r read description=\"all of it\" ref:a\n");
+    let shown = file.ok("crm configure show r");
+    assert_eq!(shown, "role r \\\n\tread description=\"all of it\" ref:a\n");
+}

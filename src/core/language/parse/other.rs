@@ -176,8 +176,9 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
             .cure("one of read, write, deny, followed by its target"));
         }
         cursor.skip();
+        let description = cursor.take_pair("description");
         for permission in parse_permissions(cursor, &word.text)? {
-            element.push(permission);
+            element.push(permission.with_some("description", description));
         }
     }
     if !element.has_children() {

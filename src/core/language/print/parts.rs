@@ -186,6 +186,9 @@ pub(super) fn format_acl_role(element: &Element) -> Option<String> {
     }
     for permission in element.children() {
         out.push_str(&format!("{LINE_CONTINUATION}{}", permission.get("kind")?));
+        if let Some(text) = permission.get("description") {
+            out.push_str(&format!(" description={}", value_text(text)));
+        }
         if let Some(attribute) = permission.get("attribute") {
             out.push_str(&format!(" attr:{attribute}"));
         }
