@@ -185,3 +185,25 @@ fn a_permission_may_have_a_description() {
     let shown = file.ok("crm configure show r");
     assert_eq!(shown, "role r \\\n\tread description=\"all of it\" ref:a\n");
 }
+
+#[test]
+fn fencing_levels_are_shown_as_a_statement_in_any_order() {
+    let level = |(node, index, device): (&str, u8, &str)| {
+        format!(
+            r#"<fencing-level id="{node}-{index}" target="{node}" index="{index}" devices="{device}"/>"#
+        )
+    };
+    let levels = [
+        ("n2", 2, "pdu"),
+        ("n1", 1, "fence"),
+        ("n2", 1, "fence"),
+        ("n1", 2, "pdu"),
+    ];
+    let levels = levels.map(level).concat();
+    let topology = format!("<constraints/><fencing-topology>{levels}</fencing-topology>");
+    let devices = format!("{FENCE}{}", FENCE.replace("\"fence\"", "\"pdu\""));
+    let file =
+        CibFile::new(&cib(NODES, &devices, "<status/>").replace("<constraints/>", &topology));
+    let shown = file.ok("crm configure show fencing_topology");
+    assert_eq!(shown, "fencing_topology fence pdu\n");
+}

@@ -85,7 +85,26 @@ fn round_trips(
     if element.get("type") == Some("normal") && element.is("node") {
         element.unset("type");
     }
+    if element.is("fencing-topology") {
+        sort_levels(&mut read);
+        sort_levels(&mut element);
+    }
     is_equivalent(&read, &element, referenced)
+}
+
+/// Sorts fencing levels by target and index. Their order in the document has no meaning.
+fn sort_levels(topology: &mut Element) {
+    const KEY: [&str; 5] = [
+        "target",
+        "target-pattern",
+        "target-attribute",
+        "target-value",
+        "index",
+    ];
+    topology.nodes_mut().sort_by_cached_key(|node| {
+        let level = node.as_element();
+        level.map(|level| KEY.map(|name| level.get(name).map(str::to_owned)))
+    });
 }
 
 /// Moves comments to the front, as printing and parsing an object does.
@@ -485,7 +504,9 @@ impl Printer<'_> {
 
     fn topology(&self, element: &Element) -> Option<String> {
         let mut targets: Vec<(String, Vec<&str>)> = Vec::new();
-        for level in element.children() {
+        let mut levels: Vec<&Element> = element.children().collect();
+        levels.sort_by_key(|level| level.get("index").and_then(|at| at.parse::<u32>().ok()));
+        for level in levels {
             let target = if let Some(node) = level.get("target") {
                 format!("{node}:")
             } else if let Some(pattern) = level.get("target-pattern") {
