@@ -207,3 +207,16 @@ fn fencing_levels_are_shown_as_a_statement_in_any_order() {
     let shown = file.ok("crm configure show fencing_topology");
     assert_eq!(shown, "fencing_topology fence pdu\n");
 }
+
+#[test]
+fn an_id_ref_may_name_the_owner() {
+    let file = configured(
+        "primitive web ocf:systole:Dummy operations $id=checks op monitor interval=10s\n\
+         primitive api ocf:systole:Dummy operations $id-ref=web\n\
+         location api-at api rule $id-ref=web-at\n\
+         location web-at web rule $id=first 100: #uname eq n1\n",
+    );
+    let xml = file.ok("cibadmin -Q");
+    assert!(xml.contains(r#"<operations id-ref="checks"/>"#), "{xml}");
+    assert!(xml.contains(r#"<rule id-ref="first"/>"#), "{xml}");
+}

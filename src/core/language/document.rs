@@ -4,6 +4,7 @@
 
 mod delete;
 mod index;
+mod owner_references;
 mod preserve;
 mod redirect_constraints;
 mod rename;
@@ -236,6 +237,7 @@ impl Document {
                 )
             })
             .collect();
+        let id_references = owner_references::id_references(&objects);
         self.together = BatchContext::from_objects(&objects);
         if let Some(constraints) = self.configuration.child("constraints") {
             self.together.bound =
@@ -264,6 +266,7 @@ impl Document {
             self.put(object, mode)?;
         }
         self.together = BatchContext::default();
+        self.resolve_owner_references(&id_references);
         let known: BTreeSet<&str> = self
             .objects()
             .iter()
