@@ -220,3 +220,27 @@ fn an_id_ref_may_name_the_owner() {
     assert!(xml.contains(r#"<operations id-ref="checks"/>"#), "{xml}");
     assert!(xml.contains(r#"<rule id-ref="first"/>"#), "{xml}");
 }
+
+#[test]
+fn corosync_1_members_are_imported_as_nodes() {
+    let file = CibFile::new(&cib("", "", "<status/>"));
+    let member = |host: u8| format!("member {{\nmemberaddr: 192.0.2.{host}\n}}\n");
+    let members = [11, 12].map(member).concat();
+    file.write(
+        "corosync.conf",
+        &format!("totem {{\ninterface {{\n{members}}}\n}}\n"),
+    );
+    let text = file.ok("crm import corosync.conf");
+    assert!(
+        text.contains("systole init --address 192.0.2.11:"),
+        "{text}"
+    );
+    assert!(
+        text.contains("systole join --address 192.0.2.12:"),
+        "{text}"
+    );
+
+    file.write("corosync.conf", "totem {\nversion: 2\n}\n");
+    let text = file.ok("crm import corosync.conf");
+    assert!(text.contains("the file names no node"), "{text}");
+}

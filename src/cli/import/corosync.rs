@@ -50,6 +50,17 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
         }
         note_remaining(section, &["node"], file, draft);
     }
+    if nodes.is_empty() {
+        nodes = read_members(&totems, file, draft);
+    }
+    if let (true, Some(totem)) = (nodes.is_empty(), totems.first()) {
+        draft.note_no_equivalent(
+            &SourceLocation::new(file, totem.line),
+            "no nodelist",
+            "the file names no node, and there is no discovery by multicast: run systole init on \
+             one host and systole join on the others",
+        );
+    }
     add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), draft);
     for totem in totems {
         self::read_totem(totem, file, draft)?;
@@ -229,6 +240,40 @@ fn read_node(
         name,
         addresses,
     })
+}
+
+/// Reads the `member` sections of Corosync 1.x. Only the first ring is used, because nothing says
+/// which addresses of different rings belong to the same node.
+fn read_members(totems: &[&Section], file: &str, draft: &mut ImportBuilder) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    for interface in totems.iter().flat_map(|totem| totem.all("interface")) {
+        let is_first_ring = nodes.is_empty();
+        for member in interface.all("member") {
+            let found = member
+                .values
+                .iter()
+                .rfind(|(_, key, _)| key == "memberaddr");
+            let Some((line, key, address)) = found else {
+                continue;
+            };
+            let (at, what) = (
+                SourceLocation::new(file, *line),
+                format!("{key}: {address}"),
+            );
+            if !is_first_ring {
+                let instead = format!("add --address {address} to the command of its node");
+                draft.note_no_equivalent(&at, what, instead);
+                continue;
+            }
+            draft.note_converted(&at, what, format!("--address {address}"));
+            nodes.push(Node {
+                at: SourceLocation::new(file, member.line),
+                name: address.parse::<IpAddr>().is_err().then(|| address.clone()),
+                addresses: vec![address.clone()],
+            });
+        }
+    }
+    nodes
 }
 
 /// Returns the command line that joins a node.
