@@ -244,3 +244,15 @@ fn corosync_1_members_are_imported_as_nodes() {
     let text = file.ok("crm import corosync.conf");
     assert!(text.contains("the file names no node"), "{text}");
 }
+
+#[test]
+fn import_says_where_the_members_of_a_sync_group_belong() {
+    let file = CibFile::new(&cib("", "", "<status/>"));
+    file.write(
+        "keepalived.conf",
+        "vrrp_sync_group G {\nVI_1\n}\nvrrp_instance VI_1 {\ninterface eth0\nvirtual_router_id 51\n\
+         virtual_ipaddress {\n192.0.2.10/24\n}\n}\n",
+    );
+    let text = file.ok("crm import lb1=keepalived.conf");
+    assert!(text.contains("inside group { }"), "{text}");
+}

@@ -403,7 +403,8 @@ pub(super) fn read_sync_group(
         }
     }
     if group.members.is_empty() {
-        note_ignored(item, "the group has no vrrp_instance", draft);
+        let why = "the group has no vrrp_instance; their names belong inside group { }";
+        note_ignored(item, why, draft);
     } else {
         let new = "one group, whose addresses always run on the same node";
         draft.note_converted(&item.at, item.text(), new);
