@@ -15,7 +15,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::Cib;
-use crate::cib::status::attribute;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::clock::Mono;
 use crate::terms::{NodeId, NodeName};
@@ -359,11 +358,14 @@ impl AttributeManager {
         let mut commands = Vec::new();
         for name in &names {
             if !private && !self.is_held_in_memory(name, &place) {
-                let mut command = attribute::set(&place, set_id.as_deref(), name, value.as_deref());
-                // `value++` is evaluated when the write is applied.
-                command.flags.score = true;
-                command.flags.from_zero = true;
-                commands.push(command);
+                for mut command in
+                    self.set_commands(&place, set_id.as_deref(), name, value.as_deref())
+                {
+                    // `value++` is evaluated when the write is applied.
+                    command.flags.score = true;
+                    command.flags.from_zero = true;
+                    commands.push(command);
+                }
                 continue;
             }
             let new = AttributeSettings {

@@ -1,6 +1,7 @@
 //! Tests of the attribute state machine.
 
 use super::*;
+use crate::cib::status::attribute;
 use crate::cib::status::node_state::MembershipUpdate;
 use crate::cib::{Command, apply};
 
@@ -406,4 +407,35 @@ fn node_publishes_feature_set_after_joining() {
     assert_eq!(writes(&node.step(Event::Cib(after.clone()))), []);
     // The value is rewritten if the status section loses it.
     assert_eq!(writes(&node.step(Event::Cib(joined))).len(), 1);
+}
+
+#[test]
+fn names_with_one_xml_id_keep_separate_values() {
+    let mut node = Node::writer(1);
+    let mut cib = Cib::empty();
+    let mut settle = |node: &mut Node, mut pending: Vec<(WriteId, Command)>| {
+        for _ in 0..10 {
+            let Some((id, command)) = pending.pop() else {
+                return cib.clone();
+            };
+            cib = apply(&cib, &command).cib;
+            pending.extend(writes(&node.step(Event::Written(id, Ok(())))));
+            pending.extend(writes(&node.step(Event::Cib(cib.clone()))));
+        }
+        panic!("the writes do not end");
+    };
+    let values = |cib: &Cib| ["a.b", "a/b"].map(|n| attribute::get(cib, "1", n).map(str::to_owned));
+    // Both writes are in flight at once.
+    let mut pending = writes(&node.set("a.b", Some("1")));
+    pending.extend(writes(&node.set("a/b", Some("2"))));
+    let after = settle(&mut node, pending);
+    assert_eq!(values(&after), [Some("1".into()), Some("2".into())]);
+    // The remaining pair keeps its numbered id when the plain one becomes free.
+    let pending = writes(&node.set("a.b", None));
+    settle(&mut node, pending);
+    let pending = writes(&node.set("a/b", Some("3")));
+    assert_eq!(
+        values(&settle(&mut node, pending)),
+        [None, Some("3".into())]
+    );
 }

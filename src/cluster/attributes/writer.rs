@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::cib::status::attribute;
+use crate::cib::status::{attribute, node_state::NodeIdentity};
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::terms::NodeName;
-use crate::xml::Element;
+use crate::xml::{Element, id_of};
 
 use super::machine::AttributeManager;
 use super::types::{AttributeChange, Effect, WriteId};
@@ -120,6 +120,57 @@ const WRITE_TIMEOUT_MS: u64 = 120_000;
 const RETRY_DELAY_MS: u64 = 2_000;
 
 impl AttributeManager {
+    /// Returns the commands that set or delete a value. Several names can map to one XML id, so a
+    /// pair keeps the id it has, and a new pair takes the first free one. If concurrent writes
+    /// choose the same id, the overwritten value differs from the CIB and is written again.
+    pub(super) fn set_commands(
+        &self,
+        place: &NodeIdentity,
+        set_id: Option<&str>,
+        name: &str,
+        value: Option<&str>,
+    ) -> Vec<Command> {
+        let delete = || attribute::set(place, set_id, name, None);
+        let Some(value) = value else {
+            return vec![delete()];
+        };
+        let set_id = set_id.map_or_else(|| format!("status-{}", place.id), str::to_owned);
+        let set = self
+            .cib
+            .status()
+            .and_then(|status| status.child_by_id("node_state", &place.id))
+            .and_then(|state| state.child("transient_attributes"))
+            .and_then(|owner| owner.child_by_id("instance_attributes", &set_id));
+        let pairs = || set.into_iter().flat_map(Element::children);
+        let own_ids: Vec<&str> = pairs()
+            .filter(|pair| pair.get("name") == Some(name))
+            .filter_map(Element::id)
+            .collect();
+        let free_id = || {
+            let base = id_of(&format!("{set_id}-{name}"));
+            let (mut id, mut number) = (base.clone(), 1);
+            while pairs().any(|pair| pair.id() == Some(id.as_str())) {
+                number += 1;
+                id = format!("{base}-{number}");
+            }
+            id
+        };
+        let id = own_ids.first().map_or_else(free_id, |id| (*id).to_owned());
+        let pair = Element::new("nvpair")
+            .with("id", id)
+            .with("name", name)
+            .with("value", value);
+        let set = Element::new("instance_attributes").with("id", &set_id);
+        let owner = Element::new("transient_attributes").with("id", &place.id);
+        let state = place
+            .element()
+            .with_child(owner.with_child(set.with_child(pair)));
+        // A writer of an older release ignores numbered ids and can leave two pairs with one name.
+        let duplicates = (own_ids.len() > 1).then(delete);
+        let modify = Command::modify("status", state).or_create();
+        duplicates.into_iter().chain([modify]).collect()
+    }
+
     /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.writer.flights.retain(|flight| flight.until > now);
@@ -144,7 +195,7 @@ impl AttributeManager {
                     continue;
                 };
                 let set_id = attribute.kind.set_id.as_deref();
-                commands.push(attribute::set(&place, set_id, name, value.as_deref()));
+                commands.extend(self.set_commands(&place, set_id, name, value.as_deref()));
                 values.push(AttributeChange {
                     host: host.clone(),
                     id: place.id,
