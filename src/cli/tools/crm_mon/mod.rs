@@ -7,7 +7,12 @@
 mod external;
 mod keys;
 
-use std::{io::IsTerminal, io::Write, path::PathBuf, time::Duration};
+use std::{
+    io::IsTerminal,
+    io::Write,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use self::keys::KeyAction;
 use crate::{
@@ -329,7 +334,7 @@ fn refresh_loop(tool: &mut Tool, asked: &mut CrmMonArgs) -> Result<(), Failure> 
         known = true;
         head.cgi = false;
         match &asked.output_to {
-            Some(path) => access::store_atomically(path, &text)?,
+            Some(path) => store_page(path, &text)?,
             None if terminal => {
                 tool.out.write_styled(&terminal::redraw_sequence(&text))?;
             }
@@ -357,6 +362,14 @@ fn refresh_loop(tool: &mut Tool, asked: &mut CrmMonArgs) -> Result<(), Failure> 
             _ => {}
         }
     }
+}
+
+/// Replaces the output file, keeping its mode. A new file gets its mode from the umask, so that a
+/// web server can read it.
+fn store_page(path: &Path, text: &str) -> Result<(), Failure> {
+    // The file usually exists; the replacement reports any other error.
+    let _ = std::fs::File::create_new(path);
+    access::store_atomically(path, text)
 }
 
 fn render_once(
@@ -396,7 +409,7 @@ fn detach(tool: &mut Tool, asked: &CrmMonArgs, args: &[String]) -> Result<(), Fa
     }
     let text = render_once(tool, asked, &asked.look.head, &mut None)?;
     if let Some(path) = &asked.output_to {
-        access::store_atomically(path, &text)?;
+        store_page(path, &text)?;
     }
     let program = std::env::current_exe()?;
     let words = std::iter::once("crm_mon")
@@ -407,5 +420,23 @@ fn detach(tool: &mut Tool, asked: &CrmMonArgs, args: &[String]) -> Result<(), Fa
     match &asked.pid_file {
         Some(path) => access::store_atomically(path, &format!("{child}\n")),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::PermissionsExt as _};
+
+    #[test]
+    fn status_page_has_the_mode_of_an_ordinary_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let [page, other] = ["page", "other"].map(|name| folder.path().join(name));
+        let mode = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        fs::write(&other, "").unwrap();
+        super::store_page(&page, "first").unwrap();
+        assert_eq!(mode(&page), mode(&other));
+        fs::set_permissions(&page, fs::Permissions::from_mode(0o600)).unwrap();
+        super::store_page(&page, "second").unwrap();
+        assert_eq!(mode(&page), 0o600);
     }
 }
