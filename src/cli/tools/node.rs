@@ -35,7 +35,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 /// Runs `crm_node`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked: Vec<(&str, String)> = Vec::new();
+    let mut asked = None;
     let mut force = false;
     while let Some((name, value)) = options.next()? {
         match name {
@@ -52,24 +52,22 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "output-as" => tool.set_output_format(&value)?,
             "output-to" => tool.redirect_output(&value)?,
             "verbose" | "quiet" => {}
-            _ => asked.push((name, value)),
+            // The last command wins: agents call `crm_node -l -p` for the partition.
+            _ => asked = Some((name, value)),
         }
     }
-    if asked.is_empty() {
+    let Some((name, value)) = asked else {
         return Err(Failure::usage("no command specified").cure("one of -n, -i, -l, -p, -q"));
-    }
+    };
     // Check before contacting the cluster, so that a usage error does not depend on the cluster's
     // state.
-    if let Some((_, node)) = asked.iter().find(|(name, _)| *name == "remove" && !force) {
+    if name == "remove" && !force {
         return Err(Failure::usage(format!(
-            "removing {node:?} makes the cluster forget the node"
+            "removing {value:?} makes the cluster forget the node"
         ))
         .cure("use --force to proceed"));
     }
-    for (name, value) in asked {
-        run_command(tool, name, &value)?;
-    }
-    Ok(())
+    run_command(tool, name, &value)
 }
 
 fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
