@@ -140,7 +140,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return Err(Failure::usage("no command specified")
             .cure("--query shows the fail count, --delete clears it"));
     }
-    if value.is_some_and(|value| value != "0") {
+    if value.as_ref().is_some_and(|value| value != "0") {
         // Fail counts are incremented only by real failures; operators can only clear them.
         return Err(Failure::usage("a count can only be set to 0"));
     }
@@ -153,7 +153,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         operation: operation.map(|name| (name, interval_ms(interval.as_deref()))),
         node,
     };
-    if delete {
+    if delete || value.is_some() {
         return failures.clear(&mut *tool.access);
     }
     let told = failures.format_total(&mut *tool.access, quiet)?;
