@@ -5,7 +5,7 @@ use crate::{
     cib::{
         Cib, Command,
         status::{
-            cleanup, history,
+            attribute, cleanup, history,
             node_state::{NodeIdentity, NodeState},
             record::{self, Execution, FailCountOffsets},
         },
@@ -255,20 +255,7 @@ pub fn clean_up(
     refresh: bool,
 ) -> Result<CleanupOutcome, Failure> {
     let cib = access.cib()?;
-    let root = cib.root();
-    if let Some(id) = id
-        && object::find_resource_element(root, id).is_none()
-        && root
-            .child("status")
-            .is_none_or(|status| status.find_id(id).is_none())
-    {
-        return Err(unknown_resource_error(root, id));
-    }
-    if let Some(node) = node
-        && super::attribute::resolve_node(root, node).is_err()
-    {
-        return Err(unknown_node_error(root, node));
-    }
+    check_cleanup_target(cib.root(), id, node)?;
     if !access.live() {
         let commands = offline_cleanup_commands(&cib, id, node, refresh);
         let changed = !commands.is_empty();
@@ -293,6 +280,76 @@ pub fn clean_up(
         text,
         changed: true,
     })
+}
+
+/// Clears the fail count of one operation. Where that operation has failed, the resource's whole
+/// history is deleted so that the cluster probes again; other fail counts remain.
+#[doc(hidden)]
+pub fn clean_up_operation(
+    access: &mut dyn Access,
+    id: Option<&str>,
+    node: Option<&str>,
+    operation: &str,
+    interval_ms: u64,
+) -> Result<CleanupOutcome, Failure> {
+    let cib = access.cib()?;
+    check_cleanup_target(cib.root(), id, node)?;
+    let mut states = NodeState::all(&cib);
+    states.retain(|state| node.is_none_or(|node| state.name.as_str().eq_ignore_ascii_case(node)));
+    let (mut commands, mut lines) = (Vec::new(), Vec::new());
+    for state in &states {
+        let place = NodeIdentity::new(&state.id, state.name.as_str());
+        for rsc in cleanup::to_forget(&cib, &place.id, id, false) {
+            let op = OpKey::new(rsc.clone(), operation, interval_ms);
+            let names = [
+                attribute::fail_count_name(&op),
+                attribute::last_failure_name(&op),
+            ];
+            if names
+                .iter()
+                .all(|name| attribute::get(&cib, &place.id, name).is_none())
+            {
+                continue;
+            }
+            commands.push(record::forgotten(&place, &rsc));
+            commands.push(attribute::clear_failures(
+                &place,
+                &rsc,
+                Some((&op.task, interval_ms)),
+            ));
+            lines.push(format!("Cleaned up {rsc} on {}", state.name));
+        }
+    }
+    let changed = !commands.is_empty();
+    if changed {
+        access.write(Command::transaction(commands))?;
+    }
+    Ok(CleanupOutcome {
+        text: (changed && access.live()).then(|| lines.join("\n")),
+        changed,
+    })
+}
+
+/// Fails if the resource or node of a cleanup is unknown.
+fn check_cleanup_target(
+    root: &Element,
+    id: Option<&str>,
+    node: Option<&str>,
+) -> Result<(), Failure> {
+    if let Some(id) = id
+        && object::find_resource_element(root, id).is_none()
+        && root
+            .child("status")
+            .is_none_or(|status| status.find_id(id).is_none())
+    {
+        return Err(unknown_resource_error(root, id));
+    }
+    if let Some(node) = node
+        && super::attribute::resolve_node(root, node).is_err()
+    {
+        return Err(unknown_node_error(root, node));
+    }
+    Ok(())
 }
 
 /// Sets a meta attribute on several resources atomically, on the clone for a cloned resource.

@@ -125,6 +125,8 @@ struct CrmResourceArgs {
     element_tag: Option<String>,
     lifetime: Option<String>,
     timeout_ms: Option<u64>,
+    operation: Option<String>,
+    interval: Option<String>,
     class: Option<String>,
     agent: Option<String>,
     provider: Option<String>,
@@ -260,7 +262,9 @@ fn apply_option(
         "recursive" => asked.recursive = true,
         "expired" => asked.expired = true,
         "all" => asked.all = true,
-        "verbose" | "operation" | "interval" => {}
+        "operation" => asked.operation = Some(given),
+        "interval" => asked.interval = Some(given),
+        "verbose" => {}
         "list-options" => {
             metadata::check_kind(&given)?;
             asked.command = name;
@@ -376,7 +380,18 @@ fn restart(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
 /// `--cleanup` and `--refresh`.
 fn run_cleanup(tool: &mut Tool, asked: &CrmResourceArgs, refresh: bool) -> Result<(), Failure> {
     let (rsc, node) = (asked.rsc.as_deref(), asked.node.as_deref());
-    let forgotten = resource::clean_up(&mut *tool.access, rsc, node, refresh)?;
+    let forgotten = match asked.operation.as_deref().filter(|_| !refresh) {
+        Some(operation) => {
+            let interval = asked.interval.as_deref().unwrap_or("0");
+            let interval_ms = crate::terms::span::parse_ms(interval).map_err(|_| {
+                Failure::usage(format!(
+                    "--interval {interval}: expected a time such as 10s"
+                ))
+            })?;
+            resource::clean_up_operation(&mut *tool.access, rsc, node, operation, interval_ms)?
+        }
+        None => resource::clean_up(&mut *tool.access, rsc, node, refresh)?,
+    };
     match forgotten.text {
         // Plain text would corrupt the XML document.
         Some(text) if !tool.is_xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
