@@ -162,6 +162,11 @@ esac
     assert_eq!(said, "Validation of fence_strict succeeded\n");
     let said = machine.said("stonith_admin --validate --agent fence_strict --option odd=1");
     assert!(said.ends_with("succeeded\nwhat is odd?\n"), "{said}");
+    let said = machine.said("stonith_admin --metadata --agent fence_strict --output-as=xml");
+    assert!(
+        said.contains("<metadata><![CDATA[") && said.contains("<resource-agent"),
+        "{said}"
+    );
 }
 
 #[test]

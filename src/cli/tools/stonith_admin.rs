@@ -21,8 +21,6 @@ use crate::{
     xml::Element,
 };
 
-use super::resource;
-
 const OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
     ('\0', "help-all", false),
@@ -147,7 +145,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
         "metadata" => {
             let agent = format!("stonith:{}", asked.agent("--metadata")?);
-            resource::agents::metadata(tool, &agent)
+            let (_, text) = agents::metadata(&agent)?;
+            tool.cdata_element("metadata", &text);
+            tool.line(text.trim_end())
         }
         "validate" => validate(tool, &asked),
         "register" => {

@@ -47,6 +47,8 @@ pub(crate) struct ToolOutput {
     pub(crate) request: String,
     elements: Vec<Element>,
     errors: Vec<String>,
+    /// The tag of an empty element, and the text to write into it as a CDATA section.
+    cdata: Option<(&'static str, String)>,
 }
 
 impl ToolOutput {
@@ -117,6 +119,13 @@ impl Tool {
         }
     }
 
+    /// Adds an element whose text is not escaped, for scripts that search the raw output. A
+    /// document has at most one.
+    pub(crate) fn cdata_element(&mut self, tag: &'static str, text: &str) {
+        self.element(Element::new(tag));
+        self.answer.cdata = Some((tag, text.replace("]]>", "]]]]><![CDATA[>")));
+    }
+
     /// Reports an error message; the caller decides whether to continue and which exit code to use.
     pub(crate) fn error(&mut self, text: &str) {
         if self.is_xml() {
@@ -152,8 +161,14 @@ impl Tool {
             let document =
                 show::xml::envelope(&answer.request, answer.elements, exit, &answer.errors);
             let document = api_version::adapt_to_local_clients(document);
+            let mut document = write::pretty(&document);
+            // The XML tree has no CDATA nodes.
+            if let Some((tag, text)) = answer.cdata {
+                let filled = format!("<{tag}><![CDATA[{text}]]></{tag}>");
+                document = document.replacen(&format!("<{tag}/>"), &filled, 1);
+            }
             self.out
-                .write_all(write::pretty(&document).as_bytes())
+                .write_all(document.as_bytes())
                 .and_then(|()| self.out.flush())
         } else {
             self.out.flush()
