@@ -93,8 +93,18 @@ fn attributes_support_dampening_private_increments_and_patterns() {
     assert_eq!(in_cib("plain").as_deref(), Some("7"));
     updater("-n long -D");
     assert_eq!(in_cib("long"), None);
-    assert_eq!(node.refused("attrd_updater -n never -Q").0, 105);
+    assert_eq!(node.refused("attrd_updater -n never -Q").0, 78);
     assert_eq!(node.refused("attrd_updater -n a -U 1 -N nobody").0, 105);
+
+    let answer = updater("-n size -U 1 --output-as=xml");
+    assert!(answer.contains("<status code=\"0\""), "{answer}");
+    updater("-n cores -U 4 -z");
+    assert!(node.ok("crm_simulate -LU").contains("cores=4"));
+    assert!(updater("-n cores -Q -z").contains("value=\"4\""));
+    updater("-n cores -D -z");
+    assert_eq!(in_cib("cores"), None);
+    assert_eq!(node.refused("attrd_updater -n cores -U 4 -z -d 5").0, 64);
+    assert_eq!(node.ok("crm_node -l -p"), "n1\n");
 
     // The other tools write the same attributes.
     node.ok("crm_attribute -n plain -N n1 -l reboot -v 11");
@@ -181,4 +191,25 @@ fn mode_of(path: &std::path::Path, mode: u32) {
     use std::os::unix::fs::PermissionsExt;
     let mode = std::fs::Permissions::from_mode(mode);
     std::fs::set_permissions(path, mode).expect("it is ours");
+}
+
+#[test]
+fn cleanup_of_one_operation_keeps_other_fail_counts() {
+    let node = Node::start();
+    node.ok("crm configure property stonith-enabled=false");
+    node.ok("crm -w configure primitive one ocf:systole:Dummy op monitor interval=10s");
+    for (operation, count) in [("monitor_10000", 2), ("monitor_20000", 3)] {
+        node.ok(&format!(
+            "attrd_updater -n fail-count-one#{operation} -U {count}"
+        ));
+    }
+    node.ok("crm_resource --cleanup -r one -n monitor -I 10s");
+    assert_eq!(node.ok("crm_failcount -G -q -r one"), "3\n");
+    // The deleted history is rebuilt by a probe.
+    eventually(|| {
+        node.ok("cibadmin --query --scope status")
+            .contains("one_monitor_10000")
+    });
+    node.ok("crm_failcount -v 0 -r one");
+    assert_eq!(node.ok("crm_failcount -G -q -r one"), "0\n");
 }

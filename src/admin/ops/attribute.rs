@@ -318,6 +318,59 @@ pub fn set_transient(
     access.write(command).map(|_| ())
 }
 
+/// Returns a utilization value from the status section of the node with this id.
+#[doc(hidden)]
+pub fn get_transient_utilization<'a>(root: &'a Element, id: &str, name: &str) -> Option<&'a str> {
+    let state = root.child("status")?.child_by_id("node_state", id)?;
+    let sets = state
+        .child("transient_attributes")?
+        .children_named("utilization");
+    sets.flat_map(Element::children)
+        .find(|pair| pair.get("name") == Some(name))?
+        .get("value")
+}
+
+/// Sets or removes a utilization value that lasts until the node leaves.
+#[doc(hidden)]
+pub fn set_transient_utilization(
+    access: &mut dyn Access,
+    place: &node_state::NodeIdentity,
+    set_id: Option<&str>,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    use crate::cib::{Command, Op};
+    use crate::xml::{id_of, xpath::literal};
+
+    let mut command = if let Some(value) = value {
+        let set_id =
+            set_id.map_or_else(|| format!("status-{}-utilization", place.id), str::to_owned);
+        let pair = Element::new("nvpair")
+            .with("id", id_of(&format!("{set_id}-{name}")))
+            .with("name", name)
+            .with("value", value);
+        let set = Element::new("utilization").with("id", set_id);
+        let owner = Element::new("transient_attributes").with("id", &place.id);
+        let state = place
+            .element()
+            .with_child(owner.with_child(set.with_child(pair)));
+        Command::modify("status", state).or_create()
+    } else {
+        let pair = format!(
+            "/transient_attributes/utilization/nvpair[@name={}]",
+            literal(name)
+        );
+        Command {
+            op: Op::DeleteAll,
+            ..Command::delete_xpath(&place.xpath(&pair))
+        }
+    };
+    command.flags.score = value.is_some();
+    command.flags.from_zero = value.is_some();
+    command.origin.client = "attrd_updater".to_owned();
+    access.write(command).map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

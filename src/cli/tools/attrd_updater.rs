@@ -2,10 +2,11 @@
 //! Without a daemon (`CIB_file`), it reads and edits the CIB directly, with no dampening and no
 //! private attributes.
 
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 
 use crate::{
     attributes::{AckMode, AttributeRejection, AttributeResponse, AttributeSelector, Request},
+    cib::status::node_state::NodeIdentity,
     decode,
     failure::Failure,
     ops::{
@@ -43,6 +44,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('S', "set", true),
     ('s', "set", true),
     ('p', "private", false),
+    ('z', "utilization", false),
     ('W', "wait", true),
     ('l', "lifetime", true),
     ('\0', "output-as", true),
@@ -71,7 +73,7 @@ struct AttrdArgs {
     set: Option<String>,
     private: bool,
     wait: AckMode,
-    xml: bool,
+    utilization: bool,
 }
 
 /// `attrd_updater`.
@@ -100,7 +102,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "set" => asked.set = Some(given),
             "private" => asked.private = true,
             "wait" => asked.wait = parse_wait(&given)?,
-            "output-as" => asked.xml = given == "xml",
+            "utilization" => asked.utilization = true,
+            "output-as" => tool.set_output_format(&given)?,
             _ => {}
         }
     }
@@ -116,7 +119,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             false => Ok(()),
         };
     }
-    if tool.access.live() {
+    if asked.utilization {
+        run_on_utilization(tool, command, &asked)
+    } else if tool.access.live() {
         run_on_cluster(tool, command, asked)
     } else {
         run_on_file(tool, command, asked)
@@ -142,7 +147,12 @@ fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Re
     if matches!(command, AttrdAction::Both | AttrdAction::Delay) && dampening_ms.is_none() {
         return Err(Failure::usage("no dampening delay specified").cure("specify -d SECONDS"));
     }
-    let node = node_name(&asked).map(NodeName::from);
+    let in_agent = std::env::var_os("OCF_RESKEY_CRM_meta_on_node").is_some();
+    let node = match node_name(&asked) {
+        None if in_agent => Some(attribute_node(&mut *tool.access)?),
+        node => node,
+    };
+    let node = node.map(NodeName::from);
     if command == AttrdAction::Lines {
         // Waiting for a CIB write after each of hundreds of lines would be slow.
         let wait = match asked.wait {
@@ -184,10 +194,10 @@ fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Re
                 all: asked.all,
             };
             return match attribute_manager::send_attribute_request(&mut *tool.access, &request)? {
-                AttributeResponse::Values(values) => show(tool, &name, &values, asked.xml),
+                AttributeResponse::Values(values) => show(tool, &name, &values),
                 AttributeResponse::Done => Ok(()),
                 AttributeResponse::Refused(AttributeRejection::Unknown(name)) => {
-                    Err(missing_attribute_error(&name))
+                    Err(missing_attribute_error(tool, &name))
                 }
                 AttributeResponse::Refused(why) => Err(attribute_manager::rejection_error(&why)),
             };
@@ -237,29 +247,18 @@ fn missing_name_error() -> Failure {
 }
 
 /// One line per node. Agents `eval` it, so what a shell would expand between double quotes is escaped.
-fn show(
-    tool: &mut Tool,
-    name: &str,
-    values: &[(NodeName, String)],
-    xml: bool,
-) -> Result<(), Failure> {
-    if xml {
-        let elements = values.iter().map(|(host, value)| {
+fn show(tool: &mut Tool, name: &str, values: &[(NodeName, String)]) -> Result<(), Failure> {
+    for (host, value) in values {
+        tool.element(
             Element::new("attribute")
                 .with("name", name)
                 .with("value", value)
-                .with("host", host.as_str())
-        });
-        let whole = crate::show::xml::envelope("attrd_updater", elements, CrmExit::OK, &[]);
-        write!(tool.out, "{}", crate::xml::write::pretty(&whole))?;
-        return Ok(());
-    }
-    for (host, value) in values {
+                .with("host", host.as_str()),
+        );
         let (name, value) = (escape_for_shell(name), escape_for_shell(value));
-        writeln!(
-            tool.out,
+        tool.line(&format!(
             "name=\"{name}\" host=\"{host}\" value=\"{value}\""
-        )?;
+        ))?;
     }
     Ok(())
 }
@@ -299,16 +298,16 @@ fn run_on_file(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Resul
         };
         let values: Vec<_> = states.filter_map(value).collect();
         if values.is_empty() {
-            return Err(missing_attribute_error(&name));
+            return Err(missing_attribute_error(tool, &name));
         }
-        return show(tool, &name, &values, asked.xml);
+        return show(tool, &name, &values);
     }
     let (uname, id) = resolve_target_node(tool, &root, node)?;
     if command == AttrdAction::Query {
         let value = object::get_transient(&root, &id, &name)
-            .ok_or_else(|| missing_attribute_error(&name))?;
+            .ok_or_else(|| missing_attribute_error(tool, &name))?;
         let values = [(NodeName::from(&uname), value.to_owned())];
-        return show(tool, &name, &values, asked.xml);
+        return show(tool, &name, &values);
     }
     let value = asked.value.filter(|_| command != AttrdAction::Delete);
     attribute::set_transient(&mut *tool.access, &uname, &id, &name, value.as_deref())
@@ -327,9 +326,52 @@ fn resolve_target_node(
     resolve_node(root, &uname)
 }
 
-fn missing_attribute_error(name: &str) -> Failure {
+/// `--utilization`: the attribute manager holds only instance attributes, so this uses the CIB.
+fn run_on_utilization(
+    tool: &mut Tool,
+    command: AttrdAction,
+    asked: &AttrdArgs,
+) -> Result<(), Failure> {
+    let simple = matches!(
+        command,
+        AttrdAction::Update | AttrdAction::Delete | AttrdAction::Query
+    );
+    if !simple || asked.private || asked.all || asked.delay.is_some() || asked.pattern.is_some() {
+        let text = "--utilization uses the CIB directly, for one attribute of one node";
+        return Err(
+            Failure::usage(text).cure("combine it only with -n, -N, -S and one of -U, -D, -Q")
+        );
+    }
+    let name = asked.name.as_deref().ok_or_else(missing_name_error)?;
+    let root = tool.access.cib()?.into_root();
+    let (uname, id) = resolve_target_node(tool, &root, node_name(asked))?;
+    if command == AttrdAction::Query {
+        let Some(value) = attribute::get_transient_utilization(&root, &id, name) else {
+            return Err(missing_attribute_error(tool, name));
+        };
+        return show(tool, name, &[(NodeName::from(&uname), value.to_owned())]);
+    }
+    let value = asked
+        .value
+        .as_deref()
+        .filter(|_| command == AttrdAction::Update);
+    let place = NodeIdentity::new(id, uname.as_str());
+    attribute::set_transient_utilization(
+        &mut *tool.access,
+        &place,
+        asked.set.as_deref(),
+        name,
+        value,
+    )
+}
+
+/// Returns the error for a query that finds nothing, with the exit code of Pacemaker's tool.
+fn missing_attribute_error(tool: &mut Tool, name: &str) -> Failure {
+    if let Some(doubt) = tool.access.doubt() {
+        tool.error(&format!("attrd_updater: {doubt}"));
+    }
     Failure::new(
-        CrmExit::NO_SUCH,
+        CrmExit::CONFIG,
         format!("Could not query value of {name}: attribute does not exist"),
     )
 }

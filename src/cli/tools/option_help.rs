@@ -62,6 +62,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("attrd_updater", "private", "Never write the attribute to the CIB"),
     ("attrd_updater", "wait", "Return when the change is accepted (no), applied locally (local) or on all nodes \
          (cluster)"),
+    ("attrd_updater", "utilization", "Use a utilization attribute; it is written at once, without dampening"),
     ("attrd_updater", "lifetime", "Ignored; these attributes are cleared when the node leaves"),
     // corosync-*
     ("corosync-cfgtool", "interface", "Show only this link"),
@@ -292,6 +293,8 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_ticket", "delete-attr", "Remove an attribute of the ticket"),
     ("crm_ticket", "cleanup", "Delete the ticket's state"),
     ("crm_ticket", "ticket", "Ticket id"),
+    ("crm_ticket", "set-name", "Ignored; ticket attributes are not stored in sets"),
+    ("crm_ticket", "nvpair", "Ignored; ticket attributes have no ids"),
     ("crm_ticket", "quiet", "Print less output"),
     // crm_verify
     ("crm_verify", "verbose", "Show the errors and warnings"),
