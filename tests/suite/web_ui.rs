@@ -55,6 +55,10 @@ fn every_view_renders_and_resists_injection() {
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive one ocf:systole:Dummy params password=opensesame op monitor interval=10s");
     let web = Web::start(&node);
+    for path in ["/timeline/incident.txt", "/timeline/incident.json?at=noon"] {
+        let (head, _) = get(web.at, path, "*/*").expect("it answers");
+        assert!(head.contains(" 400 bad request"), "{path}: {head}");
+    }
     for (path, expected) in [
         ("/", "one is running."),
         ("/resources", "No resource is down."),

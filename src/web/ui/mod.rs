@@ -352,6 +352,7 @@ fn failure_page(failure: &Failure) -> (StatusCode, PageContent) {
         CrmExit::NO_SUCH | CrmExit::NO_HOST => StatusCode::NOT_FOUND,
         CrmExit::INSUFFICIENT_PRIV => StatusCode::FORBIDDEN,
         CrmExit::DISCONNECTED | CrmExit::QUORUM => StatusCode::SERVICE_UNAVAILABLE,
+        CrmExit::USAGE => StatusCode::BAD_REQUEST,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     };
     let reason = html! {
