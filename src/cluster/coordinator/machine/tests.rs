@@ -837,6 +837,7 @@ fn overdue_action_is_recorded_as_timed_out() {
     );
 }
 
+// rules/cluster §12.3
 #[test]
 fn coordinator_shuts_down_last() {
     let mut w = World::new(&[]);
