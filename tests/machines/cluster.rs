@@ -125,13 +125,7 @@ pub(crate) fn has_release_package() -> bool {
 pub(crate) fn package() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dir = match std::env::var_os("SYSTOLE_PACKAGES") {
-        Some(dir) => {
-            let dir = root.join(dir);
-            while dir.join("under-way").exists() {
-                std::thread::sleep(Duration::from_secs(1));
-            }
-            dir
-        }
+        Some(dir) => root.join(dir),
         None => {
             let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("packages");
             let debug = ["--program", env!("CARGO_BIN_EXE_systole")];
