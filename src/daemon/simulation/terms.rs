@@ -267,7 +267,7 @@ impl World {
     /// S4: a fence device acts only for the current coordinator.
     pub(super) fn check_fencing_attempt(&mut self, n: usize, victim: usize) {
         if self.scenario.two_node {
-            return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_sole`.
+            return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_single_sole_voter`.
         }
         let newest = self.checks.terms.newest_start;
         let knows = self.nodes[n].raft.term;
