@@ -20,8 +20,11 @@ const MAX_LISTED_IDS: usize = 100;
 /// permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct FeedEntry {
-    /// Log index of the change.
+    /// Log index of the change. Writes that were committed together share an index.
     pub(super) index: u64,
+    /// Position in this process's feed.
+    #[serde(skip)]
+    pub(super) serial: u64,
     /// The CIB version after the change.
     pub(super) version: String,
     /// Whether the configuration changed.
@@ -46,6 +49,18 @@ pub(super) struct ChangeFeed {
     /// The CIB version after the latest change, if known.
     version: String,
     newest: VecDeque<FeedEntry>,
+    /// Number of changes recorded so far.
+    recorded: u64,
+    /// The daemon has skipped changes before the next notice.
+    has_gap: bool,
+}
+
+/// Retained changes up to some index, split at a subscriber's position.
+pub(super) struct Unsent {
+    /// The changes that the subscriber lacks.
+    pub(super) entries: Vec<FeedEntry>,
+    /// The serial of the last change up to that index.
+    pub(super) serial: Option<u64>,
 }
 
 impl ChangeFeed {
@@ -59,28 +74,37 @@ impl ChangeFeed {
 
     /// Records a change.
     pub(super) fn record(&mut self, notice: &ChangeNotice) {
-        if notice.index <= self.latest_index() {
+        if notice.version.is_empty() {
+            self.has_gap = true;
+            return;
+        }
+        let has_gap = std::mem::take(&mut self.has_gap);
+        if notice.index <= self.from && self.newest.is_empty() {
+            self.version.clone_from(&notice.version);
+            return;
+        }
+        // A write without effect, or a notice that was delivered twice.
+        if !has_gap && (notice.index < self.latest_index() || notice.version == self.version) {
             return;
         }
         let patch = notice.patch.as_ref();
         let patch = patch.and_then(|text| parse(text, &Limits::STORED).ok());
-        let Some(patch) = patch.and_then(|patch| Patch::from_element(&patch).ok()) else {
-            // There is no patch for a no-op or an oversized change. After the latter, clients must
-            // reread everything.
-            if notice.version != self.version {
-                self.newest.clear();
-                self.from = notice.index;
-                self.version.clone_from(&notice.version);
-            }
+        let patch = patch.and_then(|patch| Patch::from_element(&patch).ok());
+        self.version.clone_from(&notice.version);
+        let Some(patch) = patch.filter(|_| !has_gap) else {
+            // After a gap or an oversized change, clients must reread everything.
+            self.newest.clear();
+            self.from = notice.index;
             return;
         };
-        self.version.clone_from(&notice.version);
         if self.newest.len() >= MAX_CHANGES
             && let Some(oldest) = self.newest.pop_front()
         {
             self.from = oldest.index;
         }
-        self.newest.push_back(summarize_change(notice, &patch));
+        self.recorded += 1;
+        self.newest
+            .push_back(summarize_change(notice, &patch, self.recorded));
     }
 
     /// Returns the index of the latest change.
@@ -88,17 +112,27 @@ impl ChangeFeed {
         self.newest.back().map_or(self.from, |it| it.index)
     }
 
-    /// Returns the changes after this index, or `None` if not all of them are retained.
-    pub(super) fn changes_after(&self, index: u64) -> Option<Vec<FeedEntry>> {
-        let all = index >= self.from && index <= self.latest_index();
-        let later = self.newest.iter().filter(|it| it.index > index);
-        all.then(|| later.cloned().collect())
+    /// Returns the changes up to the index `until` that follow the index `sent`, or `None` if not
+    /// all of them are retained. With the `serial` of the previous call, it includes changes at the
+    /// index `sent` that have arrived since.
+    pub(super) fn unsent(&self, sent: u64, serial: Option<u64>, until: u64) -> Option<Unsent> {
+        if !(self.from..=self.latest_index()).contains(&sent.min(until)) {
+            return None;
+        }
+        let due = || self.newest.iter().filter(|it| it.index <= until);
+        let is_late = |it: &FeedEntry| it.index == sent && serial.is_some_and(|s| it.serial > s);
+        let entries = due().filter(|it| it.index > sent || is_late(it));
+        Some(Unsent {
+            entries: entries.cloned().collect(),
+            serial: due().next_back().map(|it| it.serial),
+        })
     }
 }
 
-fn summarize_change(notice: &ChangeNotice, patch: &Patch) -> FeedEntry {
+fn summarize_change(notice: &ChangeNotice, patch: &Patch, serial: u64) -> FeedEntry {
     let mut found = FeedEntry {
         index: notice.index,
+        serial,
         version: notice.version.clone(),
         configuration: false,
         nodes: BTreeSet::new(),
@@ -188,6 +222,12 @@ mod tests {
     use crate::cib::patch::diff;
     use crate::xml::write;
 
+    impl ChangeFeed {
+        fn changes_after(&self, index: u64) -> Option<Vec<FeedEntry>> {
+            self.unsent(index, None, u64::MAX).map(|it| it.entries)
+        }
+    }
+
     fn notice(index: u64, old: &str, new: &str) -> ChangeNotice {
         let read = |text: &str| parse(text, &Limits::CIB).expect("well-formed");
         let patch = diff(&read(old), &read(new)).to_element();
@@ -227,12 +267,52 @@ mod tests {
         assert_eq!(told, [(true, 0, true, 1), (false, 1, true, 1)]);
         assert_eq!(kept.changes_after(6).map(|it| it.len()), Some(1));
         assert_eq!(kept.changes_after(7), Some(Vec::new()));
-        assert_eq!(
-            kept.changes_after(4),
-            None,
-            "nobody knows what came in between"
-        );
+        assert_eq!(kept.changes_after(4), None, "earlier changes are unknown");
         assert_eq!(kept.changes_after(8), None, "that is another cluster's");
+    }
+
+    /// A change to the given epoch, committed at `index`.
+    fn epoch_change(index: u64, epoch: u64) -> ChangeNotice {
+        let text = |n: u64| format!("<cib epoch='{n}'/>");
+        ChangeNotice {
+            index,
+            ..notice(epoch, &text(epoch - 1), &text(epoch))
+        }
+    }
+
+    #[test]
+    fn writes_that_share_a_log_index_are_each_delivered_once() {
+        let versions =
+            |unsent: &Unsent| Vec::from_iter(unsent.entries.iter().map(|it| it.version.clone()));
+        let mut feed = ChangeFeed::default();
+        feed.start_at(5);
+        feed.record(&epoch_change(6, 1));
+        feed.record(&epoch_change(6, 2));
+        let first = feed.unsent(5, None, 6).expect("retained");
+        assert_eq!(versions(&first), ["0.1.0", "0.2.0"]);
+        feed.record(&epoch_change(6, 3));
+        feed.record(&ChangeNotice {
+            patch: None,
+            ..epoch_change(7, 3)
+        });
+        let second = feed.unsent(6, first.serial, 6).expect("a no-op is no gap");
+        assert_eq!(versions(&second), ["0.3.0"]);
+        let third = feed.unsent(6, second.serial, 6).expect("retained");
+        assert!(third.entries.is_empty());
+    }
+
+    #[test]
+    fn changes_that_the_daemon_skipped_are_a_gap() {
+        let mut feed = ChangeFeed::default();
+        feed.record(&epoch_change(1, 1));
+        feed.record(&ChangeNotice {
+            index: 0,
+            version: String::new(),
+            patch: None,
+        });
+        feed.record(&epoch_change(9, 9));
+        assert_eq!(feed.changes_after(1), None);
+        assert_eq!(feed.changes_after(9), Some(Vec::new()));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use tokio::sync::{Mutex, Notify, watch};
 
-use super::change_feed::{ChangeFeed, FeedEntry};
+use super::change_feed::{ChangeFeed, Unsent};
 use super::daemon::DaemonSnapshot;
 use super::metrics::Metrics;
 use crate::rpc::ChangeNotice;
@@ -52,9 +52,9 @@ impl SubscriberHub {
         notices.for_each(|notice| kept.record(notice));
     }
 
-    /// Returns the changes after this log index, or `None` if they are not retained.
-    pub(super) fn changes_after(&self, index: u64) -> Option<Vec<FeedEntry>> {
-        self.lock_feed().changes_after(index)
+    /// Returns the changes that a subscriber lacks; see [`ChangeFeed::unsent`].
+    pub(super) fn unsent(&self, sent: u64, serial: Option<u64>, until: u64) -> Option<Unsent> {
+        self.lock_feed().unsent(sent, serial, until)
     }
 
     /// Returns the log index of the latest change.

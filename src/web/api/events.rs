@@ -55,6 +55,8 @@ pub(super) struct EventSubscriber {
     caller: Caller,
     /// The log index up to which events were sent.
     heard: u64,
+    /// The feed's last change at that time; more with the same index may follow.
+    serial: Option<u64>,
     /// Whether the client gave an index and wants all events since then.
     resumes: bool,
     /// The last state sent to the client.
@@ -80,6 +82,7 @@ impl EventSubscriber {
         news.mark_changed();
         Self {
             heard: heard.unwrap_or_else(|| pages.latest_index()),
+            serial: None,
             resumes: heard.is_some(),
             farewell: pages.shutdown_receiver(),
             beat: interval(HEARTBEAT_INTERVAL),
@@ -177,13 +180,12 @@ impl EventSubscriber {
             self.ends = true;
             return;
         }
-        let happened = self.pages.changes_after(self.heard.min(state.index));
+        let happened = self.pages.unsent(self.heard, self.serial, state.index);
         let missed = happened.is_none() && (self.resumes || self.known.is_some());
         let before = self.known.replace(Arc::clone(&state));
-        for one in happened.into_iter().flatten() {
-            if one.index > self.heard && one.index <= state.index {
-                self.queue_change_events(&one, &state);
-            }
+        self.serial = happened.as_ref().and_then(|it| it.serial);
+        for one in happened.into_iter().flat_map(|it| it.entries) {
+            self.queue_change_events(&one, &state);
         }
         let silent = std::mem::take(&mut self.silent);
         let told = match &before {
@@ -225,7 +227,7 @@ impl EventSubscriber {
                 "version": one.version,
                 "objects": one.objects,
             });
-            let made = state.changes.get(&one.index).and_then(Value::as_object);
+            let made = state.changes.get(&one.version).and_then(Value::as_object);
             for (name, value) in made.into_iter().flatten() {
                 change[name] = value.clone();
             }

@@ -44,8 +44,8 @@ pub(super) struct CachedStatus {
     pub(super) index: u64,
     /// The status as returned by `GET /status`.
     pub(super) whole: Map<String, Value>,
-    /// Configuration changes, by log index.
-    pub(super) changes: BTreeMap<u64, Value>,
+    /// Configuration changes, by the resulting CIB version.
+    pub(super) changes: BTreeMap<String, Value>,
     number: u64,
     admin_group: String,
     cib: Cib,
@@ -117,7 +117,7 @@ impl StatusCache {
                 },
             );
             let changes = changes.unwrap_or_default().into_iter();
-            let changes = changes.map(|entry| (entry.index, change_summary(&entry)));
+            let changes = changes.map(|entry| (entry.version.clone(), change_summary(&entry)));
             Some((whole, changes.collect()))
         });
         let told = told.await.map_err(|e| e.to_string())?;
