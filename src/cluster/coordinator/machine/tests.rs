@@ -12,6 +12,7 @@ use crate::xml::Element;
 mod authority;
 mod foreign_operations;
 mod incarnations;
+mod ownership_model;
 mod remote;
 mod takeover;
 
