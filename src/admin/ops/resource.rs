@@ -284,6 +284,10 @@ pub fn clean_up(
 
 /// Clears the fail count of one operation. Where that operation has failed, the resource's whole
 /// history is deleted so that the cluster probes again; other fail counts remain.
+///
+/// The history of a lost node is what delays recovery until the loss is proven. So in a live
+/// cluster only online nodes are cleaned up, and only while the ownership record covers a node that
+/// is lost meanwhile. Without the record, the daemons do a full [`clean_up`].
 #[doc(hidden)]
 pub fn clean_up_operation(
     access: &mut dyn Access,
@@ -293,8 +297,15 @@ pub fn clean_up_operation(
     interval_ms: u64,
 ) -> Result<CleanupOutcome, Failure> {
     let cib = access.cib()?;
+    let has_record = cib
+        .status()
+        .is_some_and(|it| it.child("ownership").is_some());
+    if access.live() && !has_record {
+        return clean_up(access, id, node, false);
+    }
     check_cleanup_target(cib.root(), id, node)?;
     let mut states = NodeState::all(&cib);
+    states.retain(|state| state.is_active() || !access.live());
     states.retain(|state| node.is_none_or(|node| state.name.as_str().eq_ignore_ascii_case(node)));
     let (mut commands, mut lines) = (Vec::new(), Vec::new());
     for state in &states {
@@ -381,4 +392,64 @@ pub fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<bool, F
         )));
     }
     set_meta(access, &[id.to_owned()], "target-role", role)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::{AdminRequest, AdminResponse};
+    use crate::xml::Limits;
+
+    /// A live cluster in which a monitor of `db` has failed on `n1`.
+    struct LiveCluster {
+        cib: Cib,
+        writes: usize,
+        requests: usize,
+    }
+
+    impl Access for LiveCluster {
+        fn cib(&mut self) -> Result<Cib, Failure> {
+            Ok(self.cib.clone())
+        }
+
+        fn write(&mut self, _: Command) -> Result<Option<Element>, Failure> {
+            self.writes += 1;
+            Ok(None)
+        }
+
+        fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
+            self.requests += 1;
+            Err(Failure::usage("no daemon in this test"))
+        }
+
+        fn live(&self) -> bool {
+            true
+        }
+    }
+
+    /// Returns the numbers of direct writes and of requests to the daemon.
+    fn clean_up_monitor(join: &str, record: &str) -> (usize, usize) {
+        let text = format!(
+            "<cib><configuration><nodes><node id='1' uname='n1'/></nodes><resources>\
+             <primitive id='db' class='ocf' provider='systole' type='Dummy'/></resources></configuration>\
+             <status><node_state id='1' uname='n1' in_ccm='true' crmd='online' join='{join}'>\
+             <transient_attributes id='1'><instance_attributes id='status-1'>\
+             <nvpair id='f' name='fail-count-db#monitor_10000' value='1'/></instance_attributes>\
+             </transient_attributes></node_state>{record}</status></cib>"
+        );
+        let mut cluster = LiveCluster {
+            cib: Cib::parse(text, &Limits::CIB).expect("well-formed"),
+            writes: 0,
+            requests: 0,
+        };
+        let _ = clean_up_operation(&mut cluster, Some("db"), None, "monitor", 10_000);
+        (cluster.writes, cluster.requests)
+    }
+
+    #[test]
+    fn cleanup_of_an_operation_keeps_the_history_of_a_node_that_may_be_lost() {
+        assert_eq!(clean_up_monitor("member", "<ownership/>"), (1, 0));
+        assert_eq!(clean_up_monitor("down", "<ownership/>"), (0, 0));
+        assert_eq!(clean_up_monitor("member", ""), (0, 1));
+    }
 }
