@@ -1,6 +1,7 @@
 //! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
-//! that reconnects, to this node or another, sends the last index it received and either misses
-//! nothing or is told that it has.
+//! that reconnects, to this node or another, sends the last index it received and either gets
+//! all later changes or a `reset`. Writes of one group commit share an index, so it can miss those
+//! that had not been sent yet at its last index.
 //!
 //! ```text
 //!   operation, change, ...   individual events, each containing its index
