@@ -168,7 +168,29 @@ fn inside(name: &str) -> ExitCode {
         }
     }
     if let Some((_, scenario)) = scenarios().into_iter().find(|(known, _)| *known == name) {
-        scenario();
+        if std::panic::catch_unwind(scenario).is_err() {
+            print_daemon_logs();
+            return ExitCode::FAILURE;
+        }
     }
     ExitCode::SUCCESS
+}
+
+/// The logs vanish with the namespaces, and a rare failure may not come again.
+fn print_daemon_logs() {
+    const LINES: usize = 40;
+    let hosts = std::fs::read_dir("/run/systole-lab").into_iter().flatten();
+    let mut logs: Vec<_> = hosts
+        .flatten()
+        .map(|it| it.path().join("daemon.log"))
+        .collect();
+    logs.sort();
+    for path in logs {
+        let Ok(text) = std::fs::read_to_string(&path) else {
+            continue;
+        };
+        let lines: Vec<&str> = text.lines().collect();
+        let tail = &lines[lines.len().saturating_sub(LINES)..];
+        println!("--- end of {}\n{}", path.display(), tail.join("\n"));
+    }
 }
