@@ -258,10 +258,10 @@ fn main() -> ExitCode {
     if let Some(code) = systole::process::launch_if_called() {
         return ExitCode::from(code);
     }
-    let texts: Vec<String> = std::env::args_os()
+    let args: Vec<String> = std::env::args_os()
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
-    let doors = [
+    let entry_points = [
         vip::called_as,
         run_virtual_server_agent,
         vrrp::called_as,
@@ -271,7 +271,10 @@ fn main() -> ExitCode {
         sbd::called_as,
         cli::entry::called_as,
     ];
-    if let Some(code) = doors.iter().find_map(|door| door(&texts)) {
+    if let Some(code) = entry_points
+        .iter()
+        .find_map(|entry_point| entry_point(&args))
+    {
         return ExitCode::from(code);
     }
     let command = match Systole::try_parse() {

@@ -53,12 +53,12 @@ impl ShellCompleter {
         Self { level, names }
     }
 
-    /// Returns the completions of the prefix `begun`.
-    fn matching(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
-        matching(self.candidates(before, begun), begun)
+    /// Returns the completions of the prefix `prefix`.
+    fn matching(&self, before: &[&str], prefix: &str) -> Vec<Candidate> {
+        matching(self.candidates(before, prefix), prefix)
     }
 
-    fn candidates(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
+    fn candidates(&self, before: &[&str], prefix: &str) -> Vec<Candidate> {
         let mut command = ShellLine::command();
         command.build();
         let words: Vec<&str> = self
@@ -93,10 +93,10 @@ impl ShellCompleter {
             found.extend(GLOBAL_COMMANDS.iter().copied().map(Candidate::bare));
         }
         if subcommands.is_empty() {
-            let of_place = self.resource_or_node_candidates(command.get_name(), given);
+            let positional = self.resource_or_node_candidates(command.get_name(), given);
             found.extend(
-                of_place
-                    .unwrap_or_else(|| arguments(&self.names, command.get_name(), given, begun)),
+                positional
+                    .unwrap_or_else(|| arguments(&self.names, command.get_name(), given, prefix)),
             );
         }
         found
@@ -133,8 +133,8 @@ impl Completer for ShellCompleter {
             .trim_end_matches(|c: char| !c.is_whitespace())
             .len();
         let before: Vec<&str> = line[..start].split_whitespace().collect();
-        let begun = &line[start..at];
-        let found = self.matching(&before, begun).into_iter();
+        let prefix = &line[start..at];
+        let found = self.matching(&before, prefix).into_iter();
         Ok((
             start,
             found
@@ -174,11 +174,11 @@ impl Helper for ShellCompleter {}
 mod tests {
     use super::*;
 
-    fn after(before: &str, begun: &str) -> Vec<String> {
-        at_level("configure", before, begun)
+    fn after(before: &str, prefix: &str) -> Vec<String> {
+        at_level("configure", before, prefix)
     }
 
-    fn at_level(level: &'static str, before: &str, begun: &str) -> Vec<String> {
+    fn at_level(level: &'static str, before: &str, prefix: &str) -> Vec<String> {
         let names = |all: &[&str]| all.iter().map(ToString::to_string).collect();
         let names = Names {
             all: names(&["near", "n1", "vip"]),
@@ -187,7 +187,7 @@ mod tests {
         };
         let words = ShellCompleter::new(Some(level), names);
         let before: Vec<&str> = before.split_whitespace().collect();
-        let found = words.matching(&before, begun).into_iter();
+        let found = words.matching(&before, prefix).into_iter();
         found.map(|word| word.text).collect()
     }
 

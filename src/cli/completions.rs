@@ -70,21 +70,21 @@ mod tests {
 
     #[test]
     fn every_command_has_an_example() {
-        fn below(command: &Command, path: &str, without: &mut Vec<String>) {
+        fn collect_missing(command: &Command, path: &str, missing: &mut Vec<String>) {
             let shown = command
                 .get_subcommands()
                 .filter(|inner| !inner.is_hide_set());
             for inner in shown {
                 let path = format!("{path} {}", inner.get_name());
                 if inner.get_after_help().is_none() {
-                    without.push(path.clone());
+                    missing.push(path.clone());
                 }
-                below(inner, &path, without);
+                collect_missing(inner, &path, missing);
             }
         }
-        let mut without = Vec::new();
-        below(&CrmArgs::command(), "crm", &mut without);
-        assert_eq!(without, Vec::<String>::new());
+        let mut missing = Vec::new();
+        collect_missing(&CrmArgs::command(), "crm", &mut missing);
+        assert_eq!(missing, Vec::<String>::new());
     }
 
     #[test]

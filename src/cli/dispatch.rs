@@ -23,7 +23,7 @@ pub(crate) fn run(shell: &mut Shell, line: ShellLine) -> Result<(), Failure> {
     let before = (shell.force, shell.wait);
     shell.force |= line.force;
     shell.wait |= line.wait;
-    let all = shell.comment.clone();
+    let session_comment = shell.comment.clone();
     if line.comment.is_some() {
         shell.comment = line.comment;
     }
@@ -31,7 +31,7 @@ pub(crate) fn run(shell: &mut Shell, line: ShellLine) -> Result<(), Failure> {
         .access
         .comment_on(shell.comment.as_deref().unwrap_or_default());
     let result = dispatch_level(shell, line.level);
-    shell.comment = all;
+    shell.comment = session_comment;
     (shell.force, shell.wait) = before;
     result
 }
@@ -150,15 +150,15 @@ pub(crate) fn help_text(name: &str) -> String {
         return String::new();
     };
     let args = ["--help".to_owned()];
-    let kept = OutputBuffer::default();
+    let buffer = OutputBuffer::default();
     let mut tool = Tool {
         access: open_cluster(None),
-        out: OutputWriter::to(kept.clone()),
-        answer: ToolOutput::new(name, &args),
+        out: OutputWriter::to(buffer.clone()),
+        output: ToolOutput::new(name, &args),
     };
     let result = run(&mut tool, &args);
     tool.finish(name, result);
-    kept.take()
+    buffer.take()
 }
 
 /// Runs a tool if the binary was invoked under its name, with or without a path.
@@ -169,14 +169,14 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     let name = if cgi { "crm_mon" } else { name };
     let (name, run) = TOOLS.iter().find(|(known, _)| *known == name)?;
     // `--help` already shows everything. Clients use `--help-all` to detect a tool's features.
-    let all = |word: &String| {
+    let normalize_help = |word: &String| {
         if word == "--help-all" {
             "--help".to_owned()
         } else {
             word.clone()
         }
     };
-    let mut args: Vec<String> = args.iter().map(all).collect();
+    let mut args: Vec<String> = args.iter().map(normalize_help).collect();
     if cgi {
         args.push("--web-cgi".to_owned());
     }
@@ -184,7 +184,7 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     let mut tool = Tool {
         access: open_cluster(None),
         out: OutputWriter::on(std::io::stdout()),
-        answer: ToolOutput::new(program, args),
+        output: ToolOutput::new(program, args),
     };
     let result = check_arguments(args).and_then(|()| run(&mut tool, args));
     Some(tool.finish(name, result))
@@ -192,11 +192,11 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
 
 /// Implements `crm report` by running `crm_report` with the shell's cluster connection and output.
 fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
-    let nothing: Box<dyn Access> = Box::new(FileAccess::new(""));
+    let placeholder: Box<dyn Access> = Box::new(FileAccess::new(""));
     let mut tool = Tool {
-        access: std::mem::replace(&mut shell.access, nothing),
+        access: std::mem::replace(&mut shell.access, placeholder),
         out: std::mem::replace(&mut shell.out, OutputWriter::to(std::io::sink())),
-        answer: ToolOutput::new("crm_report", words),
+        output: ToolOutput::new("crm_report", words),
     };
     let result = tools::report::run(&mut tool, words);
     shell.access = tool.access;
@@ -206,8 +206,8 @@ fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 
 /// Rejects arguments that a CIB cannot store unchanged, such as values with terminal colour codes.
 pub(crate) fn check_arguments(words: &[String]) -> Result<(), Failure> {
-    let wrong = |word: &String| Some((word.clone(), xml::forbidden(word)?.1));
-    match words.iter().find_map(wrong) {
+    let find_forbidden = |word: &String| Some((word.clone(), xml::forbidden(word)?.1));
+    match words.iter().find_map(find_forbidden) {
         Some((word, c)) => Err(Failure::usage(format!(
             "the argument {word:?} contains the character U+{:04X}, which a CIB can't hold",
             u32::from(c)
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn every_tool_option_has_help_text() {
-        let mut without = Vec::new();
+        let mut missing = Vec::new();
         for name in names() {
             let help = help_text(name);
             assert!(
@@ -236,8 +236,8 @@ mod tests {
                 .lines()
                 .filter(|line| line.trim_start().starts_with('-'));
             let bare = options.filter(|line| !line.trim().contains("  "));
-            without.extend(bare.map(|line| format!("{name} {}", line.trim())));
+            missing.extend(bare.map(|line| format!("{name} {}", line.trim())));
         }
-        assert_eq!(without, Vec::<String>::new());
+        assert_eq!(missing, Vec::<String>::new());
     }
 }

@@ -61,8 +61,8 @@ fn complete(words: &[String]) -> CrmExit {
         .flat_map(|word| word.split_whitespace())
         .collect();
     let found = complete::candidates(&mut shell, &before);
-    let said = shell.say(&found.join("\n"));
-    match said.and_then(|()| shell.out.flush().map_err(Failure::from)) {
+    let printed = shell.say(&found.join("\n"));
+    match printed.and_then(|()| shell.out.flush().map_err(Failure::from)) {
         Ok(()) => CrmExit::OK,
         Err(failure) => failure.exit,
     }
@@ -75,10 +75,10 @@ fn run_crm(words: &[String]) -> CrmExit {
     {
         return complete(rest);
     }
-    if let Some((level, about)) = prompt::parse_help_request(words) {
+    if let Some((level, topic)) = prompt::parse_help_request(words) {
         let mut shell = Shell::new(open_cluster(None));
-        let told = prompt::help(&mut shell, level, about);
-        return match told.and_then(|()| shell.out.flush().map_err(Failure::from)) {
+        let printed = prompt::help(&mut shell, level, topic);
+        return match printed.and_then(|()| shell.out.flush().map_err(Failure::from)) {
             Ok(()) => CrmExit::OK,
             Err(failure) => shell.fail(&failure),
         };
@@ -89,10 +89,10 @@ fn run_crm(words: &[String]) -> CrmExit {
         Ok(crm) => crm,
         Err(error) => return wrong_usage(&error),
     };
-    let copy = crm.cib.as_deref().and_then(resolve_shadow_cib);
-    let named = copy.as_deref().and_then(Path::to_str);
+    let shadow = crm.cib.as_deref().and_then(resolve_shadow_cib);
+    let named = shadow.as_deref().and_then(Path::to_str);
     let mut shell = Shell::new(open_cluster(named.or(crm.cib.as_deref())));
-    shell.copy = crm.cib.filter(|_| copy.is_some());
+    shell.copy = crm.cib.filter(|_| shadow.is_some());
     if let Err(failure) = check_arguments(words) {
         return shell.fail(&failure);
     }
@@ -126,8 +126,8 @@ fn run_crm(words: &[String]) -> CrmExit {
         (None, None) => prompt::interactive(&mut shell, None),
     };
     let flushed = shell.out.flush().map_err(Failure::from);
-    if let Some(doubt) = shell.access.doubt() {
-        shell.warn(&doubt);
+    if let Some(warning) = shell.access.doubt() {
+        shell.warn(&warning);
     }
     match result.and(flushed) {
         Ok(()) => CrmExit::OK,

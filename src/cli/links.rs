@@ -32,51 +32,51 @@ pub struct LinkReport {
 /// # Errors
 /// The error names the link that could not be created.
 pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<LinkReport> {
-    let named = |path: &Path, e: std::io::Error| {
+    let with_path = |path: &Path, e: std::io::Error| {
         std::io::Error::new(
             e.kind(),
             format!("failed to create the link {}: {e}", path.display()),
         )
     };
-    std::fs::create_dir_all(dir).map_err(|e| named(dir, e))?;
-    let mut made = LinkReport::default();
+    std::fs::create_dir_all(dir).map_err(|e| with_path(dir, e))?;
+    let mut report = LinkReport::default();
     for name in names() {
         let path = dir.join(name);
         let path = path.as_path();
-        match inspect_link(path, program).map_err(|e| named(path, e))? {
-            LinkState::Right => {}
-            LinkState::Free => symlink(program, path).map_err(|e| named(path, e))?,
-            LinkState::Old => replace_with_link(path, program).map_err(|e| named(path, e))?,
+        match inspect_link(path, program).map_err(|e| with_path(path, e))? {
+            LinkState::Correct => {}
+            LinkState::Absent => symlink(program, path).map_err(|e| with_path(path, e))?,
+            LinkState::Stale => replace_with_link(path, program).map_err(|e| with_path(path, e))?,
             LinkState::Foreign(what) if what == DIRECTORY_LABEL || !force => {
-                made.left.push((path.to_owned(), what));
+                report.left.push((path.to_owned(), what));
                 continue;
             }
             LinkState::Foreign(_) => {
-                let saved = back_up(path).map_err(|e| named(path, e))?;
-                replace_with_link(path, program).map_err(|e| named(path, e))?;
-                made.kept.push(saved);
+                let saved = back_up(path).map_err(|e| with_path(path, e))?;
+                replace_with_link(path, program).map_err(|e| with_path(path, e))?;
+                report.kept.push(saved);
             }
         }
-        made.links += 1;
+        report.links += 1;
     }
-    Ok(made)
+    Ok(report)
 }
 
 const DIRECTORY_LABEL: &str = "a directory";
 
 /// What currently exists at a link's path.
 enum LinkState {
-    Free,
+    Absent,
     /// A correct link.
-    Right,
+    Correct,
     /// A link to another location of this binary, or a dangling link.
-    Old,
+    Stale,
     Foreign(String),
 }
 
 fn inspect_link(path: &Path, program: &Path) -> std::io::Result<LinkState> {
     let found = match std::fs::symlink_metadata(path) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(LinkState::Free),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(LinkState::Absent),
         found => found?,
     };
     if found.is_dir() {
@@ -87,9 +87,9 @@ fn inspect_link(path: &Path, program: &Path) -> std::io::Result<LinkState> {
     }
     let target = std::fs::read_link(path)?;
     Ok(if target == program {
-        LinkState::Right
+        LinkState::Correct
     } else if target.file_name() == program.file_name() || !path.exists() {
-        LinkState::Old
+        LinkState::Stale
     } else {
         LinkState::Foreign(format!("a link to {}", target.display()))
     })
@@ -98,11 +98,11 @@ fn inspect_link(path: &Path, program: &Path) -> std::io::Result<LinkState> {
 /// Atomically replaces `path` with a link.
 fn replace_with_link(path: &Path, program: &Path) -> std::io::Result<()> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let beside = path.with_file_name(format!(".{name}.{}", uuid::Uuid::new_v4()));
-    symlink(program, &beside)?;
-    std::fs::rename(&beside, path).inspect_err(|_| {
+    let temporary = path.with_file_name(format!(".{name}.{}", uuid::Uuid::new_v4()));
+    symlink(program, &temporary)?;
+    std::fs::rename(&temporary, path).inspect_err(|_| {
         // Remove the temporary link.
-        let _ = std::fs::remove_file(&beside);
+        let _ = std::fs::remove_file(&temporary);
     })
 }
 
@@ -112,11 +112,11 @@ fn back_up(path: &Path) -> std::io::Result<PathBuf> {
     let target = std::fs::read_link(path).ok();
     let mut saved = path.with_file_name(format!("{name}.saved"));
     for number in 2.. {
-        let made = match &target {
+        let result = match &target {
             Some(target) => symlink(target, &saved),
             None => std::fs::hard_link(path, &saved),
         };
-        match made {
+        match result {
             Ok(()) => break,
             Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => {
                 if target.is_some() && std::fs::read_link(&saved).ok() == target {
@@ -147,10 +147,10 @@ mod tests {
         std::fs::create_dir(at("crm_node")).expect("a folder");
         symlink("/bin/sh", at("crm")).expect("a link");
         symlink("/opt/old/systole", at("cibadmin")).expect("a link");
-        let made = make(dir.path(), program, false).expect("they are made");
-        let left: Vec<_> = made.left.iter().map(|(path, _)| path.clone()).collect();
+        let report = make(dir.path(), program, false).expect("they are made");
+        let left: Vec<_> = report.left.iter().map(|(path, _)| path.clone()).collect();
         assert_eq!(left, [at("crm"), at("crm_mon"), at("crm_node")]);
-        assert_eq!(made.links, names().count() - 3);
+        assert_eq!(report.links, names().count() - 3);
         let target = |name: &str| std::fs::read_link(at(name)).ok();
         assert_eq!(target("cibadmin").as_deref(), Some(program));
         assert_eq!(target("crm_resource").as_deref(), Some(program));
@@ -159,9 +159,9 @@ mod tests {
             "theirs"
         );
 
-        let made = make(dir.path(), program, true).expect("they are made");
-        assert_eq!(made.kept, [at("crm.saved"), at("crm_mon.saved")]);
-        assert_eq!(made.left, [(at("crm_node"), DIRECTORY_LABEL.to_owned())]);
+        let report = make(dir.path(), program, true).expect("they are made");
+        assert_eq!(report.kept, [at("crm.saved"), at("crm_mon.saved")]);
+        assert_eq!(report.left, [(at("crm_node"), DIRECTORY_LABEL.to_owned())]);
         assert_eq!(target("crm_mon").as_deref(), Some(program));
         let saved = std::fs::read_to_string(at("crm_mon.saved")).expect("it is kept");
         assert_eq!(saved, "theirs");
@@ -176,9 +176,9 @@ mod tests {
         let [one, two] = &programs;
         make(dir.path(), one, true).expect("they are made");
         for (program, saved) in [(two, 2), (one, 3), (two, 2), (one, 3)] {
-            let made = make(dir.path(), program, true).expect("they are made");
+            let report = make(dir.path(), program, true).expect("they are made");
             let saved = at(&format!("crm.saved.{saved}"));
-            assert!(made.kept.contains(&saved), "{:?}", made.kept);
+            assert!(report.kept.contains(&saved), "{:?}", report.kept);
             assert_eq!(target("crm").as_ref(), Some(program));
         }
         let hidden = std::fs::read_dir(dir.path()).expect("a folder").flatten();

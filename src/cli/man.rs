@@ -61,27 +61,27 @@ fn pages(systole: Command) -> Result<Vec<(String, Vec<u8>)>> {
     Ok(pages)
 }
 
-/// Generates the pages of a command and its subcommands, except those in `without`.
+/// Generates the pages of a command and its subcommands, except those in `excluded`.
 fn add_command_pages(
     command: Command,
-    without: &[&str],
+    excluded: &[&str],
     pages: &mut Vec<(String, Vec<u8>)>,
 ) -> Result<()> {
     let mut command = command.disable_help_subcommand(true);
     command.build();
-    add_subcommand_pages(&command, without, pages)
+    add_subcommand_pages(&command, excluded, pages)
 }
 
 fn add_subcommand_pages(
     command: &Command,
-    without: &[&str],
+    excluded: &[&str],
     pages: &mut Vec<(String, Vec<u8>)>,
 ) -> Result<()> {
     let name = command.get_display_name().unwrap_or(command.get_name());
     pages.push((name.to_owned(), render_page(command)?));
     let shown = command.get_subcommands().filter(|one| !one.is_hide_set());
-    for inner in shown.filter(|one| !without.contains(&one.get_name())) {
-        add_subcommand_pages(inner, without, pages)?;
+    for inner in shown.filter(|one| !excluded.contains(&one.get_name())) {
+        add_subcommand_pages(inner, excluded, pages)?;
     }
     Ok(())
 }

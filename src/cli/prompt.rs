@@ -40,16 +40,16 @@ const LEVELS: &[&str] = &[
 /// Resolves a level by its name or an unambiguous prefix.
 fn level_named(word: &str) -> Option<&'static str> {
     let exact = LEVELS.iter().find(|level| **level == word);
-    let begun = || {
+    let by_prefix = || {
         let command = ShellLine::command();
-        let mut fits = command.get_subcommands().filter(|it| {
+        let mut candidates = command.get_subcommands().filter(|it| {
             let mut names = std::iter::once(it.get_name()).chain(it.get_all_aliases());
             names.any(|name| name.starts_with(word))
         });
-        let only = fits.next().filter(|_| fits.next().is_none())?;
+        let only = candidates.next().filter(|_| candidates.next().is_none())?;
         LEVELS.iter().find(|level| **level == only.get_name())
     };
-    exact.or_else(begun).copied()
+    exact.or_else(by_prefix).copied()
 }
 
 /// Whether a level was named without a command.
@@ -101,9 +101,9 @@ pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?;
     }
-    let (source, doubt) = decode::decode_with_warning(file, &bytes)?;
-    if let Some(doubt) = doubt {
-        shell.warn(&doubt);
+    let (source, warning) = decode::decode_with_warning(file, &bytes)?;
+    if let Some(warning) = warning {
+        shell.warn(&warning);
     }
     run_script(shell, &source, None)
 }
@@ -114,9 +114,9 @@ fn run_script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> R
     shell.deferred = true;
     // Batch mode never prompts, even if started from a terminal.
     shell.person = false;
-    let mut place = PromptState { level, done: false };
+    let mut state = PromptState { level, done: false };
     for line in &lines {
-        run_statement(shell, &mut place, line, &source[line.span.clone()]).map_err(
+        run_statement(shell, &mut state, line, &source[line.span.clone()]).map_err(
             |mut failure| {
                 let number = source[..line.span.start].lines().count()
                     + usize::from(
@@ -126,7 +126,7 @@ fn run_script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> R
                 failure
             },
         )?;
-        if place.done {
+        if state.done {
             break;
         }
     }
@@ -148,7 +148,7 @@ fn commit_on_leave(shell: &mut Shell) -> Result<(), Failure> {
 /// Runs one line: enters or leaves a level, or runs a command.
 fn run_statement(
     shell: &mut Shell,
-    place: &mut PromptState,
+    state: &mut PromptState,
     line: &Statement,
     source: &str,
 ) -> Result<(), Failure> {
@@ -156,34 +156,34 @@ fn run_statement(
     let first = words.first().cloned().unwrap_or_default();
     match first.as_str() {
         "quit" | "bye" | "exit" => {
-            place.done = true;
+            state.done = true;
             return Ok(());
         }
         "up" | "end" | "back" | "cd"
             if words.len() == 1 || words.get(1).is_some_and(|word| word == "..") =>
         {
-            if place.level == Some("configure") {
+            if state.level == Some("configure") {
                 prompt_on_leave(shell)?;
             }
-            place.level = None;
+            state.level = None;
             return Ok(());
         }
-        "help" | "ls" | "?" => return help(shell, place.level, &words[1..]),
+        "help" | "ls" | "?" => return help(shell, state.level, &words[1..]),
         _ => {}
     }
     if first == "cd" {
         words.remove(0);
     }
-    let level = place.level;
+    let level = state.level;
     if words.len() == 1
         && let Some(entered) =
             level_named(&words[0]).filter(|name| level.is_none() || *name == words[0])
         && level.is_none_or(|level| level != "configure" || words[0] != "node")
     {
-        place.level = Some(entered);
+        state.level = Some(entered);
         return Ok(());
     }
-    let known_above = LEVELS.contains(&words[0].as_str())
+    let is_top_level = LEVELS.contains(&words[0].as_str())
         || matches!(
             words[0].as_str(),
             "status"
@@ -196,8 +196,8 @@ fn run_statement(
                 | "verify"
                 | "report"
         );
-    let inside = level.is_some_and(|level| has_command(level, &words[0]));
-    if let Some(level) = level.filter(|_| inside || !known_above) {
+    let is_level_command = level.is_some_and(|level| has_command(level, &words[0]));
+    if let Some(level) = level.filter(|_| is_level_command || !is_top_level) {
         words.insert(0, level.to_owned());
     }
     // Parse configuration statements from the source text, to keep quotes and positions.
@@ -236,7 +236,7 @@ fn usage_failure(error: &clap::Error, line: &Statement, source: &str) -> Failure
         .filter(|line| !line.is_empty() && !line.starts_with("For more information"))
         .collect();
     let mut failure = Failure::usage(message.trim()).cure(help.join("; "));
-    let wrong = [
+    let invalid = [
         ContextKind::InvalidSubcommand,
         ContextKind::InvalidValue,
         ContextKind::InvalidArg,
@@ -246,7 +246,7 @@ fn usage_failure(error: &clap::Error, line: &Statement, source: &str) -> Failure
         Some(ContextValue::String(word)) => Some(word.as_str()),
         _ => None,
     });
-    let word = wrong.and_then(|wrong| line.words.iter().find(|word| word.text == wrong));
+    let word = invalid.and_then(|invalid| line.words.iter().find(|word| word.text == invalid));
     if let Some(word) = word {
         let span = word.span.start - line.span.start..word.span.end - line.span.start;
         failure.source = Some((source.to_owned(), span));
@@ -362,17 +362,17 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
         // There is no history file on first use.
         let _ = editor.load_history(history);
     }
-    let mut place = PromptState { level, done: false };
+    let mut state = PromptState { level, done: false };
     loop {
-        if place.done {
+        if state.done {
             match prompt_on_leave(shell) {
                 Ok(()) => break,
                 Err(failure) => shell.fail(&failure),
             };
-            place.done = false;
+            state.done = false;
         }
         if let Some(words) = editor.helper_mut() {
-            words.level = place.level;
+            words.level = state.level;
             words.names = configured_names(shell);
         }
         let pending = shell
@@ -381,10 +381,10 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
             .is_some_and(ConfigSession::is_changed);
         let prompt = format!(
             "crm({}{}){} ",
-            place
+            state
                 .level
                 .unwrap_or(shell.copy.as_deref().unwrap_or("live")),
-            match (place.level, &shell.copy) {
+            match (state.level, &shell.copy) {
                 (Some(_), Some(copy)) => format!("/{copy}"),
                 _ => String::new(),
             },
@@ -394,30 +394,30 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
             Ok(line) => {
                 // Run the line even if it cannot be added to the history.
                 let _ = editor.add_history_entry(line.as_str());
-                run_line(shell, &mut place, &line);
+                run_line(shell, &mut state, &line);
             }
             // Ctrl-C discards the line without changing anything.
             Err(ReadlineError::Interrupted) => {}
-            Err(ReadlineError::Eof) if place.level.is_some() => run_line(shell, &mut place, "up"),
-            Err(ReadlineError::Eof) => place.done = true,
+            Err(ReadlineError::Eof) if state.level.is_some() => run_line(shell, &mut state, "up"),
+            Err(ReadlineError::Eof) => state.done = true,
             Err(error) => return Err(failed(error)),
         }
     }
     if let Some(history) = &history {
-        let folder = history.parent().map(std::fs::create_dir_all);
+        let dir = history.parent().map(std::fs::create_dir_all);
         // A failure to save the history is not an error.
-        let _ = folder.map(|_| editor.save_history(history));
+        let _ = dir.map(|_| editor.save_history(history));
     }
     Ok(())
 }
 
-fn run_line(shell: &mut Shell, place: &mut PromptState, line: &str) {
+fn run_line(shell: &mut Shell, state: &mut PromptState, line: &str) {
     let result = statements(line)
         .map_err(|error| Failure::syntax(error, line, CrmExit::USAGE))
         .and_then(|found| {
             found
                 .iter()
-                .try_for_each(|found| run_statement(shell, place, found, &line[found.span.clone()]))
+                .try_for_each(|found| run_statement(shell, state, found, &line[found.span.clone()]))
         });
     if let Err(failure) = result {
         shell.fail(&failure);

@@ -167,9 +167,9 @@ pub struct HistoryFilter {
     /// End of the time range.
     pub(super) to_s: Option<i64>,
     /// Patterns to exclude.
-    pub(super) without: Vec<Regex>,
+    pub(super) excluded: Vec<Regex>,
     /// Number of actions shown per transition.
-    pub(super) deeds: Option<usize>,
+    pub(super) max_actions: Option<usize>,
 }
 
 impl HistoryFilter {
@@ -180,8 +180,8 @@ impl HistoryFilter {
     }
 
     /// Whether an action is shown.
-    pub(super) fn shows_action(&self, deed: &str) -> bool {
-        !self.without.iter().any(|pattern| pattern.is_match(deed))
+    pub(super) fn shows_action(&self, action: &str) -> bool {
+        !self.excluded.iter().any(|pattern| pattern.is_match(action))
     }
 }
 
@@ -196,15 +196,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn view_filters_by_time_and_pattern() {
-        let view = HistoryFilter {
+    fn history_filter_matches_time_and_pattern() {
+        let filter = HistoryFilter {
             from_s: Some(10),
             to_s: Some(20),
-            without: vec![Regex::new("^Start").expect("it is one")],
-            deeds: None,
+            excluded: vec![Regex::new("^Start").expect("it is one")],
+            max_actions: None,
         };
-        assert!(view.shows_time(10) && view.shows_time(20));
-        assert!(!view.shows_time(9) && !view.shows_time(21));
-        assert!(view.shows_action("Stop a") && !view.shows_action("Start a"));
+        assert!(filter.shows_time(10) && filter.shows_time(20));
+        assert!(!filter.shows_time(9) && !filter.shows_time(21));
+        assert!(filter.shows_action("Stop a") && !filter.shows_action("Start a"));
     }
 }

@@ -15,15 +15,15 @@ fn session(lines: &[&str]) -> String {
 
 /// Like `session`, but on the given CIB.
 fn session_on(cib: &str, lines: &[&str]) -> String {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let file = folder.path().join("cib.xml");
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let file = dir.path().join("cib.xml");
     std::fs::write(&file, cib).expect("a file is written");
-    let mut said = String::new();
+    let mut output = String::new();
     for line in lines {
-        let kept = OutputBuffer::default();
+        let buffer = OutputBuffer::default();
         let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
-        shell.out = OutputWriter::to(kept.clone());
-        shell.errors = OutputWriter::to(kept.clone());
+        shell.out = OutputWriter::to(buffer.clone());
+        shell.errors = OutputWriter::to(buffer.clone());
         shell.colour = false;
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let exit = match parse_line(&words) {
@@ -33,17 +33,17 @@ fn session_on(cib: &str, lines: &[&str]) -> String {
             },
             Err(_) => CrmExit::USAGE,
         };
-        let text = kept.take();
-        said.push_str(&format!("$ {line}\n{text}"));
+        let text = buffer.take();
+        output.push_str(&format!("$ {line}\n{text}"));
         if exit != CrmExit::OK {
-            said.push_str(&format!("[{}]\n", exit.0));
+            output.push_str(&format!("[{}]\n", exit.0));
         }
     }
-    said
+    output
 }
 
 #[test]
-fn a_configuration_grows() {
+fn configuration_commands_build_a_cib() {
     insta::assert_snapshot!(session(&[
         "configure node 1: n1",
         "configure node 2: n2",
@@ -77,7 +77,7 @@ fn a_configuration_grows() {
 }
 
 #[test]
-fn passwords_are_hidden_and_a_mask_stands_for_what_is_there() {
+fn passwords_are_masked_and_a_mask_keeps_the_stored_value() {
     insta::assert_snapshot!(session(&[
         "configure primitive f ocf:systole:Dummy params passwd=hunter2 fake=x",
         "configure show f",
@@ -92,8 +92,8 @@ fn passwords_are_hidden_and_a_mask_stands_for_what_is_there() {
 
 #[test]
 fn batch_file_error_shows_the_invalid_word() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (file, commands) = (folder.path().join("cib.xml"), folder.path().join("b.crm"));
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let (file, commands) = (dir.path().join("cib.xml"), dir.path().join("b.crm"));
     std::fs::write(&file, write::pretty(Cib::empty().root())).expect("a file is written");
     let text = "configure\nprimitive a ocf:systole:Dummy\nprimitve b ocf:systole:Dummy\n";
     std::fs::write(&commands, text).expect("a file is written");

@@ -53,10 +53,10 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
         CibCommand::Import { input, name } => shadow::import(shell, &input, name.as_deref()),
         CibCommand::Rollback { number, how } => {
             let entry = fetch_entry(&mut *shell.access, number)?;
-            let then = configuration_after(&entry)?;
-            let usual = || format!("rolled back to change {number}");
-            let comment = shell.comment.clone().unwrap_or_else(usual);
-            revert_to(shell, then, &BTreeSet::new(), &comment, &how)
+            let previous = configuration_after(&entry)?;
+            let default_comment = || format!("rolled back to change {number}");
+            let comment = shell.comment.clone().unwrap_or_else(default_comment);
+            revert_to(shell, previous, &BTreeSet::new(), &comment, &how)
         }
         CibCommand::Undo(undo) => super::undo::run(shell, &undo),
     }
@@ -65,10 +65,10 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
 /// Restores an earlier configuration, keeping the current nodes.
 pub(super) fn revert_to(
     shell: &mut Shell,
-    then: Element,
+    previous: Element,
     reverted: &BTreeSet<String>,
     comment: &str,
-    how: &CommitArgs,
+    options: &CommitArgs,
 ) -> Result<(), Failure> {
     let session = shell.session()?;
     if session.is_changed() {
@@ -77,9 +77,9 @@ pub(super) fn revert_to(
                 .cure("crm configure commit, or crm configure refresh to drop them"),
         );
     }
-    restore_configuration(session, then, reverted);
+    restore_configuration(session, previous, reverted);
     shell.access.comment_on(comment);
-    super::commit::commit(shell, how, false)
+    super::commit::commit(shell, options, false)
 }
 
 fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
@@ -112,13 +112,13 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
         // The previous entry may have been pruned.
         number => self::fetch_entry(&mut *shell.access, number - 1).ok(),
     };
-    let both = before.as_ref().and_then(|before| {
+    let configurations = before.as_ref().and_then(|before| {
         Some((
             configuration_after(before).ok()?,
             configuration_after(entry).ok()?,
         ))
     });
-    match (both, &entry.patch) {
+    match (configurations, &entry.patch) {
         (Some((old, new)), _) if !xml => shell.say(&lines_changed(&old, &new)),
         (_, Some(patch)) => shell.say(&pretty_xml(patch)),
         (_, None) => {
@@ -159,8 +159,8 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
 
 /// Prints the difference as an XML patch.
 pub(super) fn print_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
-    let whole = |configuration: Element| Element::new("cib").with_child(configuration);
-    let patch = cib::patch::diff(&whole(old), &whole(new)).without_versions();
+    let wrap_in_cib = |configuration: Element| Element::new("cib").with_child(configuration);
+    let patch = cib::patch::diff(&wrap_in_cib(old), &wrap_in_cib(new)).without_versions();
     shell.say(&write::pretty(
         &SecretMasker::default().masked(&patch.to_element()),
     ))
@@ -176,10 +176,10 @@ mod tests {
 
     #[test]
     fn diff_is_shown_in_crm_syntax() {
-        let one = read(
+        let configuration = read(
             "<configuration><resources><primitive id='d' class='ocf' provider='systole' type='Dummy'/></resources></configuration>",
         );
-        let told = lines_changed(&read("<configuration/>"), &one);
-        assert!(told.contains("+primitive d ocf:systole:Dummy"), "{told}");
+        let diff = lines_changed(&read("<configuration/>"), &configuration);
+        assert!(diff.contains("+primitive d ocf:systole:Dummy"), "{diff}");
     }
 }

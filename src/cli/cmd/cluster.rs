@@ -121,10 +121,10 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         status.term,
         status.index,
     );
-    if let Some(waits) = status.more["level"]["waits"].as_str() {
-        let (now, ours) = (&status.more["level"]["now"], &status.more["level"]["ours"]);
+    if let Some(blocker) = status.more["level"]["waits"].as_str() {
+        let (now, supported) = (&status.more["level"]["now"], &status.more["level"]["ours"]);
         let at = out.find("\n\nMembers:").unwrap_or(out.len());
-        out.insert_str(at, &format!("\nLevel: {now} of {ours}: {waits}"));
+        out.insert_str(at, &format!("\nLevel: {now} of {supported}: {blocker}"));
     }
     for member in &status.members {
         let path = status.paths.iter().find(|(id, _)| *id == member.id);
@@ -153,13 +153,17 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         for link in status.links.iter().filter(|link| link.node == member.id) {
             out.push_str(&format!("      {}\n", show::format_path(link)));
         }
-        if let Some(it) = status.certificates.iter().find(|it| it.node == member.id) {
-            let until = DateTime::from_epoch(it.until_s);
-            let outdated = match it.outdated {
+        if let Some(certificate) = status
+            .certificates
+            .iter()
+            .find(|certificate| certificate.node == member.id)
+        {
+            let until = DateTime::from_epoch(certificate.until_s);
+            let outdated = match certificate.outdated {
                 true => ", issued by the CA that is being replaced",
                 false => "",
             };
-            let number = it.generation;
+            let number = certificate.generation;
             out.push_str(&format!(
                 "      certificate {number}, valid until {until}{outdated}\n"
             ));
@@ -170,10 +174,15 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     }
     let cib = shell.cib()?;
     out.push_str("\nProtection:\n");
-    for one in show::protections(&cib, &facts_of(&cib)) {
-        let proof = one.proof.map(|proof| format!(" (lost; proof: {proof})"));
+    for protection in show::protections(&cib, &facts_of(&cib)) {
+        let proof = protection
+            .proof
+            .map(|proof| format!(" (lost; proof: {proof})"));
         let proof = proof.unwrap_or_default();
-        out.push_str(&format!("  {}: {}{proof}\n", one.node, one.text));
+        out.push_str(&format!(
+            "  {}: {}{proof}\n",
+            protection.node, protection.text
+        ));
     }
     shell.say(&out)
 }
@@ -182,10 +191,10 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
 pub(crate) fn remove(
     shell: &mut Shell,
     node: &str,
-    how: &ConfirmFencingArgs,
+    options: &ConfirmFencingArgs,
 ) -> Result<(), Failure> {
     if shell.access.live() && !is_only_configured(shell, node)? {
-        if !super::confirm_fencing::may_remove(shell, node, how)? {
+        if !super::confirm_fencing::may_remove(shell, node, options)? {
             return Ok(());
         }
         return shell.pass(AdminRequest::Remove {

@@ -22,13 +22,13 @@ use crate::{
 };
 
 /// Commits the session's pending changes.
-pub(crate) fn commit(shell: &mut Shell, how: &CommitArgs, force: bool) -> Result<(), Failure> {
+pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     let result = report_findings(shell, validate::validate_changes(&old, &new), force)
-        .and_then(|()| preview_and_write(shell, &old, &new, how));
+        .and_then(|()| preview_and_write(shell, &old, &new, options));
     match result {
         Ok(written) => {
             if written
@@ -87,87 +87,87 @@ fn preview_and_write(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
-    how: &CommitArgs,
+    options: &CommitArgs,
 ) -> Result<bool, Failure> {
-    let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
-    let planned = asks || how.dry_run || how.safe || how.json;
+    let should_prompt =
+        options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run);
+    let needs_preview = should_prompt || options.dry_run || options.safe || options.json;
     if patch::diff(old, new).without_versions().changes.is_empty() {
-        if planned && !how.json {
+        if needs_preview && !options.json {
             shell.say("nothing changes")?;
-        } else if how.json {
+        } else if options.json {
             shell.say("{}")?;
         }
         return Ok(false);
     }
-    if !planned {
-        return write_without_preview(shell, old, new, how);
+    if !needs_preview {
+        return write_without_preview(shell, old, new, options);
     }
     match shell.access.deciding() {
         // A user whose ACLs hide part of the CIB gets no preview, but may still change the
         // permitted part.
-        Err(hidden) if asks && hidden.exit == CrmExit::INSUFFICIENT_PRIV && !how.safe => {
-            shell.show(&format!(
-                "The effect can't be previewed: {}",
-                hidden.message
-            ))?;
+        Err(error)
+            if should_prompt && error.exit == CrmExit::INSUFFICIENT_PRIV && !options.safe =>
+        {
+            shell.show(&format!("The effect can't be previewed: {}", error.message))?;
             require_confirmation(shell)?;
-            return write_without_preview(shell, old, new, how);
+            return write_without_preview(shell, old, new, options);
         }
-        whole => drop(whole?),
+        result => drop(result?),
     }
     let quorum = query_quorum(&mut *shell.access)?;
-    let mut seen = forecast_steps(old, std::slice::from_ref(new), quorum)?;
+    let mut preview = forecast_steps(old, std::slice::from_ref(new), quorum)?;
     let removed = match (old.child("configuration"), new.child("configuration")) {
         (Some(old), Some(new)) => safeguards::removed_safeguards(old, new, clock::wall_s()),
         _ => Vec::new(),
     };
-    if how.json {
-        let mut told = forecast::as_json(&seen);
-        if let Some(rails) = told["guard_rails"].as_array_mut() {
-            let rail = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
-            rails.extend(removed.iter().map(rail));
+    if options.json {
+        let mut report = forecast::as_json(&preview);
+        if let Some(risks) = report["guard_rails"].as_array_mut() {
+            let risk_json = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
+            risks.extend(removed.iter().map(risk_json));
         }
         // With version and digest, another client can commit the change on condition that its
         // effect is unchanged.
-        told["version"] = config_version(&Cib::new(old.clone())).into();
-        told["digest"] = seen.digest().into();
-        shell.say(&format!("{told:#}"))?;
+        report["version"] = config_version(&Cib::new(old.clone())).into();
+        report["digest"] = preview.digest().into();
+        shell.say(&format!("{report:#}"))?;
     } else {
-        shell.show(&forecast::as_text(&seen))?;
+        shell.show(&forecast::as_text(&preview))?;
     }
-    let rails = seen.rails.iter().map(ToString::to_string);
-    let rails: Vec<String> = rails.chain(removed).collect();
-    if how.safe && !rails.is_empty() {
+    let risks = preview.rails.iter().map(ToString::to_string);
+    let risks: Vec<String> = risks.chain(removed).collect();
+    if options.safe && !risks.is_empty() {
         return Err(Failure::new(
             CrmExit::UNSAFE,
-            format!("nothing was changed, because of: {}", rails.join("; ")),
+            format!("nothing was changed, because of: {}", risks.join("; ")),
         )
         .cure("revise the change, or omit --safe if this is intended"));
     }
-    if how.dry_run {
+    if options.dry_run {
         return Ok(false);
     }
-    if asks {
+    if should_prompt {
         require_confirmation(shell)?;
     }
     loop {
-        let digest = seen.digest();
-        let within_s = how.confirm_within;
+        let digest = preview.digest();
+        let within_s = options.confirm_within;
         let access = &mut *shell.access;
         match write_if_preview_matches(access, old, new, quorum, &digest, within_s)? {
             WriteAttempt::Written => break,
-            WriteAttempt::Otherwise(again) if asks => {
+            WriteAttempt::Otherwise(new_preview) if should_prompt => {
                 shell.say("The cluster state has changed; the new plan is:")?;
-                shell.show(&forecast::as_text(&again))?;
+                shell.show(&forecast::as_text(&new_preview))?;
                 require_confirmation(shell)?;
-                seen = *again;
+                preview = *new_preview;
             }
             WriteAttempt::Otherwise(_) => {
                 return Err(outdated_error("the effect no longer matches the preview"));
             }
         }
     }
-    print_confirmation_deadline(shell, how)?;
+    print_confirmation_deadline(shell, options)?;
     Ok(true)
 }
 
@@ -177,16 +177,17 @@ fn write_without_preview(
     shell: &mut Shell,
     old: &Element,
     new: &Element,
-    how: &CommitArgs,
+    options: &CommitArgs,
 ) -> Result<bool, Failure> {
-    let written = change::write_without_preview(&mut *shell.access, old, new, how.confirm_within)?;
-    print_confirmation_deadline(shell, how)?;
+    let written =
+        change::write_without_preview(&mut *shell.access, old, new, options.confirm_within)?;
+    print_confirmation_deadline(shell, options)?;
     Ok(written)
 }
 
 /// Prints the confirmation deadline, if there is one.
-fn print_confirmation_deadline(shell: &mut Shell, how: &CommitArgs) -> Result<(), Failure> {
-    let Some(within_s) = how.confirm_within.filter(|_| !how.json) else {
+fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
+    let Some(within_s) = options.confirm_within.filter(|_| !options.json) else {
         return Ok(());
     };
     let end = i64::try_from(within_s).unwrap_or(i64::MAX);
@@ -220,25 +221,25 @@ pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Resul
 /// Applies a change to the session. Outside an interactive session it is committed immediately.
 pub(crate) fn apply_change(
     shell: &mut Shell,
-    work: impl FnOnce(&mut ConfigSession) -> Result<(), Failure>,
+    edit: impl FnOnce(&mut ConfigSession) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let session = shell.session()?;
-    work(session)?;
+    edit(session)?;
     let mut notes = Vec::new();
-    for it in session.document.followed() {
+    for redirect in session.document.followed() {
         let exists = |id: &str| session.document.find(id).is_some();
-        let now = match it.to {
-            Some(_) if !exists(&it.from) && !exists(&it.constraint) => continue,
-            Some(to) if !exists(&it.from) => {
-                format!("now refers to {to}, because {} was deleted", it.from)
+        let effect = match redirect.to {
+            Some(_) if !exists(&redirect.from) && !exists(&redirect.constraint) => continue,
+            Some(to) if !exists(&redirect.from) => {
+                format!("now refers to {to}, because {} was deleted", redirect.from)
             }
-            Some(to) => format!("now refers to {to}, which contains {}", it.from),
+            Some(to) => format!("now refers to {to}, which contains {}", redirect.from),
             None => format!(
                 "was removed: it referred to two members of the same resource, including {}",
-                it.from
+                redirect.from
             ),
         };
-        notes.push(format!("the constraint {} {now}", it.constraint));
+        notes.push(format!("the constraint {} {effect}", redirect.constraint));
     }
     for note in notes {
         shell.warn(&note);
@@ -252,9 +253,9 @@ pub(crate) fn apply_change(
 
 /// Validates and commits pending changes without prompting.
 pub(crate) fn commit_without_prompt(shell: &mut Shell, force: bool) -> Result<(), Failure> {
-    let how = CommitArgs {
+    let options = CommitArgs {
         yes: true,
         ..CommitArgs::default()
     };
-    commit(shell, &how, force)
+    commit(shell, &options, force)
 }

@@ -114,9 +114,9 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
         ConfigureCommand::Schema { name } => configure_item::schema(shell, name),
         ConfigureCommand::Filter { program, ids } => configure_item::filter(shell, &program, &ids),
         ConfigureCommand::Graph { words } => {
-            let (form, file) = super::history_inspect::GraphFormat::parse(&words)?;
+            let (format, file) = super::history_inspect::GraphFormat::parse(&words)?;
             let root = shell.session()?.changed();
-            super::history_inspect::output_graph(shell, &root, crate::clock::wall_s(), form, file)
+            super::history_inspect::output_graph(shell, &root, crate::clock::wall_s(), format, file)
         }
         ConfigureCommand::ValidateAll { id } => {
             maintenance::run_agent(shell, &id, AgentTask::Validate)
@@ -188,10 +188,10 @@ fn overwrite_mode(shell: &Shell) -> Mode {
 /// Applies one configuration statement.
 pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Failure> {
     let mode = overwrite_mode(shell);
-    let mut gone = Vec::new();
+    let mut conflicting = Vec::new();
     if source.starts_with("property") && source.contains("maintenance-mode=") {
         let root = shell.session()?.changed();
-        gone = super::conflicting_attributes::conflicts_to_remove(
+        conflicting = super::conflicting_attributes::conflicts_to_remove(
             shell,
             &root,
             RequestedAttribute::Cluster,
@@ -199,18 +199,18 @@ pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Fai
     }
     apply_change(shell, |session| {
         add_statements(&mut session.document, source, mode)?;
-        if gone.is_empty() {
+        if conflicting.is_empty() {
             return Ok(());
         }
         session.edit(|root| {
-            conflicts::remove_conflicts(root, &gone);
+            conflicts::remove_conflicts(root, &conflicting);
             Ok(())
         })
     })
 }
 
 /// Deletes everything except the nodes.
-fn erase(shell: &mut Shell, how: &CommitArgs) -> Result<(), Failure> {
+fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     let session = shell.session()?;
     let nodes = session.document.configuration().child("nodes").cloned();
     let mut empty = Cib::empty()
@@ -224,7 +224,7 @@ fn erase(shell: &mut Shell, how: &CommitArgs) -> Result<(), Failure> {
     if shell.deferred {
         return Ok(());
     }
-    super::commit::commit(shell, how, false)
+    super::commit::commit(shell, options, false)
 }
 
 /// Returns the union of the objects that the selectors match. `and` intersects the result so far
@@ -235,14 +235,14 @@ fn select_objects(
     words: &[String],
 ) -> Result<Vec<String>, Failure> {
     let mut found: Vec<String> = Vec::new();
-    let mut both = false;
+    let mut intersect = false;
     for word in words {
         if document.find(word).is_none() && matches!(word.as_str(), "and" | "or") {
-            both = word == "and";
+            intersect = word == "and";
             continue;
         }
         let named = match_selector(document, base, word)?;
-        if std::mem::take(&mut both) {
+        if std::mem::take(&mut intersect) {
             found.retain(|id| named.contains(id));
         } else {
             found.extend(named);
@@ -257,45 +257,45 @@ fn match_selector(
     base: Option<&Cib>,
     word: &str,
 ) -> Result<Vec<String>, Failure> {
-    let those = |wanted: &dyn Fn(ObjectSection, &Element) -> bool| -> Vec<String> {
+    let names_where = |predicate: &dyn Fn(ObjectSection, &Element) -> bool| -> Vec<String> {
         let all = document.objects().into_iter();
-        let found = all.filter(|(place, element)| wanted(*place, element));
+        let found = all.filter(|(section, element)| predicate(*section, element));
         found
-            .map(|(place, element)| object_name(place, element))
+            .map(|(section, element)| object_name(section, element))
             .collect()
     };
     let found = if let Some(kind) = word.strip_prefix("type:") {
         let tag = tag_of(kind);
         // No objects of a type is a valid result, not an error.
-        return Ok(those(&|place, element| {
-            element.is(tag) || place == ObjectSection::Property && kind == "property"
+        return Ok(names_where(&|section, element| {
+            element.is(tag) || section == ObjectSection::Property && kind == "property"
         }));
     } else if let Some(tag) = word.strip_prefix("tag:") {
         let tag = document.find(tag).map(|(_, element)| element);
         let members = tag.into_iter().flat_map(Element::children);
         members.filter_map(Element::id).map(str::to_owned).collect()
     } else if let Some(id) = word.strip_prefix("related:") {
-        those(&|_, element| mentions(element, id))
+        names_where(&|_, element| mentions(element, id))
     } else if word == "changed" {
         let old = base.and_then(Cib::configuration).cloned();
         let old = old.map(Document::new);
-        return Ok(those(&|place, element| {
-            let id = object_name(place, element);
-            let former = old.as_ref().and_then(|old| old.find(&id));
-            former.map(|(_, element)| element) != Some(element)
+        return Ok(names_where(&|section, element| {
+            let id = object_name(section, element);
+            let previous = old.as_ref().and_then(|old| old.find(&id));
+            previous.map(|(_, element)| element) != Some(element)
         }));
     } else {
-        let there = document.find(word).is_some();
-        there.then(|| word.to_owned()).into_iter().collect()
+        let exists = document.find(word).is_some();
+        exists.then(|| word.to_owned()).into_iter().collect()
     };
     if !found.is_empty() {
         return Ok(found);
     }
-    let names = those(&|_, _| true);
+    let names = names_where(&|_, _| true);
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no object {word:?}"));
     Err(
         match crate::language::meant(word, names.iter().map(String::as_str)) {
-            Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
+            Some(suggestion) => failure.cure(format!("did you mean {suggestion:?}?")),
             None => failure.cure("crm configure show lists all objects"),
         },
     )
@@ -314,8 +314,8 @@ fn tag_of(kind: &str) -> &str {
     }
 }
 
-fn object_name(place: ObjectSection, element: &Element) -> String {
-    match place {
+fn object_name(section: ObjectSection, element: &Element) -> String {
+    match section {
         ObjectSection::Node => element.get("uname"),
         ObjectSection::Topology => Some("fencing_topology"),
         _ => element.id(),
@@ -359,7 +359,7 @@ fn format_objects(
                 .collect()
         }
         (Some(ids), false) => {
-            document.show(|place, element| ids.contains(&object_name(place, element)))
+            document.show(|section, element| ids.contains(&object_name(section, element)))
         }
     })
 }
@@ -402,15 +402,15 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
             }
         }
     }
-    let mut beside = Vec::new();
+    let mut also_deleted = Vec::new();
     apply_change(shell, |session| {
         let mut changed = session.document.clone();
         for id in ids {
             // A member may already have been deleted with its group.
-            if beside.contains(id) {
+            if also_deleted.contains(id) {
                 continue;
             }
-            beside.extend(
+            also_deleted.extend(
                 changed
                     .delete(id)
                     .map_err(|message| Failure::new(CrmExit::NO_SUCH, message))?,
@@ -419,7 +419,7 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         session.document = changed;
         Ok(())
     })?;
-    for id in beside.iter().filter(|id| !ids.contains(id)) {
+    for id in also_deleted.iter().filter(|id| !ids.contains(id)) {
         shell.say(&format!("also deleted: {id}"))?;
     }
     Ok(())
@@ -536,13 +536,13 @@ fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
             .cure("crm configure save [xml] FILE [IDS]"));
     };
     let session = shell.session()?;
-    let mut wanted: Vec<String> = if as_xml {
+    let mut selectors: Vec<String> = if as_xml {
         vec!["xml".to_owned()]
     } else {
         Vec::new()
     };
-    wanted.extend(ids.iter().cloned());
-    let text = format_objects(session, &wanted, None)?;
+    selectors.extend(ids.iter().cloned());
+    let text = format_objects(session, &selectors, None)?;
     if file == "-" {
         shell.say(&text)
     } else {
@@ -569,9 +569,9 @@ pub fn is_statement(word: &str) -> bool {
 /// Validates and commits the pending changes without asking for confirmation.
 #[doc(hidden)]
 pub fn commit(shell: &mut Shell, force: bool) -> Result<(), Failure> {
-    let at_once = crate::args::CommitArgs {
+    let options = crate::args::CommitArgs {
         yes: true,
         ..Default::default()
     };
-    super::commit::commit(shell, &at_once, force)
+    super::commit::commit(shell, &options, force)
 }

@@ -22,8 +22,8 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
     let cib = Cib::new(shell.session()?.changed());
     for name in names {
         let value = options::value(&cib, name).ok_or_else(|| {
-            let known = options::find(name).is_some();
-            let text = match known {
+            let is_known = options::find(name).is_some();
+            let text = match is_known {
                 true => format!("{name} is not set and has no default"),
                 false => format!("there is no cluster option {name:?}, built-in or configured"),
             };
@@ -60,13 +60,13 @@ fn with_element<T>(
 pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Failure> {
     // Ids may contain dots, so use the longest existing id.
     let root = shell.session()?.changed();
-    let is_there = |id: &str| {
+    let exists = |id: &str| {
         let mut all = root.child("configuration").into_iter();
         all.any(|all| all.find_id(id).is_some())
     };
     let mut dots = path.rmatch_indices('.').map(|(at, _)| at);
     let end = dots
-        .find(|at| is_there(&path[..*at]))
+        .find(|at| exists(&path[..*at]))
         .or_else(|| path.find('.'));
     let (id, rest) = end.map_or((path, ""), |end| (&path[..end], &path[end + 1..]));
     let (op, name) = rest
@@ -113,21 +113,21 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
 /// Updates an existing attribute in one of the object's sets or on the object itself.
 fn update_attribute(element: &mut Element, name: &str, value: &str) -> bool {
     let sets = ["instance_attributes", "meta_attributes", "utilization"];
-    let own = element
+    let candidates = element
         .children_mut()
         .filter(|set| sets.contains(&set.tag()))
         .flat_map(Element::children_mut);
-    let mut pairs = own.filter(|pair| pair.is("nvpair") && pair.get("name") == Some(name));
+    let mut pairs = candidates.filter(|pair| pair.is("nvpair") && pair.get("name") == Some(name));
     if let Some(pair) = pairs.next() {
         pair.set("value", value);
         return true;
     }
     drop(pairs);
-    let there = name != "id" && element.has(name);
-    if there {
+    let exists = name != "id" && element.has(name);
+    if exists {
         element.set(name, value);
     }
-    there
+    exists
 }
 
 /// Adds a monitor, given as `RESOURCE[:ROLE] INTERVAL[:TIMEOUT]`.
@@ -153,27 +153,28 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
             return Err(Failure::usage(format!("{id} is a {}", element.tag()))
                 .cure("only primitives are monitored"));
         }
-        let mut own = format!("{id}-monitor-{interval}");
-        own.extend(role.map(|role| format!("-{role}")));
+        let mut op_id = format!("{id}-monitor-{interval}");
+        op_id.extend(role.map(|role| format!("-{role}")));
         let op = Element::new("op")
-            .with("id", own)
+            .with("id", op_id)
             .with("name", "monitor")
             .with("interval", interval)
             .with_some("timeout", timeout)
             .with_some("role", role);
-        let mut twice = false;
+        let mut is_duplicate = false;
         object::with_resource(root, id, &mut |element| {
             let operations = element.child_or_new("operations");
-            twice = operations.children().any(|known| {
-                known.get("name") == Some("monitor")
-                    && known.get("role") == role
-                    && span::ms_or_zero(known.get("interval")) == span::ms_or_zero(Some(interval))
+            is_duplicate = operations.children().any(|existing| {
+                existing.get("name") == Some("monitor")
+                    && existing.get("role") == role
+                    && span::ms_or_zero(existing.get("interval"))
+                        == span::ms_or_zero(Some(interval))
             });
-            if !twice {
+            if !is_duplicate {
                 operations.push(op.clone());
             }
         });
-        match twice {
+        match is_duplicate {
             false => Ok(()),
             true => Err(Failure::new(
                 CrmExit::EXISTS,
@@ -187,7 +188,7 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
 /// Raises operation timeouts to at least the values that the agents advise.
 pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let root = shell.session()?.changed();
-    let mut wanted = Vec::new();
+    let mut advised = Vec::new();
     for id in ids {
         let (element, _) = object::find_resource_element(&root, id)
             .ok_or_else(|| unknown_resource_error(&root, id))?;
@@ -209,17 +210,17 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
                 (action.get("timeout"), op)
             {
                 let role = action.get("role").map(str::to_owned);
-                wanted.push((id.clone(), op.to_owned(), role, timeout.to_owned()));
+                advised.push((id.clone(), op.to_owned(), role, timeout.to_owned()));
             }
         }
     }
     edit(shell, |root| {
-        for (id, name, role, timeout) in &wanted {
+        for (id, name, role, timeout) in &advised {
             object::with_resource(root, id, &mut |element| {
-                let there = element
+                let sections = element
                     .children_mut()
                     .filter(|child| child.is("operations"));
-                for op in there.flat_map(Element::children_mut) {
+                for op in sections.flat_map(Element::children_mut) {
                     let same = op.get("name") == Some(name.as_str())
                         && (role.is_none() || op.get("role") == role.as_deref());
                     if same
@@ -238,9 +239,9 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
 /// Shows or changes the schema.
 pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
-    let now = root.get("validate-with").unwrap_or("none").to_owned();
+    let current = root.get("validate-with").unwrap_or("none").to_owned();
     let Some(name) = name else {
-        return shell.say(&now);
+        return shell.say(&current);
     };
     let input = Element::new("cib").with("validate-with", &name);
     let command = Command::new(Op::Modify, Target::Whole, Some(input));
@@ -289,17 +290,17 @@ fn pipe_through(program: &str, text: String) -> Result<String, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let ended = runtime.block_on(process::run(spec, std::future::pending()));
-    match ended.how {
-        ProcessExit::Exited(0) if ended.stdout.truncated() => {
+    let output = runtime.block_on(process::run(spec, std::future::pending()));
+    match output.how {
+        ProcessExit::Exited(0) if output.stdout.truncated() => {
             Err(failed("output is too large".into()))
         }
-        ProcessExit::Exited(0) => Ok(ended.stdout.text()),
+        ProcessExit::Exited(0) => Ok(output.stdout.text()),
         ProcessExit::Exited(code) => {
-            let said = ended.stderr.text();
-            Err(failed(format!("exit code {code}: {}", said.trim())))
+            let stderr = output.stderr.text();
+            Err(failed(format!("exit code {code}: {}", stderr.trim())))
         }
-        how => Err(failed(format!("terminated abnormally: {how:?}"))),
+        exit => Err(failed(format!("terminated abnormally: {exit:?}"))),
     }
 }
 

@@ -41,10 +41,10 @@ enum Decision {
 pub(crate) fn confirm(
     shell: &mut Shell,
     node: String,
-    how: &ConfirmFencingArgs,
+    options: &ConfirmFencingArgs,
 ) -> Result<(), Failure> {
     if shell.access.live()
-        && decide(shell, &node, ConfirmationPurpose::Recovery, how)? == Decision::Stop
+        && decide(shell, &node, ConfirmationPurpose::Recovery, options)? == Decision::Stop
     {
         return Ok(());
     }
@@ -55,9 +55,9 @@ pub(crate) fn confirm(
 pub(crate) fn may_remove(
     shell: &mut Shell,
     node: &str,
-    how: &ConfirmFencingArgs,
+    options: &ConfirmFencingArgs,
 ) -> Result<bool, Failure> {
-    let decision = decide(shell, node, ConfirmationPurpose::Removal, how)?;
+    let decision = decide(shell, node, ConfirmationPurpose::Removal, options)?;
     if decision == Decision::Confirmed {
         // The cluster removes a lost node only after its fencing has been confirmed.
         let node = node.to_owned();
@@ -70,36 +70,37 @@ pub(crate) fn may_remove(
 fn decide(
     shell: &mut Shell,
     node: &str,
-    what: ConfirmationPurpose,
-    how: &ConfirmFencingArgs,
+    purpose: ConfirmationPurpose,
+    options: &ConfirmFencingArgs,
 ) -> Result<Decision, Failure> {
-    let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
-    let confirms = how.yes && what == ConfirmationPurpose::Removal;
-    let unasked = match how.dry_run {
+    let should_prompt =
+        options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run);
+    let confirms = options.yes && purpose == ConfirmationPurpose::Removal;
+    let default_decision = match options.dry_run {
         true => Decision::Stop,
         false => Decision::Proceed,
     };
-    if !asks && !confirms && !how.dry_run {
-        return Ok(unasked);
+    if !should_prompt && !confirms && !options.dry_run {
+        return Ok(default_decision);
     }
     let (cib, status) = shell.access.whole()?;
     let facts = facts_of(&cib);
     // The daemon rejects an unknown node and lists the known ones.
     let Some(at) = facts.node_by_name(node) else {
-        return Ok(unasked);
+        return Ok(default_decision);
     };
-    let text = match describe_confirmation(&cib, &facts, at, status.as_ref(), what) {
+    let text = match describe_confirmation(&cib, &facts, at, status.as_ref(), purpose) {
         Ok(text) => text,
-        Err(known) => {
+        Err(reason) => {
             // Removing a node that is not lost needs no message.
-            if how.dry_run || what == ConfirmationPurpose::Recovery {
-                shell.say(&known)?;
+            if options.dry_run || purpose == ConfirmationPurpose::Recovery {
+                shell.say(&reason)?;
             }
-            return Ok(unasked);
+            return Ok(default_decision);
         }
     };
     shell.show(&text)?;
-    if how.dry_run {
+    if options.dry_run {
         return Ok(Decision::Stop);
     }
     if confirms || shell.ask(&format!("Is {node} definitely off?"))? {
@@ -114,34 +115,39 @@ fn describe_confirmation(
     facts: &Facts,
     at: NodeIdx,
     status: Option<&ClusterStatus>,
-    what: ConfirmationPurpose,
+    purpose: ConfirmationPurpose,
 ) -> Result<String, String> {
     let name = facts.nodes[at].name.as_str();
-    let recovers = status.filter(|_| what == ConfirmationPurpose::Recovery);
-    if let Some(why) = why_confirmation_unneeded(cib, facts, at, recovers) {
+    let recovery_status = status.filter(|_| purpose == ConfirmationPurpose::Recovery);
+    if let Some(why) = why_confirmation_unneeded(cib, facts, at, recovery_status) {
         return Err(why);
     }
     let mut text = manual_confirmation_warning(name) + "\n";
-    if is_two_node_mode(recovers) {
+    if is_two_node_mode(recovery_status) {
         text.push_str(&format!(
             "You also confirm that {name} has not continued alone since: any changes it made are \
              discarded.\n"
         ));
     }
-    if what == ConfirmationPurpose::Removal {
+    if purpose == ConfirmationPurpose::Removal {
         text.push_str(&format!(
             "Removing {name} from the cluster implies this confirmation, because it is lost and \
              was not fenced.\n"
         ));
     }
-    let shots = FencingAttempts::for_node(facts, at, &FencingHistoryView::of(status));
-    if let Some(failures) = shots.as_ref().and_then(FencingAttempts::describe_failures) {
+    let attempts = FencingAttempts::for_node(facts, at, &FencingHistoryView::of(status));
+    if let Some(failures) = attempts
+        .as_ref()
+        .and_then(FencingAttempts::describe_failures)
+    {
         text.push_str(&format!("So far, {failures}\n"));
     }
     text.push_str(&match resulting_actions(cib, name, status) {
         None => "The effect can't be previewed.\n".to_owned(),
-        Some(deeds) if deeds.is_empty() => "No resources will be started or moved.\n".to_owned(),
-        Some(deeds) => format!("Planned actions:\n  {}\n", deeds.join("\n  ")),
+        Some(actions) if actions.is_empty() => {
+            "No resources will be started or moved.\n".to_owned()
+        }
+        Some(actions) => format!("Planned actions:\n  {}\n", actions.join("\n  ")),
     });
     Ok(text)
 }
@@ -156,11 +162,14 @@ fn resulting_actions(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> O
         quorum: status.map(|status| status.quorate),
         ..clock::input_at(clock::wall_s())
     };
-    let mut draft = WorkingCib::new(cib.root(), input.now_s);
-    draft.take_down(name, None).ok()?;
-    let played = forecast::simulate_until_stable(draft.cib(), &input).ok()?;
-    let deeds = played.rounds.iter().flat_map(|round| round.summary_lines());
-    Some(deeds.collect())
+    let mut working = WorkingCib::new(cib.root(), input.now_s);
+    working.take_down(name, None).ok()?;
+    let simulation = forecast::simulate_until_stable(working.cib(), &input).ok()?;
+    let actions = simulation
+        .rounds
+        .iter()
+        .flat_map(|round| round.summary_lines());
+    Some(actions.collect())
 }
 
 #[cfg(test)]
@@ -170,7 +179,7 @@ mod tests {
 
     #[test]
     fn confirmation_shows_warning_and_consequences() {
-        let runs = |node: &str, rc: u8| {
+        let history = |node: &str, rc: u8| {
             let task = if rc == 0 { "start" } else { "monitor" };
             format!(
                 r#"<lrm id="{node}"><lrm_resources><lrm_resource id="vip" class="ocf" provider="systole" type="Dummy"><lrm_rsc_op id="vip_last_0" operation_key="vip_{task}_0" operation="{task}" transition-key="1:1:{rc}:u" transition-magic="0:{rc};1:1:{rc}:u" call-id="1" rc-code="{rc}" op-status="0" interval="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/></lrm_resource></lrm_resources></lrm>"#
@@ -181,28 +190,29 @@ mod tests {
             <node_state id="1" uname="a" in_ccm="9" crmd="9" join="member" expected="member">{}</node_state>
             <node_state id="2" uname="b" in_ccm="0" crmd="0" join="down" expected="member">{}</node_state>
             <node_state id="3" uname="c" in_ccm="0" crmd="0" join="down" expected="down"/></status></cib>"#,
-            runs("1", 7),
-            runs("2", 0)
+            history("1", 7),
+            history("2", 0)
         );
         let cib = Cib::parse(&text, &Limits::CIB).expect("a CIB");
         let facts = facts_of(&cib);
-        let told = |name: &str, what| {
+        let describe = |name: &str, purpose| {
             let at = facts.node_by_name(name).expect("configured");
-            describe_confirmation(&cib, &facts, at, None, what)
+            describe_confirmation(&cib, &facts, at, None, purpose)
         };
-        let vouched = told("b", ConfirmationPurpose::Recovery).expect("it is lost");
-        assert!(vouched.contains("You confirm that b is off"), "{vouched}");
-        assert!(vouched.contains("vip"), "{vouched}");
+        let recovery = describe("b", ConfirmationPurpose::Recovery).expect("it is lost");
+        assert!(recovery.contains("You confirm that b is off"), "{recovery}");
+        assert!(recovery.contains("vip"), "{recovery}");
         assert!(
-            vouched.contains("(a)") || vouched.contains("-> a"),
-            "{vouched}"
+            recovery.contains("(a)") || recovery.contains("-> a"),
+            "{recovery}"
         );
-        assert!(!vouched.contains("from the cluster"), "{vouched}");
-        let removed = told("b", ConfirmationPurpose::Removal).expect("it is lost");
-        assert!(removed.contains("Removing b from the cluster"), "{removed}");
+        assert!(!recovery.contains("from the cluster"), "{recovery}");
+        let removal = describe("b", ConfirmationPurpose::Removal).expect("it is lost");
+        assert!(removal.contains("Removing b from the cluster"), "{removal}");
         for (name, why) in [("a", "is up"), ("c", "is known to be off")] {
-            let known = told(name, ConfirmationPurpose::Removal).expect_err("nothing hangs on it");
-            assert!(known.contains(why), "{known}");
+            let reason =
+                describe(name, ConfirmationPurpose::Removal).expect_err("nothing hangs on it");
+            assert!(reason.contains(why), "{reason}");
         }
     }
 }

@@ -16,28 +16,28 @@ pub(super) fn set_meta(
     value: &str,
 ) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
-    let mut gone = Vec::new();
+    let mut conflicting = Vec::new();
     for id in ids {
-        gone.extend(conflicts_to_remove(
+        conflicting.extend(conflicts_to_remove(
             shell,
             &root,
             RequestedAttribute::Resource { id, name, value },
         )?);
     }
-    let put = conflicts::set_meta(&mut *shell.access, ids, name, value, &gone)?;
-    for why in put.held {
+    let outcome = conflicts::set_meta(&mut *shell.access, ids, name, value, &conflicting)?;
+    for why in outcome.held {
         shell.warn(&why);
     }
-    shell.settle(put.changed)
+    shell.settle(outcome.changed)
 }
 
 /// Returns the conflicting attributes to remove.
 pub(super) fn conflicts_to_remove(
     shell: &mut Shell,
     root: &Element,
-    asked: RequestedAttribute<'_>,
+    requested: RequestedAttribute<'_>,
 ) -> Result<Vec<ConflictingAttribute>, Failure> {
-    let found = conflicts::find_conflicts(root, asked);
+    let found = conflicts::find_conflicts(root, requested);
     if found.is_empty() {
         return Ok(found);
     }
@@ -47,7 +47,7 @@ pub(super) fn conflicts_to_remove(
         shell.warn(&format!("also removed: {names}"));
         return Ok(found);
     }
-    let agreed =
+    let confirmed =
         shell.person && shell.ask(&format!("Conflicting attributes: {names}. Remove them?"))?;
-    Ok(if agreed { found } else { Vec::new() })
+    Ok(if confirmed { found } else { Vec::new() })
 }

@@ -11,22 +11,27 @@ use crate::{
 
 /// Runs all checks and prints the findings.
 pub fn run(shell: &mut Shell, doctor: &DoctorArgs) -> Result<(), Failure> {
-    let found = run_checks(&mut *shell.access)?;
+    let findings = run_checks(&mut *shell.access)?;
     if doctor.json {
-        shell.print_json(&found)?;
-    } else if found.is_empty() {
+        shell.print_json(&findings)?;
+    } else if findings.is_empty() {
         shell.say("no problems found")?;
     } else {
-        let texts: Vec<String> = found.iter().map(as_text).collect();
+        let texts: Vec<String> = findings.iter().map(as_text).collect();
         shell.show(&texts.join("\n"))?;
     }
-    let of = |severity| found.iter().filter(|it| it.severity == severity).count();
-    let (dangers, warnings) = (of(Severity::Danger), of(Severity::Warning));
-    let counted = |count: usize, what: &str| match count {
+    let count_of = |severity| {
+        findings
+            .iter()
+            .filter(|finding| finding.severity == severity)
+            .count()
+    };
+    let (dangers, warnings) = (count_of(Severity::Danger), count_of(Severity::Warning));
+    let pluralize = |count: usize, what: &str| match count {
         1 => format!("1 {what}"),
         n => format!("{n} {what}s"),
     };
-    let (danger, warning) = (counted(dangers, "danger"), counted(warnings, "warning"));
+    let (danger, warning) = (pluralize(dangers, "danger"), pluralize(warnings, "warning"));
     match (dangers, warnings) {
         (0, 0) => Ok(()),
         (0, _) => Err(Failure::new(CrmExit::ERROR, warning)),
@@ -35,16 +40,16 @@ pub fn run(shell: &mut Shell, doctor: &DoctorArgs) -> Result<(), Failure> {
     }
 }
 
-fn as_text(it: &Finding) -> String {
-    let word = match it.severity {
+fn as_text(finding: &Finding) -> String {
+    let label = match finding.severity {
         Severity::Danger => "DANGER",
         Severity::Warning => "Warning",
         Severity::Note => "Note",
     };
-    let command = if it.command.is_empty() {
+    let command = if finding.command.is_empty() {
         String::new()
     } else {
-        format!("\n    fix: {}", it.command)
+        format!("\n    fix: {}", finding.command)
     };
-    format!("{word}: {}\n    {}{command}", it.what, it.why)
+    format!("{label}: {}\n    {}{command}", finding.what, finding.why)
 }

@@ -32,26 +32,29 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
         }
     };
     let cib = shell.access.deciding()?;
-    let verdicts = simulate(&mut *shell.access, &cib, &scenario)?;
+    let results = simulate(&mut *shell.access, &cib, &scenario)?;
     let facts = facts_of(&cib);
     if drill.really {
-        return live::run(shell, drill, &cib, &verdicts);
+        return live::run(shell, drill, &cib, &results);
     }
-    let away = unavailable_nodes(&facts);
+    let unavailable = unavailable_nodes(&facts);
     if drill.json {
-        let reports: Vec<DrillReport> = verdicts.iter().map(DrillReport::from).collect();
+        let reports: Vec<DrillReport> = results.iter().map(DrillReport::from).collect();
         shell.print_json(&reports)?;
     } else {
-        let texts: Vec<String> = verdicts.iter().map(as_text).collect();
-        if !away.is_empty() {
-            shell.say(&format!("Already unavailable: {}\n", away.join(", ")))?;
+        let texts: Vec<String> = results.iter().map(as_text).collect();
+        if !unavailable.is_empty() {
+            shell.say(&format!(
+                "Already unavailable: {}\n",
+                unavailable.join(", ")
+            ))?;
         }
         shell.show(&texts.join("\n"))?;
     }
-    let fatal: Vec<&str> = verdicts
+    let fatal: Vec<&str> = results
         .iter()
-        .filter(|verdict| verdict.lost_resources().next().is_some())
-        .map(|verdict| verdict.failure.name.as_str())
+        .filter(|result| result.lost_resources().next().is_some())
+        .map(|result| result.failure.name.as_str())
         .collect();
     if fatal.is_empty() {
         return Ok(());
@@ -65,26 +68,26 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
 
 /// Returns the nodes that cannot take over resources: offline, in standby or in maintenance.
 fn unavailable_nodes(facts: &Facts) -> Vec<String> {
-    let word = |node: &crate::policy::facts::Node| {
-        let word = match (node.online, node.standby, node.maintenance) {
+    let state = |node: &crate::policy::facts::Node| {
+        let state = match (node.online, node.standby, node.maintenance) {
             (false, ..) => "offline",
             (_, true, _) => "standby",
             (.., true) => "maintenance",
             _ => return None,
         };
-        Some(format!("{} ({word})", node.name))
+        Some(format!("{} ({state})", node.name))
     };
-    facts.nodes.iter().filter_map(word).collect()
+    facts.nodes.iter().filter_map(state).collect()
 }
 
-fn as_text(verdict: &DrillResult) -> String {
-    let failure = &verdict.failure;
+fn as_text(result: &DrillResult) -> String {
+    let failure = &result.failure;
     let mut notes = Vec::new();
     if failure.name != join_names(&failure.nodes) {
         notes.push(join_names(&failure.nodes));
     }
-    if !verdict.fenced.is_empty() {
-        notes.push(format!("fenced: {}", join_names(&verdict.fenced)));
+    if !result.fenced.is_empty() {
+        notes.push(format!("fenced: {}", join_names(&result.fenced)));
     }
     if failure.quorate == Some(false) {
         notes.push("the remaining nodes have NO quorum".to_owned());
@@ -95,43 +98,43 @@ fn as_text(verdict: &DrillResult) -> String {
         format!(" ({})", notes.join("; "))
     };
     let mut out = format!("If {} fails{notes}:\n", failure.name);
-    let width = verdict.fates.iter().map(|(rsc, _)| rsc.len()).max();
+    let width = result.fates.iter().map(|(rsc, _)| rsc.len()).max();
     let width = width.unwrap_or(0);
-    for (rsc, fate) in &verdict.fates {
+    for (rsc, outcome) in &result.fates {
         out.push_str(&format!(
             "  {rsc:width$}  {}{}\n",
-            outcome_text(fate),
-            downtime_suffix(verdict, rsc)
+            outcome_text(outcome),
+            downtime_suffix(result, rsc)
         ));
     }
-    out.push_str(&takeover_delays_text(verdict));
-    if verdict.fates.is_empty() {
+    out.push_str(&takeover_delays_text(result));
+    if result.fates.is_empty() {
         out.push_str("  no resources are running\n");
     }
-    for (node, what, left, all) in &verdict.capacity {
+    for (node, what, left, all) in &result.capacity {
         out.push_str(&format!("  left on {node}: {what} {left} of {all}\n"));
     }
     out
 }
 
 /// When recovery begins, for the resources that need it.
-fn takeover_delays_text(verdict: &DrillResult) -> String {
-    let mut by_wait: std::collections::BTreeMap<TakeoverDelay, Vec<&str>> = Default::default();
-    for (rsc, fate) in &verdict.fates {
+fn takeover_delays_text(result: &DrillResult) -> String {
+    let mut by_delay: std::collections::BTreeMap<TakeoverDelay, Vec<&str>> = Default::default();
+    for (rsc, outcome) in &result.fates {
         let is_recovered = matches!(
-            fate,
+            outcome,
             DrillOutcome::Moves { .. } | DrillOutcome::Promotes { .. }
         );
-        if let Some(wait) = verdict.waits.get(rsc).filter(|_| is_recovered) {
-            by_wait.entry(*wait).or_default().push(rsc);
+        if let Some(delay) = result.waits.get(rsc).filter(|_| is_recovered) {
+            by_delay.entry(*delay).or_default().push(rsc);
         }
     }
-    let line = |(wait, names): (TakeoverDelay, Vec<&str>)| {
+    let line = |(delay, names): (TakeoverDelay, Vec<&str>)| {
         format!(
             "  recovery of {} begins {}\n",
             names.join(", "),
-            wait.text()
+            delay.text()
         )
     };
-    by_wait.into_iter().map(line).collect()
+    by_delay.into_iter().map(line).collect()
 }

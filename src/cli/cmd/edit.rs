@@ -25,22 +25,22 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
             .map(|text| text + "\n")
             .collect(),
     };
-    let folder = std::env::temp_dir().join(format!("crm-{}", uuid::Uuid::new_v4()));
-    std::fs::create_dir(&folder)?;
-    let file = folder.join("configuration.crm");
+    let dir = std::env::temp_dir().join(format!("crm-{}", uuid::Uuid::new_v4()));
+    std::fs::create_dir(&dir)?;
+    let file = dir.join("configuration.crm");
     let result =
         store_atomically(&file, &text).and_then(|()| edit_until_valid(shell, ids, &text, &file));
     // Keep the user's edits if they contain an error.
-    if result.is_ok() || std::fs::read_to_string(&file).is_ok_and(|left| left == text) {
+    if result.is_ok() || std::fs::read_to_string(&file).is_ok_and(|content| content == text) {
         // A leftover copy in a private directory is harmless.
-        let _ = std::fs::remove_dir_all(&folder);
+        let _ = std::fs::remove_dir_all(&dir);
         return result;
     }
     result.map_err(|failure| {
-        let kept = format!("your edits are saved in {}", file.display());
+        let saved_note = format!("your edits are saved in {}", file.display());
         let help = match &failure.help {
-            Some(help) => format!("{help}; {kept}"),
-            None => kept,
+            Some(help) => format!("{help}; {saved_note}"),
+            None => saved_note,
         };
         failure.cure(help)
     })
@@ -77,13 +77,13 @@ pub(super) fn apply_edited_text(
     ids: &[String],
     new: &str,
 ) -> Result<(), Failure> {
-    let mut beside = Vec::new();
+    let mut also_deleted = Vec::new();
     apply_change(shell, |session| {
-        beside = replace_objects(&mut session.document, ids, new)?;
+        also_deleted = replace_objects(&mut session.document, ids, new)?;
         Ok(())
     })?;
-    let mut beside = beside.iter().filter(|id| !ids.contains(id));
-    beside.try_for_each(|id| shell.say(&format!("also deleted: {id}")))
+    let mut also_deleted = also_deleted.iter().filter(|id| !ids.contains(id));
+    also_deleted.try_for_each(|id| shell.say(&format!("also deleted: {id}")))
 }
 
 /// Runs the editor on the file.
@@ -92,12 +92,12 @@ fn run_editor(file: &Path) -> Result<(), Failure> {
         .or_else(|_| std::env::var("VISUAL"))
         .unwrap_or_else(|_| "vi".to_owned());
     let mut words = editor.split_whitespace();
-    let _elsewhere = ForegroundChildGuard::begin();
+    let _foreground = ForegroundChildGuard::begin();
     #[expect(
         clippy::disallowed_methods,
         reason = "an editor needs the terminal, which crate::process does not pass on"
     )]
-    let ended = std::process::Command::new(words.next().unwrap_or("vi"))
+    let status = std::process::Command::new(words.next().unwrap_or("vi"))
         .args(words)
         .arg(file)
         .status()
@@ -108,7 +108,7 @@ fn run_editor(file: &Path) -> Result<(), Failure> {
             )
             .cure("set EDITOR")
         })?;
-    if !ended.success() {
+    if !status.success() {
         return Err(Failure::new(
             CrmExit::ERROR,
             format!("the editor {editor:?} failed; nothing was changed"),

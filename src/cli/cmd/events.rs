@@ -27,20 +27,20 @@ pub(super) struct EventQuery {
 /// Returns the events that match the filter, sorted.
 fn matching_events(
     shell: &mut Shell,
-    asked: &EventQuery,
+    query: &EventQuery,
     words: &[String],
     from_s: Option<i64>,
 ) -> Result<Vec<ClusterEventRecord>, Failure> {
-    let view = &shell.past;
+    let filter = &shell.past;
     let data = &Paths::from_env().data;
-    let mut events = collect(&mut *shell.access, data, asked.last, &|line| {
-        view.shows_action(line)
+    let mut events = collect(&mut *shell.access, data, query.last, &|line| {
+        filter.shows_action(line)
     })?;
     events.retain(|event| {
-        view.shows_time(event.time_s)
+        filter.shows_time(event.time_s)
             && from_s.is_none_or(|from_s| event.time_s >= from_s)
-            && asked.to_s.is_none_or(|to_s| event.time_s <= to_s)
-            && view.shows_action(&event.text)
+            && query.to_s.is_none_or(|to_s| event.time_s <= to_s)
+            && filter.shows_action(&event.text)
             && (words.is_empty() || words.iter().any(|word| event.about.contains(word)))
     });
     events.sort();
@@ -49,9 +49,9 @@ fn matching_events(
 
 /// Prints search tags for a period: whether there was a failure, fencing or a configuration change,
 /// and the resources that had operations.
-pub(super) fn print_tags(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> {
-    let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
-    let events = matching_events(shell, asked, &words, from_s)?;
+pub(super) fn print_tags(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
+    let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
+    let events = matching_events(shell, query, &words, from_s)?;
     shell.say(&tags_of(&events).join(" "))
 }
 
@@ -76,12 +76,12 @@ fn tags_of(events: &[ClusterEventRecord]) -> Vec<&str> {
 }
 
 /// Prints the timeline.
-pub(super) fn run(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> {
-    let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
-    let events = matching_events(shell, asked, &words, from_s)?;
-    let newest = events.len().saturating_sub(asked.last);
+pub(super) fn run(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
+    let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
+    let events = matching_events(shell, query, &words, from_s)?;
+    let newest = events.len().saturating_sub(query.last);
     let (older, shown) = events.split_at(newest);
-    if asked.json {
+    if query.json {
         let reports: Vec<EventReport> = shown.iter().map(EventReport::from).collect();
         return shell.print_json(&reports);
     }
@@ -92,7 +92,7 @@ pub(super) fn run(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> 
         };
         let text = format!("nothing is recorded{about}");
         return Err(Failure::new(CrmExit::NO_SUCH, text)
-            .cure(journalctl_command(from_s, asked.to_s.or(shell.past.to_s))));
+            .cure(journalctl_command(from_s, query.to_s.or(shell.past.to_s))));
     }
     if !older.is_empty() {
         let text = format!(
@@ -103,9 +103,9 @@ pub(super) fn run(shell: &mut Shell, asked: &EventQuery) -> Result<(), Failure> 
     }
     let lines: Vec<String> = shown.iter().map(as_text).collect();
     let from_s = from_s.or(shown.first().map(|event| event.time_s));
-    let more = journalctl_command(from_s, asked.to_s.or(shell.past.to_s));
+    let command = journalctl_command(from_s, query.to_s.or(shell.past.to_s));
     shell.show(&lines.join("\n"))?;
-    shell.say(&format!("Daemon and agent logs: {more}"))
+    shell.say(&format!("Daemon and agent logs: {command}"))
 }
 
 fn as_text(event: &ClusterEventRecord) -> String {

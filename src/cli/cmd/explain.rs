@@ -21,48 +21,52 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
             "a transition is explained as a whole, without a resource",
         )
         .cure("give --transition [NUMBER] alone, or a resource alone")),
-        (Some(which), []) if which.is_empty() => {
-            let asked = ExplainContext::load_current(&mut *shell.access)?;
+        (Some(name_or_path), []) if name_or_path.is_empty() => {
+            let context = ExplainContext::load_current(&mut *shell.access)?;
             print_explanation(
                 shell,
                 explain,
-                transition::explain(&asked, None, TimeFormat::Cli),
+                transition::explain(&context, None, TimeFormat::Cli),
             )
         }
-        (Some(which), []) => {
-            let (asked, name) = load_transition(&Paths::from_env().data, which)?;
-            let explained = transition::explain(&asked, Some(&name), TimeFormat::Cli);
+        (Some(name_or_path), []) => {
+            let (context, name) = load_transition(&Paths::from_env().data, name_or_path)?;
+            let explained = transition::explain(&context, Some(&name), TimeFormat::Cli);
             print_explanation(shell, explain, explained)
         }
         (None, ["node", name]) => {
-            let asked = ExplainContext::load_current(&mut *shell.access)?;
-            let node = asked.find_node(name)?;
-            print_explanation(shell, explain, node::explain(&asked, node, explain.scores))
+            let context = ExplainContext::load_current(&mut *shell.access)?;
+            let node = context.find_node(name)?;
+            print_explanation(
+                shell,
+                explain,
+                node::explain(&context, node, explain.scores),
+            )
         }
         (None, [name]) => {
-            let asked = ExplainContext::load_current(&mut *shell.access)?;
-            let only = explain.node.as_deref();
-            let only = only.map(|name| asked.find_node(name)).transpose()?;
-            let Some(rsc) = asked.find_resource(name) else {
+            let context = ExplainContext::load_current(&mut *shell.access)?;
+            let only_node = explain.node.as_deref();
+            let only_node = only_node.map(|name| context.find_node(name)).transpose()?;
+            let Some(rsc) = context.find_resource(name) else {
                 // Accept a node name without the `node` keyword.
-                if let Some(node) = asked.outcome.facts.node_by_name(name)
-                    && only.is_none()
+                if let Some(node) = context.outcome.facts.node_by_name(name)
+                    && only_node.is_none()
                 {
                     return print_explanation(
                         shell,
                         explain,
-                        node::explain(&asked, node, explain.scores),
+                        node::explain(&context, node, explain.scores),
                     );
                 }
-                return Err(unknown_resource_error(asked.cib.root(), name));
+                return Err(unknown_resource_error(context.cib.root(), name));
             };
-            let words = agent_output::fetch_failure_output(&mut *shell.access, &asked, rsc);
+            let words = agent_output::fetch_failure_output(&mut *shell.access, &context, rsc);
             if explain.json {
                 let reports =
-                    resource::explain_primitives(&asked, rsc, only, &words, TimeFormat::Cli);
+                    resource::explain_primitives(&context, rsc, only_node, &words, TimeFormat::Cli);
                 return shell.print_json(&reports);
             }
-            let text = resource::format_text(&asked, rsc, only, explain.scores);
+            let text = resource::format_text(&context, rsc, only_node, explain.scores);
             shell.show(&(text + &agent_output::as_text(&words)))
         }
         (None, []) => Err(Failure::usage("no resource, node or transition specified")

@@ -20,7 +20,7 @@ const DEFAULT_ACTIONS_SHOWN: usize = 3;
 /// Lists the transitions or runs a subcommand.
 pub fn run(shell: &mut Shell, history: HistoryArgs) -> Result<(), Failure> {
     match history.command {
-        Some(past) => super::history_inspect::run(shell, past),
+        Some(command) => super::history_inspect::run(shell, command),
         None => list(shell, history.last, history.json),
     }
 }
@@ -31,10 +31,10 @@ pub(super) fn saved_input_names() -> Result<Vec<scheduler_inputs::InputName>, Fa
 }
 
 fn saved_input_names_in(data: &Path) -> Result<Vec<scheduler_inputs::InputName>, Failure> {
-    let folder = scheduler_inputs::folder(data);
+    let dir = scheduler_inputs::folder(data);
     let names = scheduler_inputs::list(data).map_err(|error| {
         let failure = Failure::from(error);
-        let text = format!("{}: {failure}", folder.display());
+        let text = format!("{}: {failure}", dir.display());
         Failure::new(failure.exit, text).cure(
             "transitions are saved on the coordinator (see crm status) and are readable only by \
              root",
@@ -51,8 +51,8 @@ pub(super) fn no_inputs_error() -> Failure {
 }
 
 fn no_inputs_error_in(data: &Path) -> Failure {
-    let folder = scheduler_inputs::folder(data);
-    let text = format!("no transition is saved in {}", folder.display());
+    let dir = scheduler_inputs::folder(data);
+    let text = format!("no transition is saved in {}", dir.display());
     Failure::new(CrmExit::NO_SUCH, text)
         .cure("transitions are saved on the coordinator; see crm status")
 }
@@ -63,8 +63,11 @@ pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Fai
     if json {
         return shell.print_json(&lines);
     }
-    let deeds = shell.past.deeds.unwrap_or(DEFAULT_ACTIONS_SHOWN);
-    let texts: Vec<String> = lines.iter().map(|line| as_text(line, deeds)).collect();
+    let max_actions = shell.past.max_actions.unwrap_or(DEFAULT_ACTIONS_SHOWN);
+    let texts: Vec<String> = lines
+        .iter()
+        .map(|line| as_text(line, max_actions))
+        .collect();
     shell.say(&texts.join("\n"))
 }
 
@@ -73,7 +76,7 @@ pub(super) fn print_matching_actions(shell: &mut Shell, words: &[String]) -> Res
     let mut found = Vec::new();
     for mut line in load_summaries(shell, usize::MAX)? {
         line.summary
-            .retain(|deed| split_words(deed).any(|part| words.iter().any(|word| word == part)));
+            .retain(|action| split_words(action).any(|part| words.iter().any(|word| word == part)));
         if !line.summary.is_empty() {
             found.push(as_text(&line, usize::MAX));
         }
@@ -96,23 +99,24 @@ fn load_summaries(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport
         return Err(no_inputs_error_in(data));
     }
     let mut lines = Vec::new();
-    for kept in &all.found {
-        match transition_archive::read(&mut *shell.access, data, kept) {
+    for entry in &all.found {
+        match transition_archive::read(&mut *shell.access, data, entry) {
             Ok(saved) => {
-                let mut line = TransitionReport::new(kept, &saved);
-                line.summary.retain(|deed| shell.past.shows_action(deed));
+                let mut line = TransitionReport::new(entry, &saved);
+                line.summary
+                    .retain(|action| shell.past.shows_action(action));
                 if shell.past.shows_time(line.time_s) {
                     lines.push(line);
                 }
             }
             // The input may have been overwritten since it was listed.
-            Err(failure) => shell.warn(&format!("{kept}: {}", failure.message)),
+            Err(failure) => shell.warn(&format!("{entry}: {}", failure.message)),
         }
     }
     Ok(lines)
 }
 
-fn as_text(line: &TransitionReport, deeds: usize) -> String {
+fn as_text(line: &TransitionReport, max_actions: usize) -> String {
     let number = line
         .transition
         .map_or_else(String::new, |n| format!(" transition {n}"));
@@ -123,11 +127,14 @@ fn as_text(line: &TransitionReport, deeds: usize) -> String {
         line.version,
         line.actions
     );
-    for deed in line.summary.iter().take(deeds) {
-        out.push_str(&format!("\n    {deed}"));
+    for action in line.summary.iter().take(max_actions) {
+        out.push_str(&format!("\n    {action}"));
     }
-    if line.summary.len() > deeds {
-        out.push_str(&format!("\n    and {} more", line.summary.len() - deeds));
+    if line.summary.len() > max_actions {
+        out.push_str(&format!(
+            "\n    and {} more",
+            line.summary.len() - max_actions
+        ));
     }
     out
 }

@@ -23,18 +23,18 @@ use crate::{
 };
 
 /// Runs a `crm history` subcommand.
-pub(crate) fn run(shell: &mut Shell, past: HistoryCommand) -> Result<(), Failure> {
-    match past {
+pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Failure> {
+    match command {
         HistoryCommand::Transitions => history::list(shell, usize::MAX, false),
         HistoryCommand::Latest => history::list(shell, 1, false),
         HistoryCommand::Info => info(shell),
         HistoryCommand::Transition { words } => transition(shell, &words),
         HistoryCommand::Graph { input, file } => {
-            let kept = load_input(&named_or_newest_input(input)?)?;
+            let saved = load_input(&named_or_newest_input(input)?)?;
             output_graph(
                 shell,
-                &kept.root,
-                kept.time_s,
+                &saved.root,
+                saved.time_s,
                 GraphFormat::Svg,
                 file.as_deref(),
             )
@@ -43,12 +43,12 @@ pub(crate) fn run(shell: &mut Shell, past: HistoryCommand) -> Result<(), Failure
             let cib = cib_of(shell, &input)?;
             if what == "status" {
                 let facts = facts_of(&cib);
-                let wanted = show::DisplayOptions {
+                let display = show::DisplayOptions {
                     inactive: true,
                     ..show::DisplayOptions::default()
                 };
                 let mut page = show::TextPage::new();
-                for entry in show::status(&facts, &wanted) {
+                for entry in show::status(&facts, &display) {
                     page.space();
                     page.entry(0, &entry);
                 }
@@ -79,17 +79,17 @@ pub(crate) fn run(shell: &mut Shell, past: HistoryCommand) -> Result<(), Failure
         HistoryCommand::Exclude { pattern } => exclude(shell, pattern.as_deref()),
         HistoryCommand::Detail { count } => {
             require_session(shell)?;
-            shell.past.deeds = Some(count);
+            shell.past.max_actions = Some(count);
             Ok(())
         }
         HistoryCommand::Log { words, last, json } => {
-            let asked = events::EventQuery {
+            let query = events::EventQuery {
                 words,
                 last,
                 json,
                 to_s: None,
             };
-            events::run(shell, &asked)
+            events::run(shell, &query)
         }
         HistoryCommand::Refresh { words } => {
             super::unsupported::reject_command(shell, "history refresh", &words)
@@ -109,20 +109,20 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     match (what, rest) {
         ("save", [] | [_] | [_, _]) => shadow::import(shell, &input, rest.get(1).copied()),
         ("log" | "tags", [] | [_]) => {
-            let asked = events::EventQuery {
+            let query = events::EventQuery {
                 to_s: next_transition_time(&input),
                 words: vec![input],
                 last: usize::MAX,
                 json: false,
             };
             match what {
-                "log" => events::run(shell, &asked),
-                _ => events::print_tags(shell, &asked),
+                "log" => events::run(shell, &query),
+                _ => events::print_tags(shell, &query),
             }
         }
         ("showdot", [] | [_]) => {
-            let kept = load_input(&input)?;
-            output_graph(shell, &kept.root, kept.time_s, GraphFormat::Dot, None)
+            let saved = load_input(&input)?;
+            output_graph(shell, &saved.root, saved.time_s, GraphFormat::Dot, None)
         }
         ("", [] | [_]) => explain::run(
             shell,
@@ -145,7 +145,7 @@ fn next_transition_time(input: &str) -> Option<i64> {
     let data = &Paths::from_env().data;
     let name = scheduler_inputs::meant(data, input)?;
     let names = history::saved_input_names().ok()?;
-    let at = names.iter().position(|kept| *kept == name)?;
+    let at = names.iter().position(|saved| *saved == name)?;
     let next = scheduler_inputs::read(data, *names.get(at + 1)?).ok()?;
     next.cib.get("execution-date")?.parse().ok()
 }
@@ -167,17 +167,17 @@ struct LoadedInput {
 }
 
 fn load_input(input: &str) -> Result<LoadedInput, Failure> {
-    let (asked, _) = load_transition(&Paths::from_env().data, input)?;
+    let (context, _) = load_transition(&Paths::from_env().data, input)?;
     Ok(LoadedInput {
-        time_s: asked.input.now_s,
-        root: asked.cib.into_root(),
+        time_s: context.input.now_s,
+        root: context.cib.into_root(),
     })
 }
 
 fn cib_of(shell: &mut Shell, input: &str) -> Result<Cib, Failure> {
     match input {
         "live" | "now" => shell.cib(),
-        input => load_input(input).map(|kept| Cib::new(kept.root)),
+        input => load_input(input).map(|saved| Cib::new(saved.root)),
     }
 }
 
@@ -216,11 +216,11 @@ pub(super) fn output_graph(
     shell: &mut Shell,
     root: &Element,
     now_s: i64,
-    form: GraphFormat,
+    format: GraphFormat,
     file: Option<&str>,
 ) -> Result<(), Failure> {
     let graph = transitions::compute_graph(root, now_s);
-    let text = match form {
+    let text = match format {
         GraphFormat::Svg => graph::svg(&graph),
         GraphFormat::Dot => graph::DotGraph::of(&graph).to_string(),
     };
@@ -234,8 +234,8 @@ fn info(shell: &mut Shell) -> Result<(), Failure> {
     let names = history::saved_input_names()?;
     let data = &Paths::from_env().data;
     let time = |name: Option<&scheduler_inputs::InputName>| {
-        let kept = scheduler_inputs::read(data, *name?).ok()?;
-        let time_s: i64 = kept.cib.get("execution-date")?.parse().ok()?;
+        let saved = scheduler_inputs::read(data, *name?).ok()?;
+        let time_s: i64 = saved.cib.get("execution-date")?.parse().ok()?;
         Some(DateTime::from_epoch(time_s).to_string())
     };
     let unknown = || "an unknown time".to_owned();
@@ -296,7 +296,12 @@ fn parse_time_s(text: &str) -> Result<i64, Failure> {
 
 fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     let Some(pattern) = pattern.filter(|word| *word != "show") else {
-        let lines: Vec<String> = shell.past.without.iter().map(ToString::to_string).collect();
+        let lines: Vec<String> = shell
+            .past
+            .excluded
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         return match lines.as_slice() {
             [] => shell.say("nothing is excluded"),
             lines => shell.say(&lines.join("\n")),
@@ -304,7 +309,7 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     };
     require_session(shell)?;
     if pattern == "clear" {
-        shell.past.without.clear();
+        shell.past.excluded.clear();
         return Ok(());
     }
     let pattern = Regex::new(pattern).map_err(|error| {
@@ -312,7 +317,7 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
             "{pattern:?} is not a valid regular expression: {error}"
         ))
     })?;
-    shell.past.without.push(pattern);
+    shell.past.excluded.push(pattern);
     Ok(())
 }
 
@@ -328,17 +333,23 @@ mod tests {
 
     #[test]
     fn parses_graph_arguments_like_crmsh() {
-        let of = |text: &str| {
+        let parse = |text: &str| {
             let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
-            GraphFormat::parse(&words).map(|(form, file)| (form, file.map(str::to_owned)))
+            GraphFormat::parse(&words).map(|(format, file)| (format, file.map(str::to_owned)))
         };
         let file = |name: &str| Some(name.to_owned());
-        assert_eq!(of(""), Ok((GraphFormat::Svg, None)));
-        assert_eq!(of("plan.svg"), Ok((GraphFormat::Svg, file("plan.svg"))));
-        assert_eq!(of("dot"), Ok((GraphFormat::Dot, None)));
-        assert_eq!(of("dot p.dot dot"), Ok((GraphFormat::Dot, file("p.dot"))));
-        assert_eq!(of("dot p.svg svg"), Ok((GraphFormat::Svg, file("p.svg"))));
-        let cure = of("dot p.png png").expect_err("no picture").to_string();
-        assert!(cure.contains("png"), "{cure}");
+        assert_eq!(parse(""), Ok((GraphFormat::Svg, None)));
+        assert_eq!(parse("plan.svg"), Ok((GraphFormat::Svg, file("plan.svg"))));
+        assert_eq!(parse("dot"), Ok((GraphFormat::Dot, None)));
+        assert_eq!(
+            parse("dot p.dot dot"),
+            Ok((GraphFormat::Dot, file("p.dot")))
+        );
+        assert_eq!(
+            parse("dot p.svg svg"),
+            Ok((GraphFormat::Svg, file("p.svg")))
+        );
+        let hint = parse("dot p.png png").expect_err("no picture").to_string();
+        assert!(hint.contains("png"), "{hint}");
     }
 }

@@ -21,9 +21,10 @@ const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 
 /// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
-    let how = &import.how;
-    let applies = import.apply || how.dry_run;
-    if !applies && (how.yes || how.ask || how.safe || how.confirm_within.is_some()) {
+    let options = &import.how;
+    let applies = import.apply || options.dry_run;
+    if !applies && (options.yes || options.ask || options.safe || options.confirm_within.is_some())
+    {
         return Err(Failure::usage("nothing is committed without --apply")
             .cure("add --apply, or leave --yes, --ask, --safe and --confirm-within out"));
     }
@@ -31,46 +32,46 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     for word in &import.files {
         sources.push(read_source(word, import.kind)?);
     }
-    let here = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let alerts = Paths::from_env().data.join("agents/alert");
-    let around = ImportContext {
-        here: here.trim(),
+    let context = ImportContext {
+        local_host: hostname.trim(),
         alerts: &alerts.to_string_lossy(),
         is_mixed: import.mixed,
         include: &read_includes,
     };
-    let read = import::import(&sources, &around).map_err(import_failure)?;
+    let imported = import::import(&sources, &context).map_err(import_failure)?;
     if applies {
-        return apply(shell, import, read);
+        return apply(shell, import, imported);
     }
-    let text = read.text().map_err(import_failure)?;
-    if how.json {
-        shell.say(&format!("{:#}", as_json(&read, &text)))
+    let text = imported.text().map_err(import_failure)?;
+    if options.json {
+        shell.say(&format!("{:#}", as_json(&imported, &text)))
     } else if import.quiet {
         shell.say(&text)
     } else {
-        shell.say(&format!("{}\n{text}", as_comments(&read)))
+        shell.say(&format!("{}\n{text}", as_comments(&imported)))
     }
 }
 
 /// Applies the result in the same way as `crm configure load`.
 fn apply(
     shell: &mut Shell,
-    words: &args::ImportArgs,
-    mut read: ImportResult,
+    import_args: &args::ImportArgs,
+    mut imported: ImportResult,
 ) -> Result<(), Failure> {
     let nodes = shell.session()?.document.nodes();
-    for node in read.keep_nodes(&nodes) {
+    for node in imported.keep_nodes(&nodes) {
         shell.warn(&format!(
             "{node} is not a node of this cluster yet, so its settings are skipped; join it and \
              import again"
         ));
     }
-    if !words.how.json && !words.quiet {
-        shell.say(&as_comments(&read))?;
+    if !import_args.how.json && !import_args.quiet {
+        shell.say(&as_comments(&imported))?;
     }
     let session = shell.session()?;
-    let stopped = read
+    let stopped = imported
         .apply_to(&mut session.document)
         .map_err(import_failure)?;
     if !stopped.is_empty() {
@@ -83,13 +84,13 @@ fn apply(
     if shell.deferred {
         return Ok(());
     }
-    super::commit::commit(shell, &words.how, false)
+    super::commit::commit(shell, &import_args.how, false)
 }
 
-fn import_failure(broken: BlockSyntaxError) -> Failure {
-    let failure = Failure::new(CrmExit::DATA, broken.to_string());
-    match broken.cure {
-        Some(cure) => failure.cure(cure),
+fn import_failure(error: BlockSyntaxError) -> Failure {
+    let failure = Failure::new(CrmExit::DATA, error.to_string());
+    match error.cure {
+        Some(hint) => failure.cure(hint),
         None => failure,
     }
 }
@@ -111,8 +112,8 @@ fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source,
     }
     let (name, bytes) = if file == "-" {
         let mut bytes = Vec::new();
-        let most = Limits::STORED.bytes as u64 + 1;
-        let read = std::io::stdin().lock().take(most).read_to_end(&mut bytes);
+        let limit = Limits::STORED.bytes as u64 + 1;
+        let read = std::io::stdin().lock().take(limit).read_to_end(&mut bytes);
         ("standard input", read.map(|_| bytes))
     } else {
         (file, std::fs::read(file))
@@ -145,11 +146,11 @@ fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source,
 
 /// Decodes a file to text, whatever its encoding.
 fn decode_text(file: &str, bytes: &[u8]) -> Result<blocks::IncludedFile, Failure> {
-    let written = decode::decode_file(file, bytes)?;
+    let decoded = decode::decode_file(file, bytes)?;
     Ok(blocks::IncludedFile {
         file: file.to_owned(),
-        text: written.text.into_owned(),
-        guessed_from_line: written
+        text: decoded.text.into_owned(),
+        guessed_from_line: decoded
             .guessed_from_line
             .map(|line| u32::try_from(line).unwrap_or(u32::MAX)),
     })
@@ -157,15 +158,15 @@ fn decode_text(file: &str, bytes: &[u8]) -> Result<blocks::IncludedFile, Failure
 
 /// Reads the files matched by an include line. Paths are relative to the including file.
 fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>, String> {
-    let folder = Path::new(from).parent().unwrap_or(Path::new(""));
+    let dir = Path::new(from).parent().unwrap_or(Path::new(""));
     let mut paths: Vec<PathBuf> = Vec::new();
     for one in blocks::braces(pattern) {
-        let found = glob::glob(&folder.join(one).to_string_lossy());
+        let found = glob::glob(&dir.join(one).to_string_lossy());
         let found = found.map_err(|error| error.to_string())?;
         paths.extend(found.filter_map(Result::ok).filter(|path| path.is_file()));
     }
     if paths.is_empty() && !pattern.contains(['*', '?', '[', '{']) {
-        return Err(format!("{} does not exist", folder.join(pattern).display()));
+        return Err(format!("{} does not exist", dir.join(pattern).display()));
     }
     let read = |path: PathBuf| {
         let name = path.display().to_string();
@@ -179,18 +180,18 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
 }
 
 /// Formats the manual steps and notes as configuration comments.
-fn as_comments(read: &ImportResult) -> String {
+fn as_comments(imported: &ImportResult) -> String {
     let mut out = String::new();
     // The steps come first, because there is a note for every input line.
-    if !read.steps.is_empty() {
+    if !imported.steps.is_empty() {
         out.push_str("# Run once before loading:\n");
-        for step in &read.steps {
+        for step in &imported.steps {
             out.push_str(&format!("#   {step}\n"));
         }
         out.push_str("#\n");
     }
     out.push_str("# How each line was converted:\n");
-    for note in &read.notes {
+    for note in &imported.notes {
         // Quoted input may contain a line break, which would end the comment.
         out.push_str(&format!(
             "#   {}\n",
@@ -200,7 +201,7 @@ fn as_comments(read: &ImportResult) -> String {
     out
 }
 
-fn as_json(read: &ImportResult, text: &str) -> Value {
+fn as_json(imported: &ImportResult, text: &str) -> Value {
     let note = |note: &import::Note| {
         json!({
             "file": note.at.file,
@@ -212,7 +213,7 @@ fn as_json(read: &ImportResult, text: &str) -> Value {
     };
     json!({
         "configuration": text,
-        "notes": read.notes.iter().map(note).collect::<Vec<_>>(),
-        "steps": read.steps,
+        "notes": imported.notes.iter().map(note).collect::<Vec<_>>(),
+        "steps": imported.steps,
     })
 }

@@ -33,13 +33,13 @@ pub(crate) fn run(shell: &mut Shell, command: MaintenanceCommand) -> Result<(), 
 /// Sets cluster-wide maintenance mode.
 fn set_cluster_maintenance(shell: &mut Shell, value: &str) -> Result<(), Failure> {
     let name = "maintenance-mode";
-    let place = AttributeLocation::new("crm_config", None, AttributeSetKind::Params, None)?;
-    let mut found = place.find(shell.cib()?.root());
+    let location = AttributeLocation::new("crm_config", None, AttributeSetKind::Params, None)?;
+    let mut found = location.find(shell.cib()?.root());
     found.retain(|pair| pair.name == name);
     for line in attribute::ambiguous_match_lines(name, &found) {
         shell.say(&line)?;
     }
-    attribute::set(&mut *shell.access, &place, &found, name, None, value)
+    attribute::set(&mut *shell.access, &location, &found, name, None, value)
 }
 
 fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
@@ -48,8 +48,8 @@ fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Fa
     let rsc = facts
         .rsc_named(id)
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
-    let changes = !matches!(action, "monitor" | "validate-all");
-    if changes && facts.rscs[rsc].flags.managed && !shell.force {
+    let changes_state = !matches!(action, "monitor" | "validate-all");
+    if changes_state && facts.rscs[rsc].flags.managed && !shell.force {
         return Err(Failure::new(
             CrmExit::UNSAFE,
             format!("{id} is managed by the cluster, which would undo this action"),
@@ -69,8 +69,8 @@ fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Fa
 
 /// Runs a resource's agent locally and prints the result.
 pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: AgentTask) -> Result<(), Failure> {
-    let subject = AgentTarget::from_resource(&mut *shell.access, id, task, false)?;
-    let ran = run_agent::run(subject, task, None)?;
-    shell.say(&show::format_agent_result(&ran))?;
-    ran.result()
+    let target = AgentTarget::from_resource(&mut *shell.access, id, task, false)?;
+    let result = run_agent::run(target, task, None)?;
+    shell.say(&show::format_agent_result(&result))?;
+    result.result()
 }

@@ -52,9 +52,12 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
         NodeCommand::Maintenance { node } => maintenance(shell, node, true),
         NodeCommand::Ready { node } => maintenance(shell, node, false),
         NodeCommand::Fence { node } => fence(shell, &node),
-        NodeCommand::Clearstate { node, how } => {
+        NodeCommand::Clearstate {
+            node,
+            how: operation,
+        } => {
             ensure_node_exists(&mut *shell.access, &node)?;
-            super::confirm_fencing::confirm(shell, node, &how)
+            super::confirm_fencing::confirm(shell, node, &operation)
         }
         NodeCommand::Attribute { words } => run_attribute_command(
             shell,
@@ -70,7 +73,10 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
             run_attribute_command(shell, NodeAttributeKind::Transient, &words)
         }
         NodeCommand::Server { names } => print_host_names(shell, &names),
-        NodeCommand::Delete { node, how } => super::cluster::remove(shell, &node, &how),
+        NodeCommand::Delete {
+            node,
+            how: operation,
+        } => super::cluster::remove(shell, &node, &operation),
     }
 }
 
@@ -126,8 +132,8 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
             .map_or("unknown", |(_, state)| state);
         out.push_str(&format!("{name}: {state}\n"));
         let entries = document.objects();
-        let entry = entries.iter().find(|(place, element)| {
-            *place == ObjectSection::Node && element.get("uname") == Some(&name)
+        let entry = entries.iter().find(|(section, element)| {
+            *section == ObjectSection::Node && element.get("uname") == Some(&name)
         });
         for pair in entry
             .into_iter()
@@ -146,16 +152,16 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
 
 fn maintenance(shell: &mut Shell, node: Option<String>, on: bool) -> Result<(), Failure> {
     let node = named_or_local_node(shell, node)?;
-    let mut gone = Vec::new();
+    let mut conflicting = Vec::new();
     if on {
         let root = shell.cib()?.into_root();
-        gone = super::conflicting_attributes::conflicts_to_remove(
+        conflicting = super::conflicting_attributes::conflicts_to_remove(
             shell,
             &root,
             RequestedAttribute::Node(&node),
         )?;
     }
-    let changed = conflicts::set_maintenance(&mut *shell.access, &node, on, &gone)?;
+    let changed = conflicts::set_maintenance(&mut *shell.access, &node, on, &conflicting)?;
     shell.settle(changed)
 }
 
@@ -201,8 +207,8 @@ fn run_attribute_command(
     words: &[String],
 ) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let (node, how, name, value) = match words.as_slice() {
-        [node, how @ ("show" | "delete"), name] => (*node, *how, *name, None),
+    let (node, operation, name, value) = match words.as_slice() {
+        [node, operation @ ("show" | "delete"), name] => (*node, *operation, *name, None),
         [node, "set", name, value] => (*node, "set", *name, Some(*value)),
         _ => {
             return Err(Failure::usage(
@@ -211,7 +217,7 @@ fn run_attribute_command(
         }
     };
     ensure_node_exists(&mut *shell.access, node)?;
-    if how == "show" {
+    if operation == "show" {
         let root = shell.cib()?.into_root();
         // A remote node has an entry only once it has a permanent attribute.
         let entry = object::find_node_element(&root, node);

@@ -20,7 +20,12 @@ pub(super) fn simulate_cib(
     root: Element,
     what: SimulationOutput,
 ) -> Result<(), Failure> {
-    match simulate::show(Source::Here(root), what, &mut shell.out, &mut shell.errors) {
+    match simulate::show(
+        Source::InMemory(root),
+        what,
+        &mut shell.out,
+        &mut shell.errors,
+    ) {
         CrmExit::OK => Ok(()),
         // The error has already been printed.
         exit => Err(Failure::new(exit, "")),

@@ -27,12 +27,12 @@ pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure>
             Ok(())
         }
         RaCommand::List { class, provider } => {
-            let of = provider
+            let spec = provider
                 .as_deref()
                 .map_or_else(|| class.clone(), |provider| format!("{class}:{provider}"));
-            let (class, provider) = match of.split_once(':') {
+            let (class, provider) = match spec.split_once(':') {
                 Some((class, provider)) => (class, Some(provider)),
-                None => (of.as_str(), None),
+                None => (spec.as_str(), None),
             };
             let names = agents::list_agents(class, provider)?;
             names.iter().try_for_each(|name| shell.say(name))
@@ -67,13 +67,13 @@ pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure>
             };
             let params = params.iter().map(|text| run_agent::parse_parameter(text));
             let params: Vec<(String, String)> = params.collect::<Result<_, _>>()?;
-            let mut subject = AgentTarget::from_agent(parts[0], provider, kind)?;
+            let mut target = AgentTarget::from_agent(parts[0], provider, kind)?;
             for (name, value) in &params {
-                subject.set_parameter(name, value);
+                target.set_parameter(name, value);
             }
-            let ran = run_agent::run(subject, AgentTask::Validate, None)?;
-            shell.say(&show::format_agent_result(&ran))?;
-            ran.result()
+            let result = run_agent::run(target, AgentTask::Validate, None)?;
+            shell.say(&show::format_agent_result(&result))?;
+            result.result()
         }
     }
 }
@@ -84,10 +84,10 @@ fn full_name(agent: &str) -> Result<String, Failure> {
         return Ok(agent.to_owned());
     }
     let providers = agents::alternatives(agent).unwrap_or_default();
-    let usual = ["heartbeat", "systole"].into_iter();
-    let provider = usual
+    let preferred = ["heartbeat", "systole"].into_iter();
+    let provider = preferred
         .map(str::to_owned)
-        .find(|usual| providers.contains(usual))
+        .find(|preferred| providers.contains(preferred))
         .or_else(|| providers.first().cloned());
     match provider {
         Some(provider) => Ok(format!("ocf:{provider}:{agent}")),
@@ -126,9 +126,11 @@ fn format_metadata(name: &str, root: &Element) -> String {
         let default = default
             .map(|value| format!(", [{value}]"))
             .unwrap_or_default();
-        let own = param.get("name").unwrap_or_default();
+        let param_name = param.get("name").unwrap_or_default();
         let short = text(param, "shortdesc");
-        out.push_str(&format!("\n{own}{required} ({kind}{default}): {short}\n"));
+        out.push_str(&format!(
+            "\n{param_name}{required} ({kind}{default}): {short}\n"
+        ));
         for line in text(param, "longdesc").lines() {
             out.push_str(&format!("    {}\n", line.trim()));
         }

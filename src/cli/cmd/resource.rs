@@ -98,23 +98,23 @@ fn clean_up(
     node: Option<&str>,
     refresh: bool,
 ) -> Result<(), Failure> {
-    let forgotten = resource::clean_up(&mut *shell.access, id, node, refresh)?;
-    if let Some(text) = forgotten.text {
+    let cleanup = resource::clean_up(&mut *shell.access, id, node, refresh)?;
+    if let Some(text) = cleanup.text {
         shell.say(&text)?;
     }
-    shell.settle(forgotten.changed)
+    shell.settle(cleanup.changed)
 }
 
 fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let cib = shell.cib()?;
     let facts = facts_of(&cib);
     if ids.is_empty() {
-        let wanted = crate::show::DisplayOptions {
+        let display = crate::show::DisplayOptions {
             inactive: true,
             ..Default::default()
         };
         let mut page = crate::show::TextPage::new();
-        page.entry(0, &crate::show::resource_list(&facts, &wanted));
+        page.entry(0, &crate::show::resource_list(&facts, &display));
         return shell.say(page.text());
     }
     for id in ids {
@@ -122,12 +122,12 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
             return Err(unknown_resource_error(cib.root(), id));
         };
         let mut lines = Vec::new();
-        let mut open = vec![rsc];
-        while let Some(rsc) = open.pop() {
-            let it = &facts.rscs[rsc];
-            if it.children.is_empty() {
-                for node in &it.active {
-                    let role = if it.role == crate::terms::Role::Promoted {
+        let mut stack = vec![rsc];
+        while let Some(rsc) = stack.pop() {
+            let resource = &facts.rscs[rsc];
+            if resource.children.is_empty() {
+                for node in &resource.active {
+                    let role = if resource.role == crate::terms::Role::Promoted {
                         " Promoted"
                     } else {
                         ""
@@ -138,7 +138,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
                     ));
                 }
             }
-            open.extend(it.children.iter().rev());
+            stack.extend(resource.children.iter().rev());
         }
         lines.dedup();
         if lines.is_empty() {
@@ -156,7 +156,7 @@ fn parse_move_request(
     words: &[String],
     prefer: bool,
 ) -> Result<MoveRequest, Failure> {
-    let mut aim = MoveRequest {
+    let mut request = MoveRequest {
         prefer,
         node: None,
         until: None,
@@ -172,36 +172,36 @@ fn parse_move_request(
             let time = rest.next().ok_or_else(|| {
                 Failure::usage("the time after `for` is missing").cure("for example: for 30m")
             })?;
-            aim.until = Some(expiry_after(
+            request.until = Some(expiry_after(
                 crate::duration::parse_seconds(time).map_err(Failure::usage)?,
             ));
         } else if let Some(duration) = Duration::parse(word).filter(|_| word.starts_with('P')) {
             let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);
-            aim.until = Some(end.to_string());
+            request.until = Some(end.to_string());
         } else if let Some(node) = moves::node_named(cib, word) {
-            aim.node = Some(node);
+            request.node = Some(node);
         } else {
             return Err(unknown_node_error(cib.root(), word));
         }
     }
-    if aim.until.is_none() && !forever {
-        aim.until = default_expiry(cib.root());
+    if request.until.is_none() && !forever {
+        request.until = default_expiry(cib.root());
     }
-    Ok(aim)
+    Ok(request)
 }
 
 fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Result<(), Failure> {
     let cib = shell.cib()?;
     object::find_resource_element(cib.root(), id)
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
-    let aim = parse_move_request(shell, &cib, words, prefer)?;
-    let aimed = moves::relocate(&mut *shell.access, id, &aim, shell.force)?;
+    let request = parse_move_request(shell, &cib, words, prefer)?;
+    let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
     // In a CIB file, every node appears offline.
-    if let Some(why) = aimed.waits.filter(|_| shell.access.live()) {
+    if let Some(why) = outcome.waits.filter(|_| shell.access.live()) {
         shell.warn(&why);
     }
-    shell.settle(aimed.changed)?;
-    if let Some(banned) = aimed.banned {
+    shell.settle(outcome.changed)?;
+    if let Some(banned) = outcome.banned {
         shell.warn(&banned);
     }
     Ok(())
@@ -209,10 +209,10 @@ fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Resu
 
 fn clear(shell: &mut Shell, id: &str, node: Option<&str>) -> Result<(), Failure> {
     let cib = shell.cib()?;
-    let known = node.and_then(|node| moves::node_named(&cib, node));
-    let changed = moves::clear(&mut *shell.access, id, known.as_deref().or(node))?;
+    let resolved = node.and_then(|node| moves::node_named(&cib, node));
+    let changed = moves::clear(&mut *shell.access, id, resolved.as_deref().or(node))?;
     // Constraints for a node that has left the cluster can be cleared too.
-    if let Some(node) = node.filter(|_| !changed && known.is_none()) {
+    if let Some(node) = node.filter(|_| !changed && resolved.is_none()) {
         return Err(unknown_node_error(cib.root(), node));
     }
     shell.settle(changed)
@@ -254,9 +254,9 @@ fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
 fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let usage = || Failure::usage("expected RESOURCE show|delete NODE, or RESOURCE set NODE VALUE");
-    let (id, how, node, value) = match words.as_slice() {
-        [id, how @ ("show" | "delete"), node] => (*id, *how, *node, None),
-        [id, how @ "set", node, value] => (*id, *how, *node, Some(*value)),
+    let (id, operation, node, value) = match words.as_slice() {
+        [id, operation @ ("show" | "delete"), node] => (*id, *operation, *node, None),
+        [id, operation @ "set", node, value] => (*id, *operation, *node, Some(*value)),
         _ => return Err(usage()),
     };
     let root = shell.cib()?.into_root();
@@ -268,10 +268,10 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         operation: None,
         node: node.to_owned(),
     };
-    match how {
+    match operation {
         "show" => {
-            let told = failures.format_total(&mut *shell.access, false)?;
-            shell.say(&told)
+            let total = failures.format_total(&mut *shell.access, false)?;
+            shell.say(&total)
         }
         "delete" if shell.access.live() => failures.clear(&mut *shell.access),
         "delete" => clean_up(shell, Some(id), Some(node), false),

@@ -24,7 +24,7 @@ use crate::{
 
 /// Runs a `crm resource secret` subcommand.
 pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Failure> {
-    let folder = agents::agent_search_paths().secrets;
+    let dir = agents::agent_search_paths().secrets;
     let (id, param) = (secret.id.as_str(), secret.param.as_str());
     if [id, param]
         .iter()
@@ -37,14 +37,14 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
     let root = shell.cib()?.into_root();
     let (element, _) = object::find_resource_element(&root, id)
         .ok_or_else(|| unknown_resource_error(&root, id))?;
-    let now = object::get_nvpair(element, AttributeSetKind::Params, param).map(str::to_owned);
-    let file = SecretFile::new(&folder, id, param);
+    let current = object::get_nvpair(element, AttributeSetKind::Params, param).map(str::to_owned);
+    let file = SecretFile::new(&dir, id, param);
     match (secret.what.as_str(), &secret.value) {
         ("set", Some(value)) => {
             distribute_secret(shell, &file, value)?;
             set_secret_reference(shell, id, param)?;
-            let again = now.as_deref() == Some(REFERENCE) && shell.access.live();
-            if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| again) {
+            let is_update = current.as_deref() == Some(REFERENCE) && shell.access.live();
+            if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| is_update) {
                 shell.warn(&format!(
                     "{id} is running on {node} with the old value; to apply the new one: crm \
                      resource restart {id}"
@@ -58,7 +58,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
             Err(Failure::usage(format!("{word:?} is not expected")).cure("only set has a value"))
         }
         ("stash", None) => {
-            let value = now.ok_or_else(|| not_set_error(id, param))?;
+            let value = current.ok_or_else(|| not_set_error(id, param))?;
             if value == REFERENCE {
                 return Err(Failure::new(
                     CrmExit::EXISTS,
@@ -84,7 +84,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
         }
         _ => {
             file.read()?;
-            match now.as_deref() {
+            match current.as_deref() {
                 Some(REFERENCE) => Ok(()),
                 Some(_) => Err(Failure::new(
                     CrmExit::CONFIG,
@@ -117,7 +117,7 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
         since_ms: None,
     };
     if !shell.access.live() {
-        secret.write(&file.folder).map_err(|error| {
+        secret.write(&file.dir).map_err(|error| {
             let failure = Failure::from(error);
             let text = format!("failed to write {}: {failure}", file.path().display());
             Failure::new(failure.exit, text)
@@ -126,11 +126,11 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
         print_manual_copy_hint(shell, file, &member_names(&root));
         return Ok(());
     }
-    let told = broadcast_request(shell, SecretRequest::Keep(secret))?;
-    let refused: Vec<String> = told
+    let responses = broadcast_request(shell, SecretRequest::Keep(secret))?;
+    let refused: Vec<String> = responses
         .iter()
-        .filter(|it| !it.away)
-        .filter_map(|it| Some(format!("{}: {}", it.node, it.why.as_ref()?)))
+        .filter(|response| !response.away)
+        .filter_map(|response| Some(format!("{}: {}", response.node, response.why.as_ref()?)))
         .collect();
     if !refused.is_empty() {
         let text = format!(
@@ -146,15 +146,15 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
         }
         shell.warn(&text);
     }
-    let away: Vec<&str> = told
+    let unreachable: Vec<&str> = responses
         .iter()
-        .filter(|it| it.away)
-        .map(|it| it.node.as_str())
+        .filter(|response| response.away)
+        .map(|response| response.node.as_str())
         .collect();
-    if !away.is_empty() {
+    if !unreachable.is_empty() {
         shell.warn(&format!(
             "not reached: {}; the secret is delivered on rejoin",
-            away.join(", ")
+            unreachable.join(", ")
         ));
     }
     let facts = facts_of(&shell.cib()?);
@@ -183,19 +183,19 @@ fn print_manual_copy_hint(shell: &mut Shell, file: &SecretFile, nodes: &[String]
 /// Deletes the secret on all reachable nodes. Offline nodes keep an unused file.
 fn delete_secret(shell: &mut Shell, file: &SecretFile) -> Result<(), Failure> {
     if !shell.access.live() {
-        return secrets::remove(&file.folder, &file.rsc, &file.param).map_err(|error| {
+        return secrets::remove(&file.dir, &file.rsc, &file.param).map_err(|error| {
             let failure = Failure::from(error);
             let text = format!("failed to remove {}: {failure}", file.path().display());
             Failure::new(failure.exit, text)
         });
     }
-    let ask = SecretRequest::Forget {
+    let request = SecretRequest::Forget {
         rsc: file.rsc.clone(),
         param: file.param.clone(),
     };
-    for told in broadcast_request(shell, ask)? {
-        if let Some(why) = told.why {
-            shell.warn(&format!("{} still has the file: {why}", told.node));
+    for response in broadcast_request(shell, request)? {
+        if let Some(why) = response.why {
+            shell.warn(&format!("{} still has the file: {why}", response.node));
         }
     }
     Ok(())
@@ -204,29 +204,29 @@ fn delete_secret(shell: &mut Shell, file: &SecretFile) -> Result<(), Failure> {
 /// Sends a request to the daemons of all members.
 fn broadcast_request(
     shell: &mut Shell,
-    ask: SecretRequest,
+    request: SecretRequest,
 ) -> Result<Vec<SecretResponse>, Failure> {
-    send_request(&mut *shell.access, ask)
+    send_request(&mut *shell.access, request)
 }
 
 /// A secret stored on this host.
 struct SecretFile {
-    folder: PathBuf,
+    dir: PathBuf,
     rsc: String,
     param: String,
 }
 
 impl SecretFile {
-    fn new(folder: &Path, rsc: &str, param: &str) -> Self {
+    fn new(dir: &Path, rsc: &str, param: &str) -> Self {
         Self {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             rsc: rsc.to_owned(),
             param: param.to_owned(),
         }
     }
 
     fn path(&self) -> PathBuf {
-        self.folder.join(&self.rsc).join(&self.param)
+        self.dir.join(&self.rsc).join(&self.param)
     }
 
     fn read(&self) -> Result<String, Failure> {
@@ -255,18 +255,18 @@ mod tests {
 
     #[test]
     fn executor_reads_stored_secret() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = SecretFile::new(folder.path(), "db", "pw");
+        let dir = tempfile::tempdir().expect("a folder");
+        let file = SecretFile::new(dir.path(), "db", "pw");
         let secret = Secret {
             rsc: "db".into(),
             param: "pw".into(),
             value: "s3cret".into(),
             since_ms: None,
         };
-        secret.write(folder.path()).expect("written");
+        secret.write(dir.path()).expect("written");
         assert_eq!(file.read().ok().as_deref(), Some("s3cret"));
         let mut params = vec![("pw".to_owned(), REFERENCE.to_owned())];
-        secrets::resolve(folder.path(), "db", &mut params).expect("readable");
+        secrets::resolve(dir.path(), "db", &mut params).expect("readable");
         assert_eq!(params[0].1, "s3cret");
         std::fs::write(file.path(), "other").expect("written");
         assert_eq!(

@@ -155,9 +155,9 @@ pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure>
 
 /// Lists the shadow CIBs, marking the active one with an asterisk.
 pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
-    let any = access::shadow_file(OsStr::new("x"));
-    let folder = any.parent().unwrap_or(Path::new("."));
-    let mut names: Vec<String> = fs::read_dir(folder)
+    let sample_path = access::shadow_file(OsStr::new("x"));
+    let dir = sample_path.parent().unwrap_or(Path::new("."));
+    let mut names: Vec<String> = fs::read_dir(dir)
         .into_iter()
         .flatten()
         .flatten()
@@ -216,8 +216,8 @@ fn read(file: &Path) -> Result<Cib, Failure> {
 
 /// Creates a shadow CIB from a saved scheduler input or any CIB file.
 pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Result<(), Failure> {
-    let of_number = scheduler_inputs::InputName::parse(input).filter(|_| !input.contains('/'));
-    let file = match of_number {
+    let saved_name = scheduler_inputs::InputName::parse(input).filter(|_| !input.contains('/'));
+    let file = match saved_name {
         Some(number) => scheduler_inputs::file(&Paths::from_env().data, number),
         None => input.into(),
     };
@@ -233,14 +233,14 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
         }
         None => read(&file)?,
     };
-    let own = of_number.map_or_else(
+    let default_name = saved_name.map_or_else(
         || {
             let stem = Path::new(input).file_stem().unwrap_or_default();
             stem.to_string_lossy().into_owned()
         },
         |number| number.to_string(),
     );
-    let name = name.unwrap_or(&own);
+    let name = name.unwrap_or(&default_name);
     if name.is_empty() || name.contains('/') || name == LIVE_CIB_NAME {
         return Err(Failure::usage(format!(
             "{name:?} is not a valid name for a shadow CIB"

@@ -42,9 +42,9 @@ pub fn run(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     if status.live && std::io::stdout().is_terminal() && !status.json {
         return watch_status(shell, status);
     }
-    if let Some(look) = monitor_options(status).filter(|_| !status.json) {
+    if let Some(options) = monitor_options(status).filter(|_| !status.json) {
         let (cib, cluster) = shell.access.whole()?;
-        let text = match look.page(&cib, cluster.as_ref(), &look.head)? {
+        let text = match options.page(&cib, cluster.as_ref(), &options.head)? {
             monitor::RenderedStatus::Text(text) => text,
             monitor::RenderedStatus::Elements(elements) => monitor::document(elements),
         };
@@ -62,7 +62,7 @@ pub fn run(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
 /// implements.
 fn monitor_options(status: &StatusArgs) -> Option<MonitorOptions> {
     use StatusKeyword as Word;
-    let only_there = [
+    let monitor_only = [
         Word::Ops,
         Word::Timing,
         Word::Brief,
@@ -70,47 +70,49 @@ fn monitor_options(status: &StatusArgs) -> Option<MonitorOptions> {
         Word::Html,
         Word::Simple,
     ];
-    if !status.what.iter().any(|word| only_there.contains(word)) {
+    if !status.what.iter().any(|word| monitor_only.contains(word)) {
         return None;
     }
-    let mut look = MonitorOptions::default();
+    let mut options = MonitorOptions::default();
     let add = SectionChange::Add;
     for word in &status.what {
         match word {
             Word::Full => {
-                (look.wanted.by_node, look.wanted.inactive) = (true, true);
+                (options.wanted.by_node, options.wanted.inactive) = (true, true);
                 let more = Sections::FAILCOUNTS | Sections::TICKETS | Sections::ATTRIBUTES;
-                look.changes.push(add(more));
-                look.operations();
+                options.changes.push(add(more));
+                options.operations();
             }
-            Word::Bynode => look.wanted.by_node = true,
-            Word::Inactive => look.wanted.inactive = true,
-            Word::Xml => look.form = MonitorFormat::Xml,
-            Word::Ops => look.operations(),
-            Word::Timing => look.timing(),
-            Word::Failcounts => look.changes.push(add(Sections::FAILCOUNTS)),
-            Word::Tickets => look.changes.push(add(Sections::TICKETS)),
-            Word::Detail => look.detail(),
-            Word::Brief => look.wanted.brief = true,
-            Word::Noheaders => look.changes.push(SectionChange::Exclude("summary".into())),
-            Word::Html => look.form = MonitorFormat::Html,
-            Word::Simple => look.simple = true,
+            Word::Bynode => options.wanted.by_node = true,
+            Word::Inactive => options.wanted.inactive = true,
+            Word::Xml => options.form = MonitorFormat::Xml,
+            Word::Ops => options.operations(),
+            Word::Timing => options.timing(),
+            Word::Failcounts => options.changes.push(add(Sections::FAILCOUNTS)),
+            Word::Tickets => options.changes.push(add(Sections::TICKETS)),
+            Word::Detail => options.detail(),
+            Word::Brief => options.wanted.brief = true,
+            Word::Noheaders => options
+                .changes
+                .push(SectionChange::Exclude("summary".into())),
+            Word::Html => options.form = MonitorFormat::Html,
+            Word::Simple => options.simple = true,
             Word::Verbose => {}
-            Word::Quiet => look.changes.push(SectionChange::Exclude("times".into())),
+            Word::Quiet => options.changes.push(SectionChange::Exclude("times".into())),
         }
     }
-    look.wanted.inactive |= status.inactive;
-    look.wanted.by_node |= status.by_node;
+    options.wanted.inactive |= status.inactive;
+    options.wanted.by_node |= status.by_node;
     if status.detail {
-        look.detail();
+        options.detail();
     }
     if status.attributes {
-        look.changes.push(add(Sections::ATTRIBUTES));
+        options.changes.push(add(Sections::ATTRIBUTES));
     }
     if status.xml {
-        look.form = MonitorFormat::Xml;
+        options.form = MonitorFormat::Xml;
     }
-    Some(look)
+    Some(options)
 }
 
 fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure> {
@@ -121,12 +123,12 @@ fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure
     }
     let (cib, cluster) = shell.access.whole()?;
     let facts = facts_of(&cib);
-    let wishes = move_constraints(&mut *shell.access, &cib);
+    let constraints = move_constraints(&mut *shell.access, &cib);
     if status.xml || status.what.contains(&StatusKeyword::Xml) {
         return Ok(monitor::xml(&cib, &facts, cluster.as_ref()));
     }
     let mut text = format_status(&cib, &facts, cluster.as_ref(), status);
-    if let Some(moves) = show::move_list(&wishes, clock::wall_s()) {
+    if let Some(moves) = show::move_list(&constraints, clock::wall_s()) {
         let mut page = TextPage::new();
         page.entry(0, &moves);
         text.push('\n');
@@ -143,7 +145,7 @@ pub(crate) fn format_status(
     status: &StatusArgs,
 ) -> String {
     let full = status.what.contains(&StatusKeyword::Full);
-    let wanted = DisplayOptions {
+    let display = DisplayOptions {
         inactive: status.inactive || full || status.what.contains(&StatusKeyword::Inactive),
         pending: true,
         detail: status.detail || status.what.contains(&StatusKeyword::Detail),
@@ -159,7 +161,7 @@ pub(crate) fn format_status(
     for line in summary(cib, facts, cluster) {
         page.line(&line);
     }
-    for section in show::status(facts, &wanted) {
+    for section in show::status(facts, &display) {
         page.space();
         page.entry(0, &section);
     }
@@ -171,17 +173,17 @@ pub(crate) fn format_status(
             page.entry(0, &paths_section(cluster));
         }
     }
-    let troubles = problems::find_problems(cib, facts, cluster);
-    if let Some(list) = problems::problems_section(&troubles) {
+    let found_problems = problems::find_problems(cib, facts, cluster);
+    if let Some(list) = problems::problems_section(&found_problems) {
         page.space();
         page.entry(0, &list);
     }
     let fencing = FencingHistoryView::of(cluster).reduced();
-    let mut lists = vec![fencing.unmended().failed(&wanted)];
+    let mut lists = vec![fencing.unmended().failed(&display)];
     lists.push(if full {
-        fencing.history(&wanted)
+        fencing.history(&display)
     } else {
-        fencing.pending(&wanted)
+        fencing.pending(&display)
     });
     for list in lists.into_iter().flatten() {
         page.space();
@@ -192,9 +194,11 @@ pub(crate) fn format_status(
 
 /// Lists how each node is stopped before its resources are recovered.
 fn protection_section(cib: &Cib, facts: &Facts) -> PageEntry {
-    let lines = show::protections(cib, facts).into_iter().map(|one| {
-        let proof = one.proof.map(|proof| format!(" (lost; proof: {proof})"));
-        let (node, text) = (one.node, one.text);
+    let lines = show::protections(cib, facts).into_iter().map(|protection| {
+        let proof = protection
+            .proof
+            .map(|proof| format!(" (lost; proof: {proof})"));
+        let (node, text) = (protection.node, protection.text);
         PageEntry::Item(format!("{node}: {text}{}", proof.unwrap_or_default()))
     });
     PageEntry::List("Protection of Nodes".into(), lines.collect())
@@ -320,17 +324,17 @@ fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
 fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
     const SHOWN: usize = 3;
     let all = cluster.more["coordinator"]["in_vain"].as_array()?;
-    let mut deeds: Vec<&str> = all.iter().filter_map(|deed| deed.as_str()).collect();
-    deeds.truncate(SHOWN);
-    let more = match all.len() - deeds.len() {
+    let mut actions: Vec<&str> = all.iter().filter_map(|action| action.as_str()).collect();
+    actions.truncate(SHOWN);
+    let more = match all.len() - actions.len() {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    (!deeds.is_empty()).then(|| {
+    (!actions.is_empty()).then(|| {
         format!(
             "Actions repeating without effect: {}{more}. Run `crm resource refresh RESOURCE` to \
              probe again.",
-            deeds.join(", ")
+            actions.join(", ")
         )
     })
 }
@@ -338,13 +342,13 @@ fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
 /// Formats the current voters, which may differ from the configured roles:
 /// `Votes: n1, n2, w1 (witness); learners: n3`.
 fn format_voters(cluster: &ClusterStatus) -> String {
-    let now = cluster.more["voters"].as_array();
-    let does = |member: &Member| match now {
+    let current_voters = cluster.more["voters"].as_array();
+    let is_voter = |member: &Member| match current_voters {
         Some(voters) => voters.iter().any(|id| *id == json!(member.id)),
         None => member.role.votes(),
     };
     let name = |member: &Member| {
-        let note = match (member.role, does(member)) {
+        let note = match (member.role, is_voter(member)) {
             (MemberRole::Witness, true) => " (witness)",
             (MemberRole::Witness, false) => " (witness, does not vote yet)",
             (MemberRole::Voter, false) => " (not voting yet)",
@@ -354,8 +358,8 @@ fn format_voters(cluster: &ClusterStatus) -> String {
         format!("{}{note}", member.name)
     };
     let list = |votes: bool| {
-        let those = cluster.members.iter().filter(|one| does(one) == votes);
-        those.map(name).collect::<Vec<_>>().join(", ")
+        let members = cluster.members.iter().filter(|one| is_voter(one) == votes);
+        members.map(name).collect::<Vec<_>>().join(", ")
     };
     let learners = list(false);
     if learners.is_empty() {
@@ -371,8 +375,8 @@ fn protection_summary(cib: &Cib, facts: &Facts) -> Option<String> {
     let all = show::protections(cib, facts);
     let kinds = ["fencing", "watchdog", "lease", "nothing", "unknown"];
     let parts = kinds.into_iter().filter_map(|kind| {
-        let names = all.iter().filter(|one| one.by == kind);
-        let names: Vec<&str> = names.map(|one| one.node.as_str()).collect();
+        let names = all.iter().filter(|protection| protection.by == kind);
+        let names: Vec<&str> = names.map(|protection| protection.node.as_str()).collect();
         (!names.is_empty()).then(|| format!("{kind} ({})", names.join(", ")))
     });
     let parts: Vec<String> = parts.collect();
@@ -407,31 +411,31 @@ fn watch_status(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     let waiting = (!keyboard.is_terminal()).then(InterruptibleWait::begin);
     let pause = Duration::from_secs_f64(status.interval.clamp(0.1, 3600.0));
     loop {
-        let (text, broken) = match status_text(shell, status) {
+        let (text, failed) = match status_text(shell, status) {
             Ok(text) => (text, false),
             Err(failure) if shown.is_empty() => return Err(failure),
             Err(failure) => (format!("{shown}\n*** {failure} ***\n"), true),
         };
-        let stable = |text: &str| -> Vec<String> {
+        let without_timestamp = |text: &str| -> Vec<String> {
             text.lines()
                 .filter(|line| !line.contains("Last updated:"))
                 .map(str::to_owned)
                 .collect()
         };
-        if stable(&text) != stable(&shown) || broken {
+        if without_timestamp(&text) != without_timestamp(&shown) || failed {
             shell.out.write_styled(&terminal::redraw_sequence(&text))?;
             shell.out.flush()?;
-            if !broken {
+            if !failed {
                 shown = text;
             }
         }
-        let ended = match &waiting {
+        let quit = match &waiting {
             Some(waiting) => waiting.pause(pause).is_err(),
             None => keyboard
                 .wait_for_key(pause)
                 .is_some_and(keyboard::is_quit_key),
         };
-        if ended {
+        if quit {
             return Ok(());
         }
     }
@@ -443,40 +447,45 @@ mod tests {
 
     #[test]
     fn reports_hung_and_full_disk() {
-        let of = |busy_ms: u64| {
+        let warning_for = |busy_ms: u64| {
             hung_disk_warning(&ClusterStatus {
                 more: json!({ "disk_busy_ms": busy_ms }),
                 ..ClusterStatus::default()
             })
         };
-        assert_eq!(of(40), None, "every disk is busy now and then");
-        let told = of(12_000).expect("too long");
+        assert_eq!(warning_for(40), None, "every disk is busy now and then");
+        let warning = warning_for(12_000).expect("too long");
         assert!(
-            told.contains("DISK HANGS") && told.contains("12s"),
-            "{told}"
+            warning.contains("DISK HANGS") && warning.contains("12s"),
+            "{warning}"
         );
         assert_eq!(hung_disk_warning(&ClusterStatus::default()), None);
-        let of = |free: u64| {
+        let warning_for = |free: u64| {
             full_disk_warning(&ClusterStatus {
                 more: json!({ "disk_free_mib": free }),
                 ..ClusterStatus::default()
             })
         };
-        assert_eq!(of(900), None);
-        assert!(of(3).is_some_and(|told| told.contains("DISK FULL on this node: 3 MiB")));
+        assert_eq!(warning_for(900), None);
+        assert!(
+            warning_for(3).is_some_and(|warning| warning.contains("DISK FULL on this node: 3 MiB"))
+        );
     }
 
     #[test]
     fn reports_actions_repeating_without_effect() {
-        let of = |deeds: &[&str]| {
+        let warning_for = |actions: &[&str]| {
             repeating_actions_warning(&ClusterStatus {
-                more: json!({ "coordinator": { "in_vain": deeds } }),
+                more: json!({ "coordinator": { "in_vain": actions } }),
                 ..ClusterStatus::default()
             })
         };
-        assert_eq!(of(&[]), None);
-        let told = of(&["a_start_0 on n1", "b", "c", "d", "e"]).expect("something");
-        assert!(told.contains("a_start_0 on n1, b, c and 2 more"), "{told}");
+        assert_eq!(warning_for(&[]), None);
+        let warning = warning_for(&["a_start_0 on n1", "b", "c", "d", "e"]).expect("something");
+        assert!(
+            warning.contains("a_start_0 on n1, b, c and 2 more"),
+            "{warning}"
+        );
         assert_eq!(repeating_actions_warning(&ClusterStatus::default()), None);
     }
 }

@@ -38,9 +38,9 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
             return Err(Failure::usage(format!("{id} is a {}", element.tag()))
                 .cure("specify a primitive: only primitives have agents"));
         }
-        let lent = inherited_operations(root, element);
+        let inherited = inherited_operations(root, element);
         object::with_resource(root, id, &mut |element| {
-            found = set_trace_parameters(element, id, trace, on, &lent);
+            found = set_trace_parameters(element, id, trace, on, &inherited);
         });
         Ok(())
     })?;
@@ -52,10 +52,10 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
         );
     }
     if on {
-        let folder = trace.folder.as_deref();
-        let folder = folder.unwrap_or("/var/lib/heartbeat/trace_ra");
+        let dir = trace.folder.as_deref();
+        let dir = dir.unwrap_or("/var/lib/heartbeat/trace_ra");
         shell.say(&format!(
-            "{id}: if its agent supports tracing, traces are written under {folder}; stop with \
+            "{id}: if its agent supports tracing, traces are written under {dir}; stop with \
              crm resource untrace {id}"
         ))?;
     }
@@ -93,27 +93,27 @@ fn ensure_known_operation(element: &Element, id: &str, trace: &TraceArgs) -> Res
 /// Returns copies of the template's operations, with ids for this resource. A resource's own
 /// operation overrides all template operations of the same kind.
 fn inherited_operations(root: &Element, element: &Element) -> Vec<Element> {
-    fn own_ids(element: &mut Element, id: &str) {
+    fn prefix_ids(element: &mut Element, id: &str) {
         if let Some(old) = element.id().map(str::to_owned) {
             element.set("id", &format!("{id}-{old}"));
         }
         for child in element.children_mut() {
-            own_ids(child, id);
+            prefix_ids(child, id);
         }
     }
     let template = element
         .get("template")
         .and_then(|template| object::find_resource_element(root, template));
     let operations = template.and_then(|(template, _)| template.child("operations"));
-    let mut lent: Vec<Element> = operations
+    let mut inherited: Vec<Element> = operations
         .into_iter()
         .flat_map(Element::children)
         .cloned()
         .collect();
-    for op in &mut lent {
-        own_ids(op, element.id().unwrap_or_default());
+    for op in &mut inherited {
+        prefix_ids(op, element.id().unwrap_or_default());
     }
-    lent
+    inherited
 }
 
 /// Returns the key by which a resource's operation overrides a template's.
@@ -130,13 +130,13 @@ fn set_trace_parameters(
     id: &str,
     trace: &TraceArgs,
     on: bool,
-    lent: &[Element],
+    inherited: &[Element],
 ) -> usize {
     let interval_ms = trace
         .interval
         .as_deref()
         .map(|text| span::ms_or_zero(Some(text)));
-    let fits = |op: &Element| {
+    let is_selected = |op: &Element| {
         trace
             .op
             .as_deref()
@@ -151,15 +151,15 @@ fn set_trace_parameters(
             .map_or_else(|| DEFAULT_OPERATIONS.to_vec(), |op| vec![op]);
         for name in named {
             let own: Vec<_> = operations.children().map(override_key).collect();
-            let named = lent.iter().filter(|op| op.get("name") == Some(name));
+            let named = inherited.iter().filter(|op| op.get("name") == Some(name));
             for op in named.filter(|op| !own.contains(&override_key(op))) {
                 operations.push(op.clone());
             }
-            let there = operations
+            let exists = operations
                 .children()
-                .any(|op| op.get("name") == Some(name) && fits(op));
+                .any(|op| op.get("name") == Some(name) && is_selected(op));
             // An unconfigured recurring operation does not run, so it is not traced.
-            if !there && (name != "monitor" || trace.op.is_some()) {
+            if !exists && (name != "monitor" || trace.op.is_some()) {
                 let interval = trace.interval.as_deref().unwrap_or("0");
                 operations.push(
                     Element::new("op")
@@ -174,12 +174,12 @@ fn set_trace_parameters(
         return 0;
     };
     let mut found = 0;
-    for op in operations.children_mut().filter(|op| fits(op)) {
-        let had = remove_trace_parameters(op);
+    for op in operations.children_mut().filter(|op| is_selected(op)) {
+        let was_traced = remove_trace_parameters(op);
         if on {
             let own = op.id().unwrap_or_default().to_owned();
             let mut pairs = vec![("trace_ra", "1")];
-            pairs.extend(trace.folder.as_deref().map(|folder| ("trace_dir", folder)));
+            pairs.extend(trace.folder.as_deref().map(|dir| ("trace_dir", dir)));
             let set = op.child_or_new("instance_attributes");
             if !set.has("id") {
                 set.set("id", &format!("{own}-instance_attributes"));
@@ -193,18 +193,19 @@ fn set_trace_parameters(
                 );
             }
         }
-        found += usize::from(had || on);
+        found += usize::from(was_traced || on);
     }
     // Remove operations that were added only for tracing.
     if !on {
         operations.retain_children(|op| {
             let bare = op.children().next().is_none() && !op.has("timeout");
             let once = span::ms_or_zero(op.get("interval")) == 0;
-            !(bare && once && op.attrs().len() == 3 && fits(op))
+            !(bare && once && op.attrs().len() == 3 && is_selected(op))
         });
-        let others = operations.children().filter(|op| !lent.contains(op));
+        let others = operations.children().filter(|op| !inherited.contains(op));
         let others: Vec<_> = others.map(override_key).collect();
-        operations.retain_children(|op| !lent.contains(op) || others.contains(&override_key(op)));
+        operations
+            .retain_children(|op| !inherited.contains(op) || others.contains(&override_key(op)));
         if operations.children().next().is_none() {
             element.retain_children(|child| !child.is("operations"));
         }
@@ -213,19 +214,19 @@ fn set_trace_parameters(
 }
 
 fn remove_trace_parameters(op: &mut Element) -> bool {
-    let mut had = false;
+    let mut was_traced = false;
     for set in op
         .children_mut()
         .filter(|child| child.is("instance_attributes"))
     {
         set.retain_children(|pair| {
-            let ours = matches!(pair.get("name"), Some("trace_ra" | "trace_dir"));
-            had |= ours;
-            !ours
+            let is_trace = matches!(pair.get("name"), Some("trace_ra" | "trace_dir"));
+            was_traced |= is_trace;
+            !is_trace
         });
     }
     op.retain_children(|set| !set.is("instance_attributes") || set.children().next().is_some());
-    had
+    was_traced
 }
 
 #[cfg(test)]
@@ -281,9 +282,9 @@ mod tests {
             interval: Some("0".into()),
             folder: None,
         };
-        let (mut element, lent) = (before.clone(), inherited_operations(&root, &before));
+        let (mut element, inherited) = (before.clone(), inherited_operations(&root, &before));
         assert_eq!(
-            set_trace_parameters(&mut element, "a", &trace, true, &lent),
+            set_trace_parameters(&mut element, "a", &trace, true, &inherited),
             1
         );
         let intervals = element
@@ -292,7 +293,7 @@ mod tests {
         let intervals: Vec<_> = intervals.filter_map(|op| op.get("interval")).collect();
         assert_eq!(intervals, ["10s", "20s", "0"]);
         assert_eq!(
-            set_trace_parameters(&mut element, "a", &trace, false, &lent),
+            set_trace_parameters(&mut element, "a", &trace, false, &inherited),
             1
         );
         assert_eq!(element, before);

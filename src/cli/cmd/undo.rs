@@ -25,19 +25,19 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
     let all = fetch_entries(&mut *shell.access, AdminRequest::Log { last: usize::MAX })?;
     for change in revertible_changes(&all) {
         let before = previous_entry(shell, change)?;
-        let then = configuration_after(&before)?;
+        let previous = configuration_after(&before)?;
         let after = configuration_after(&fetch_entry(&mut *shell.access, change.number)?)?;
         // Agents and handlers write through Pacemaker's tools, as root like an operator.
         let by_operator = matches!(change.client.as_str(), "crm" | "web");
-        if !by_operator && agent_state::is_only_difference(&then, &after) {
+        if !by_operator && agent_state::is_only_difference(&previous, &after) {
             continue;
         }
-        let reverted = agent_state::changed_keys(&then, &after);
-        let now = shell.session()?.document.configuration().clone();
-        let mut result = with_nodes_of(then.clone(), &now);
-        agent_state::synchronize(&mut result, &now, &reverted);
+        let reverted = agent_state::changed_keys(&previous, &after);
+        let current = shell.session()?.document.configuration().clone();
+        let mut result = with_nodes_of(previous.clone(), &current);
+        agent_state::synchronize(&mut result, &current, &reverted);
         // Already reverted, for example by the automatic rollback of an unconfirmed change.
-        if result == now {
+        if result == current {
             continue;
         }
         if !undo.how.json {
@@ -49,7 +49,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
             change.number,
             reason.unwrap_or_default()
         );
-        return revert_to(shell, then, &reverted, &comment, &undo.how);
+        return revert_to(shell, previous, &reverted, &comment, &undo.how);
     }
     Err(nothing_to_undo_error())
 }
@@ -70,16 +70,16 @@ fn previous_entry(shell: &mut Shell, change: &HistoryEntry) -> Result<HistoryEnt
 /// Returns the user changes that have not been reverted, newest first. Changes made by the cluster
 /// itself, such as a node joining, are skipped.
 fn revertible_changes(all: &[HistoryEntry]) -> impl Iterator<Item = &HistoryEntry> {
-    let mut gone: Vec<u64> = Vec::new();
+    let mut reverted: Vec<u64> = Vec::new();
     all.iter().rev().filter(move |change| {
-        let back = change.comment.strip_prefix(REVERT_COMMENT_PREFIX);
-        let back: Option<u64> = back.and_then(|rest| rest.split(':').next()?.parse().ok());
-        let by_itself = change.user.is_empty() && change.uid.is_none();
-        let counts = back.is_none() && !by_itself && !gone.contains(&change.number);
-        if !gone.contains(&change.number) {
-            gone.extend(back);
+        let reverts = change.comment.strip_prefix(REVERT_COMMENT_PREFIX);
+        let reverts: Option<u64> = reverts.and_then(|rest| rest.split(':').next()?.parse().ok());
+        let by_cluster = change.user.is_empty() && change.uid.is_none();
+        let is_revertible = reverts.is_none() && !by_cluster && !reverted.contains(&change.number);
+        if !reverted.contains(&change.number) {
+            reverted.extend(reverts);
         }
-        counts
+        is_revertible
     })
 }
 
@@ -108,17 +108,17 @@ mod tests {
             patch: None,
             configuration: None,
         };
-        let of = |comments: &[&str]| -> Vec<u64> {
+        let revertible = |comments: &[&str]| -> Vec<u64> {
             let all: Vec<_> = (1..)
                 .zip(comments)
                 .map(|(number, it)| change(number, it))
                 .collect();
             revertible_changes(&all).map(|it| it.number).collect()
         };
-        assert_eq!(of(&["", "why", "node n2 joined"]), [2, 1]);
-        assert_eq!(of(&["", "", "takes back change 2"]), [1]);
-        assert_eq!(of(&["", "", "takes back change 2: oh", ""]), [4, 1]);
+        assert_eq!(revertible(&["", "why", "node n2 joined"]), [2, 1]);
+        assert_eq!(revertible(&["", "", "takes back change 2"]), [1]);
+        assert_eq!(revertible(&["", "", "takes back change 2: oh", ""]), [4, 1]);
         let twice = ["", "", "", "takes back change 3", "takes back change 2"];
-        assert_eq!(of(&twice), [1]);
+        assert_eq!(revertible(&twice), [1]);
     }
 }

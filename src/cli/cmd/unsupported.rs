@@ -110,24 +110,27 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Returns an error that names the alternative to `word`.
+/// Returns an error that names the alternative to `command`.
 pub(crate) fn reject_command(
     shell: &mut Shell,
-    word: &str,
+    command: &str,
     rest: &[String],
 ) -> Result<(), Failure> {
     // `corosync status` is supported, because clients query it.
-    if word == "corosync" && rest.first().is_some_and(|word| word == "status") {
-        let ring = MembershipView::fetch(&mut *shell.access)?;
-        shell.say(&quorum::status(&ring, &quorum::MemberListStyle::default()))?;
-        return quorum::result(&ring);
+    if command == "corosync" && rest.first().is_some_and(|command| command == "status") {
+        let membership = MembershipView::fetch(&mut *shell.access)?;
+        shell.say(&quorum::status(
+            &membership,
+            &quorum::MemberListStyle::default(),
+        ))?;
+        return quorum::result(&membership);
     }
     let found = UNSUPPORTED_COMMANDS
         .iter()
-        .find(|(known, ..)| *known == word);
-    let (text, cure) = found.map_or(("not supported", "help"), |(_, text, cure)| (*text, *cure));
-    let said = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {word}: {text}"));
-    Err(said.cure(cure))
+        .find(|(known, ..)| *known == command);
+    let (text, hint) = found.map_or(("not supported", "help"), |(_, text, hint)| (*text, *hint));
+    let failure = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {command}: {text}"));
+    Err(failure.cure(hint))
 }
 
 #[cfg(test)]
@@ -136,12 +139,12 @@ mod tests {
 
     #[test]
     fn every_unsupported_command_names_an_alternative() {
-        for (word, text, cure) in UNSUPPORTED_COMMANDS {
+        for (command, text, hint) in UNSUPPORTED_COMMANDS {
             assert!(
-                !word.is_empty() && !text.is_empty() && !cure.is_empty(),
-                "{word}"
+                !command.is_empty() && !text.is_empty() && !hint.is_empty(),
+                "{command}"
             );
-            assert!(!text.ends_with('.') && !cure.ends_with('.'), "{word}");
+            assert!(!text.ends_with('.') && !hint.ends_with('.'), "{command}");
         }
     }
 }

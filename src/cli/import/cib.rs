@@ -19,19 +19,19 @@ const AUTOMATIC_OPTIONS: &[&str] = &[
     "last-lrm-refresh",
 ];
 
-pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
+pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let file = source.file.as_str();
     let root = xml::parse(&source.text, &Limits::STORED).map_err(|error| {
         BlockSyntaxError::new(file, error.line, error.problem.to_string())
             .cure("export the CIB again with: cibadmin --query")
     })?;
-    let whole = wrap_fragment(root, file)?;
-    let written = whole.get("validate-with").unwrap_or_default().to_owned();
-    let old = normalize_cib(whole);
+    let document = wrap_fragment(root, file)?;
+    let declared_schema = document.get("validate-with").unwrap_or_default().to_owned();
+    let old = normalize_cib(document);
     let mut new = old.clone();
     if old.has("validate-with") {
         // rules/input §3.1: older CIBs are upgraded to the latest schema.
-        let refused = |violation: crate::cib::Violation| {
+        let to_error = |violation: crate::cib::Violation| {
             BlockSyntaxError::new(file, violation.line, violation.problem)
                 .cure("upgrade it to a newer schema first: cibadmin --upgrade --force")
         };
@@ -42,16 +42,16 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
                     .cure("correct it; crm_verify lists all errors"),
             );
         }
-        new = upgrade::latest(&old).map_err(refused)?;
+        new = upgrade::latest(&old).map_err(to_error)?;
         if old.get("validate-with") != new.get("validate-with") {
             let at = SourceLocation::new(file, old.line());
-            let today = new.get("validate-with").unwrap_or_default();
-            draft.note_converted(&at, format!("validate-with={written}"), today);
+            let current = new.get("validate-with").unwrap_or_default();
+            builder.note_converted(&at, format!("validate-with={declared_schema}"), current);
         }
     }
     if let Some(status) = old.child("status").filter(|status| status.has_children()) {
         let at = SourceLocation::new(file, status.line());
-        draft.note_not_needed(&at, "status", "resources are probed when a node joins");
+        builder.note_not_needed(&at, "status", "resources are probed when a node joins");
     }
     let Some(configuration) = new.child("configuration") else {
         return Err(
@@ -59,8 +59,8 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
                 .cure("import a whole CIB, as cibadmin --query prints it"),
         );
     };
-    note_objects(&old, configuration, file, draft);
-    add_objects(configuration, file, draft)
+    note_objects(&old, configuration, file, builder);
+    add_objects(configuration, file, builder)
 }
 
 /// Wraps a CIB fragment into a complete CIB.
@@ -98,7 +98,7 @@ fn normalize_cib(mut cib: Element) -> Element {
 }
 
 /// Adds a note for each original object.
-fn note_objects(old: &Element, new: &Element, file: &str, draft: &mut ImportBuilder) {
+fn note_objects(old: &Element, new: &Element, file: &str, builder: &mut ImportBuilder) {
     let schema = old.get("validate-with").unwrap_or(SCHEMA);
     let mut ids: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in new.descendants() {
@@ -114,10 +114,10 @@ fn note_objects(old: &Element, new: &Element, file: &str, draft: &mut ImportBuil
         for object in section.children() {
             if object.is("cluster_property_set") {
                 for pair in object.descendants().filter(|it| it.is("nvpair")) {
-                    note_option(pair, schema, file, draft);
+                    note_option(pair, schema, file, builder);
                 }
             } else {
-                note_element(object, &ids, file, draft);
+                note_element(object, &ids, file, builder);
             }
         }
     }
@@ -127,15 +127,15 @@ fn note_element(
     old: &Element,
     ids: &BTreeMap<&str, &Element>,
     file: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) {
     let at = SourceLocation::new(file, old.line());
     let name = old.get("uname").or(old.id()).unwrap_or_default();
     let what = format!("{} {name}", old.tag());
     let what = what.trim_end();
     if old.is("node") {
-        draft.record_node(old);
-        draft.note_not_needed(
+        builder.record_node(old);
+        builder.note_not_needed(
             &at,
             what,
             "nodes are added by joining; their attributes are kept",
@@ -144,16 +144,16 @@ fn note_element(
     }
     let found = old.id().and_then(|id| ids.get(id).copied());
     match found {
-        Some(_) if plugins::note_unsupported(&at, &old.without_children(), draft) => {}
+        Some(_) if plugins::note_unsupported(&at, &old.without_children(), builder) => {}
         None => {
-            draft.note_no_equivalent(&at, what, "not supported by the current schema; left out")
+            builder.note_no_equivalent(&at, what, "not supported by the current schema; left out")
         }
         Some(found) if found == old => {
-            draft.note_converted(&at, what, format!("{what}, unchanged"))
+            builder.note_converted(&at, what, format!("{what}, unchanged"))
         }
         Some(found) => {
             let tag = found.tag();
-            draft.note_converted(
+            builder.note_converted(
                 &at,
                 what,
                 format!("{tag} {name}, converted to the current schema"),
@@ -164,10 +164,10 @@ fn note_element(
         .children()
         .filter(|it| Section::of_tag(it.tag()) == Some(Section::Resource))
     {
-        note_element(inner, ids, file, draft);
+        note_element(inner, ids, file, builder);
     }
     if old.get("provider") == Some("pacemaker") && old.get("type") == Some("remote") {
-        draft.note_no_equivalent(
+        builder.note_no_equivalent(
             &at,
             format!("ocf:pacemaker:remote in {name}"),
             "the host needs a certificate from this cluster instead of the shared key: run \
@@ -177,28 +177,29 @@ fn note_element(
     }
 }
 
-fn note_option(pair: &Element, schema: &str, file: &str, draft: &mut ImportBuilder) {
+fn note_option(pair: &Element, schema: &str, file: &str, builder: &mut ImportBuilder) {
     let at = SourceLocation::new(file, pair.line());
     let (name, value) = (
         pair.get("name").unwrap_or_default(),
         pair.get("value").unwrap_or_default(),
     );
     let what = format!("{name}={value}");
-    if !AUTOMATIC_OPTIONS.contains(&name) && before::note_moved_or_removed(&at, pair, schema, draft)
+    if !AUTOMATIC_OPTIONS.contains(&name)
+        && before::note_moved_or_removed(&at, pair, schema, builder)
     {
         return;
     }
     if AUTOMATIC_OPTIONS.contains(&name) {
-        draft.note_not_needed(&at, what, "the cluster sets it automatically");
+        builder.note_not_needed(&at, what, "the cluster sets it automatically");
     } else if let Some(known) = options::find(name) {
         let new = if known.name == name {
             "the same option".to_owned()
         } else {
             format!("the same option, now named {}", known.name)
         };
-        draft.note_converted(&at, what, new);
+        builder.note_converted(&at, what, new);
     } else {
-        draft.note_no_equivalent(
+        builder.note_no_equivalent(
             &at,
             what,
             "unknown cluster option; it is kept but has no effect",
@@ -209,7 +210,7 @@ fn note_option(pair: &Element, schema: &str, file: &str, draft: &mut ImportBuild
 fn add_objects(
     configuration: &Element,
     file: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     for section in configuration.children() {
         if !SECTIONS.contains(&section.tag()) {
@@ -218,23 +219,24 @@ fn add_objects(
         }
         let at = SourceLocation::new(file, section.line());
         if section.is("fencing-topology") {
-            draft.add_object(&at, Object::of(Section::Topology, section.clone()));
+            builder.add_object(&at, Object::of(Section::Topology, section.clone()));
             continue;
         }
         for element in section.children() {
             let at = SourceLocation::new(file, element.line());
-            let place = match section.tag() {
+            let section_kind = match section.tag() {
                 "rsc_defaults" => Some(Section::RscDefaults),
                 "op_defaults" => Some(Section::OpDefaults),
-                _ => Section::of_tag(element.tag()).filter(|place| section.is(place.section())),
+                _ => Section::of_tag(element.tag())
+                    .filter(|section_kind| section.is(section_kind.section())),
             };
-            let Some(place) = place else {
+            let Some(section_kind) = section_kind else {
                 let text = format!("<{}> is not allowed in <{}>", element.tag(), section.tag());
                 return Err(BlockSyntaxError::at(&at, text)
                     .cure("remove it, or move it to the correct section"));
             };
             let mut element = element.clone();
-            if place == Section::Property {
+            if section_kind == Section::Property {
                 element.retain_children(|pair| {
                     !pair
                         .get("name")
@@ -244,7 +246,7 @@ fn add_objects(
                     continue;
                 }
             }
-            draft.add_object(&at, Object::of(place, element));
+            builder.add_object(&at, Object::of(section_kind, element));
         }
     }
     Ok(())

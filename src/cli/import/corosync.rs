@@ -34,7 +34,7 @@ impl Section {
     }
 }
 
-pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
+pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let file = source.file.as_str();
     let top = parse(&source.text, file)?;
     let totems: Vec<&Section> = top.all("totem").collect();
@@ -46,88 +46,88 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
     let mut nodes = Vec::new();
     for section in top.all("nodelist") {
         for node in section.all("node") {
-            nodes.push(read_node(node, file, draft)?);
+            nodes.push(read_node(node, file, builder)?);
         }
-        note_remaining(section, &["node"], file, draft);
+        note_remaining(section, &["node"], file, builder);
     }
     if nodes.is_empty() {
-        nodes = read_members(&totems, file, draft);
+        nodes = read_members(&totems, file, builder);
     }
     if let (true, Some(totem)) = (nodes.is_empty(), totems.first()) {
-        draft.note_no_equivalent(
+        builder.note_no_equivalent(
             &SourceLocation::new(file, totem.line),
             "no nodelist",
             "the file names no node, and there is no discovery by multicast: run systole init on \
              one host and systole join on the others",
         );
     }
-    add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), draft);
+    add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), builder);
     for totem in totems {
-        self::read_totem(totem, file, draft)?;
+        self::read_totem(totem, file, builder)?;
     }
     for section in top.all("quorum") {
-        read_quorum(section, nodes.len(), file, draft);
+        read_quorum(section, nodes.len(), file, builder);
     }
     for section in &top.sections {
         let at = SourceLocation::new(file, section.line);
         match section.name.as_str() {
             "totem" | "nodelist" | "quorum" => {}
-            "logging" => draft.note_not_needed(
+            "logging" => builder.note_not_needed(
                 &at,
                 "logging",
                 "the daemon logs to the journal; SYSTOLE_LOG sets the level",
             ),
             "service" | "aisexec" | "qb" | "cmap" => {
-                draft.note_not_needed(
+                builder.note_not_needed(
                     &at,
                     &section.name,
                     "Systole is a single binary and loads no services",
                 );
             }
-            "uidgid" => draft.note_no_equivalent(
+            "uidgid" => builder.note_no_equivalent(
                 &at,
                 "uidgid",
                 "use ACLs to grant access: crm configure role, acl_target, acl_group",
             ),
-            "resources" | "system" => draft.note_no_equivalent(
+            "resources" | "system" => builder.note_no_equivalent(
                 &at,
                 &section.name,
                 "configure the watchdog in /etc/systole/systole.toml on each node: [watchdog] \
                  device = \"/dev/watchdog\"",
             ),
-            name => draft.note_no_equivalent(&at, name, "this section is not known; remove it"),
+            name => builder.note_no_equivalent(&at, name, "this section is not known; remove it"),
         }
     }
-    note_remaining(&top, &["*"], file, draft);
+    note_remaining(&top, &["*"], file, builder);
     Ok(())
 }
 
 fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
-    let mut open = vec![Section::default()];
+    let mut stack = vec![Section::default()];
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
         if let Some(name) = line.strip_suffix('{') {
-            if open.len() > MAX_NESTING_DEPTH {
+            if stack.len() > MAX_NESTING_DEPTH {
                 let text = format!("sections are nested more than {MAX_NESTING_DEPTH} deep");
                 return Err(BlockSyntaxError::new(file, number, text).cure("close one with }"));
             }
-            open.push(Section {
+            stack.push(Section {
                 line: number,
                 name: name.trim().to_owned(),
                 ..Section::default()
             });
         } else if line == "}" {
-            let done = open.pop().filter(|_| !open.is_empty());
-            let (Some(done), Some(outer)) = (done, open.last_mut()) else {
+            let done = stack.pop().filter(|_| !stack.is_empty());
+            let (Some(done), Some(outer)) = (done, stack.last_mut()) else {
                 return Err(BlockSyntaxError::new(file, number, "unmatched }")
                     .cure("remove it, or add the line that opens its section"));
             };
             outer.sections.push(done);
         } else if let Some((key, value)) = line.split_once(':') {
-            if let Some(section) = open.last_mut() {
+            if let Some(section) = stack.last_mut() {
                 let pair = (key.trim().to_owned(), value.trim().to_owned());
                 section.values.push((number, pair.0, pair.1));
             }
@@ -138,8 +138,8 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
                 .cure("put a colon between key and value, and { after a section name"));
         }
     }
-    let top = open.remove(0);
-    match open.last() {
+    let top = stack.remove(0);
+    match stack.last() {
         None => Ok(top),
         Some(section) => Err(BlockSyntaxError::new(
             file,
@@ -160,7 +160,7 @@ struct Node {
 fn read_node(
     node: &Section,
     file: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<Node, BlockSyntaxError> {
     let at = SourceLocation::new(file, node.line);
     let mut rings: Vec<(&str, u32, &str)> = Vec::new();
@@ -182,19 +182,19 @@ fn read_node(
         _ => None,
     });
     // Prefer the name in the CIB, since constraints refer to it.
-    let known = number.as_ref().and_then(|number| draft.name_of(number));
+    let cib_name = number.as_ref().and_then(|number| builder.name_of(number));
     let given = node.get("name").or((address.is_none()).then_some(*first));
-    let name = known.or(given).map(str::to_owned);
-    let known = known.is_some();
-    let called = name
+    let name = cib_name.or(given).map(str::to_owned);
+    let cib_name = cib_name.is_some();
+    let label = name
         .as_ref()
         .map_or("the unnamed node".to_owned(), |name| format!("node {name}"));
     for (key, line, value) in &rings {
         let at = SourceLocation::new(file, *line);
-        draft.note_converted(
+        builder.note_converted(
             &at,
             format!("{key}: {value}"),
-            format!("--address {value} of {called}"),
+            format!("--address {value} of {label}"),
         );
     }
     for (line, key, value) in &node.values {
@@ -203,32 +203,30 @@ fn read_node(
         match key.as_str() {
             "name" => {
                 let name = name.as_deref().unwrap_or(value);
-                draft.note_converted(&at, what, format!("--name {name}"));
+                builder.note_converted(&at, what, format!("--name {name}"));
             }
-            "nodeid" if known => {
-                draft.note_converted(&at, what, format!("{called}, according to the CIB"))
+            "nodeid" if cib_name => {
+                builder.note_converted(&at, what, format!("{label}, according to the CIB"))
             }
             "nodeid" => {
-                draft.note_not_needed(&at, what, "the cluster assigns node ids automatically")
+                builder.note_not_needed(&at, what, "the cluster assigns node ids automatically")
             }
             "quorum_votes" if value == "1" => {
-                draft.note_not_needed(&at, what, "each voter has one vote")
+                builder.note_not_needed(&at, what, "each voter has one vote")
             }
-            "quorum_votes" if value == "0" => draft.note_converted(
+            "quorum_votes" if value == "0" => builder.note_converted(
                 &at,
                 what,
-                format!(
-                    "a learner, which has no vote: systole token --role learner (for {called})"
-                ),
+                format!("a learner, which has no vote: systole token --role learner (for {label})"),
             ),
-            "quorum_votes" => draft.note_no_equivalent(
+            "quorum_votes" => builder.note_no_equivalent(
                 &at,
                 what,
                 "each voter has one vote; to change the balance, add a witness or make other \
                  nodes learners",
             ),
             key if key.starts_with("ring") => {}
-            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
+            _ => builder.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     let addresses = rings
@@ -244,7 +242,7 @@ fn read_node(
 
 /// Reads the `member` sections of Corosync 1.x. Only the first ring is used, because nothing says
 /// which addresses of different rings belong to the same node.
-fn read_members(totems: &[&Section], file: &str, draft: &mut ImportBuilder) -> Vec<Node> {
+fn read_members(totems: &[&Section], file: &str, builder: &mut ImportBuilder) -> Vec<Node> {
     let mut nodes = Vec::new();
     for interface in totems.iter().flat_map(|totem| totem.all("interface")) {
         let is_first_ring = nodes.is_empty();
@@ -261,11 +259,11 @@ fn read_members(totems: &[&Section], file: &str, draft: &mut ImportBuilder) -> V
                 format!("{key}: {address}"),
             );
             if !is_first_ring {
-                let instead = format!("add --address {address} to the command of its node");
-                draft.note_no_equivalent(&at, what, instead);
+                let alternative = format!("add --address {address} to the command of its node");
+                builder.note_no_equivalent(&at, what, alternative);
                 continue;
             }
-            draft.note_converted(&at, what, format!("--address {address}"));
+            builder.note_converted(&at, what, format!("--address {address}"));
             nodes.push(Node {
                 at: SourceLocation::new(file, member.line),
                 name: address.parse::<IpAddr>().is_err().then(|| address.clone()),
@@ -289,14 +287,14 @@ fn add_bootstrap_steps(
     nodes: &[Node],
     cluster: Option<&str>,
     port: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) {
-    let at_port = |address: &String| match address.contains(':') {
+    let with_port = |address: &String| match address.contains(':') {
         true => format!("[{address}]:{port}"),
         false => format!("{address}:{port}"),
     };
     for (number, node) in nodes.iter().enumerate() {
-        let addresses: Vec<String> = node.addresses.iter().map(at_port).collect();
+        let addresses: Vec<String> = node.addresses.iter().map(with_port).collect();
         let addresses = addresses.join(" --address ");
         let cluster = cluster.map_or(String::new(), |name| format!(" --cluster {name}"));
         let Some(name) = &node.name else {
@@ -308,12 +306,12 @@ fn add_bootstrap_steps(
                 "{step}, run on that host: the node gets the host's name (uname -n), which is the \
                  name that constraints use"
             );
-            draft.note_converted(&node.at, format!("node {}", node.addresses[0]), text);
+            builder.note_converted(&node.at, format!("node {}", node.addresses[0]), text);
             let token = match number {
                 0 => "",
                 _ => "; get the token with: systole token",
             };
-            draft.add_step(format!(
+            builder.add_step(format!(
                 "{step}   # run on that host; the node takes its host name{token}"
             ));
             continue;
@@ -322,15 +320,15 @@ fn add_bootstrap_steps(
             0 => format!("systole init --name {name} --address {addresses}{cluster}"),
             _ => join_command(name, &addresses),
         };
-        draft.note_converted(&node.at, format!("node {name}"), step.as_str());
-        draft.add_node_step(name, &step);
+        builder.note_converted(&node.at, format!("node {name}"), step.as_str());
+        builder.add_node_step(name, &step);
     }
 }
 
 fn read_totem(
     totem: &Section,
     file: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     for (line, key, value) in &totem.values {
         let at = SourceLocation::new(file, *line);
@@ -345,7 +343,7 @@ fn read_totem(
                     .cure("use for example token: 3000"));
                 };
                 let profile = profile_for_token(token_ms);
-                draft.note_converted(
+                builder.note_converted(
                     &at,
                     what,
                     format!(
@@ -355,16 +353,16 @@ fn read_totem(
                     ),
                 );
                 if profile != "normal" {
-                    draft.add_step(format!(
+                    builder.add_step(format!(
                         "profile = \"{profile}\" in /etc/systole/systole.toml of each node, or systole daemon --profile {profile}"
                     ));
                 }
             }
             "cluster_name" => {
-                draft.note_converted(&at, what, format!("--cluster {value} of systole init"))
+                builder.note_converted(&at, what, format!("--cluster {value} of systole init"))
             }
             "crypto_cipher" | "crypto_hash" | "secauth" | "keyfile" | "key" | "crypto_model"
-            | "crypto_type" => draft.note_not_needed(
+            | "crypto_type" => builder.note_not_needed(
                 &at,
                 what,
                 "nodes always use mutual TLS, each with its own certificate",
@@ -380,10 +378,14 @@ fn read_totem(
             | "block_unlisted_ips"
             | "knet_mtu"
             | "knet_pmtud_interval" => {
-                draft.note_not_needed(&at, what, "nodes use the addresses given when they joined");
+                builder.note_not_needed(
+                    &at,
+                    what,
+                    "nodes use the addresses given when they joined",
+                );
             }
             "rrp_mode" | "link_mode" | "rrp_problem_count_timeout" => {
-                draft.note_not_needed(&at, what, "any reachable address of a node is used")
+                builder.note_not_needed(&at, what, "any reachable address of a node is used")
             }
             "token_coefficient"
             | "token_retransmit"
@@ -403,9 +405,9 @@ fn read_totem(
             | "miss_count_const"
             | "send_join"
             | "cancel_token_hold_on_retransmit" => {
-                draft.note_not_needed(&at, what, "the timing profile sets all timeouts");
+                builder.note_not_needed(&at, what, "the timing profile sets all timeouts");
             }
-            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
+            _ => builder.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     for interface in &totem.sections {
@@ -413,17 +415,19 @@ fn read_totem(
             let at = SourceLocation::new(file, *line);
             let what = format!("{key}: {value}");
             match key.as_str() {
-                "mcastport" => {
-                    draft.note_converted(&at, what, format!("port {value} in the nodes' addresses"))
-                }
+                "mcastport" => builder.note_converted(
+                    &at,
+                    what,
+                    format!("port {value} in the nodes' addresses"),
+                ),
                 "ringnumber" | "linknumber" | "bindnetaddr" | "mcastaddr" | "broadcast" | "ttl" => {
-                    draft.note_not_needed(
+                    builder.note_not_needed(
                         &at,
                         what,
                         "nodes use the addresses given when they joined",
                     );
                 }
-                _ => draft.note_not_needed(&at, what, "any reachable address of a node is used"),
+                _ => builder.note_not_needed(&at, what, "any reachable address of a node is used"),
             }
         }
     }
@@ -448,37 +452,37 @@ fn detection_time(profile: &str) -> &'static str {
     }
 }
 
-fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBuilder) {
+fn read_quorum(quorum: &Section, nodes: usize, file: &str, builder: &mut ImportBuilder) {
     let on = |value: &str| matches!(value, "1" | "yes" | "on");
     for (line, key, value) in &quorum.values {
         let at = SourceLocation::new(file, *line);
         let what = format!("{key}: {value}");
         match key.as_str() {
             "two_node" if on(value) && quorum.sections.is_empty() => {
-                draft.note_converted(
+                builder.note_converted(
                     &at,
                     what,
                     "crm cluster two-node on: the node that fences its peer continues alone. This \
                      requires fence devices; without them, add a witness",
                 );
-                draft.add_step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
+                builder.add_step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
                      --role witness");
             }
-            "wait_for_all" if on(value) && nodes == 2 => draft.note_not_needed(
+            "wait_for_all" if on(value) && nodes == 2 => builder.note_not_needed(
                 &at,
                 what,
                 "in two-node mode a starting node waits for its peer, or for crm cluster \
                  confirm-off",
             ),
             "wait_for_all" if on(value) => {
-                draft.note_not_needed(&at, what, "no resources start until there is quorum");
+                builder.note_not_needed(&at, what, "no resources start until there is quorum");
             }
-            "auto_tie_breaker" | "auto_tie_breaker_node" if on(value) || key.ends_with("_node") => draft.note_no_equivalent(
+            "auto_tie_breaker" | "auto_tie_breaker_node" if on(value) || key.ends_with("_node") => builder.note_no_equivalent(
                 &at,
                 what,
                 "half of the votes is not a quorum; add a witness: systole token --role witness",
             ),
-            "last_man_standing" | "last_man_standing_window" if on(value) || key.ends_with("_window") => draft
+            "last_man_standing" | "last_man_standing_window" if on(value) || key.ends_with("_window") => builder
                 .note_no_equivalent(
                     &at,
                     what,
@@ -487,14 +491,14 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBui
                      and a witness helps keep quorum",
                 ),
             "expected_votes" | "votes" => {
-                draft.note_not_needed(&at, what, "votes are derived from the membership");
+                builder.note_not_needed(&at, what, "votes are derived from the membership");
             }
             "allow_downscale" if on(value) => {
-                draft.note_not_needed(&at, what, "remove a node permanently with: crm cluster remove");
+                builder.note_not_needed(&at, what, "remove a node permanently with: crm cluster remove");
             }
-            "provider" => draft.note_not_needed(&at, what, "quorum is a majority of the voters"),
-            _ if !on(value) => draft.note_not_needed(&at, what, "it is disabled"),
-            _ => draft.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
+            "provider" => builder.note_not_needed(&at, what, "quorum is a majority of the voters"),
+            _ if !on(value) => builder.note_not_needed(&at, what, "it is disabled"),
+            _ => builder.note_no_equivalent(&at, what, "this keyword is not known; remove it"),
         }
     }
     for device in quorum.all("device") {
@@ -506,14 +510,14 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBui
                     "{}   # get the token with: systole token --role witness",
                     join_witness_command(host)
                 );
-                draft.note_converted(
+                builder.note_converted(
                     &at,
                     format!("device net {host}"),
                     format!("a witness, which votes but runs no resources: {step}"),
                 );
-                draft.add_step(step);
+                builder.add_step(step);
             }
-            (model, _) => draft.note_no_equivalent(
+            (model, _) => builder.note_no_equivalent(
                 &at,
                 format!("device {}", model.unwrap_or("without a model")),
                 "add a small host as a witness: systole token --role witness",
@@ -523,12 +527,12 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBui
             let at = SourceLocation::new(file, *line);
             match key.as_str() {
                 "host" => {}
-                "algorithm" => draft.note_not_needed(
+                "algorithm" => builder.note_not_needed(
                     &at,
                     format!("{key}: {value}"),
                     "a witness has one vote, and quorum is a simple majority",
                 ),
-                _ => draft.note_not_needed(
+                _ => builder.note_not_needed(
                     &at,
                     format!("{key}: {value}"),
                     "a witness uses the same protocol as the other nodes",
@@ -536,7 +540,7 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut ImportBui
             }
         }
         for heuristics in device.all("heuristics") {
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 &SourceLocation::new(file, heuristics.line),
                 "heuristics",
                 "connectivity does not affect a node's vote; to move resources based on it, use \
@@ -550,20 +554,20 @@ fn join_witness_command(host: &str) -> String {
     format!("systole join --name witness --address {host} TOKEN")
 }
 
-/// Reports the remaining values and subsections of a section, except those in `looked_at`.
-fn note_remaining(section: &Section, looked_at: &[&str], file: &str, draft: &mut ImportBuilder) {
+/// Reports the remaining values and subsections of a section, except those in `handled`.
+fn note_remaining(section: &Section, handled: &[&str], file: &str, builder: &mut ImportBuilder) {
     for (line, key, value) in &section.values {
         let at = SourceLocation::new(file, *line);
-        draft.note_no_equivalent(
+        builder.note_no_equivalent(
             &at,
             format!("{key}: {value}"),
             "not valid in this section; remove it",
         );
     }
     for inner in &section.sections {
-        if !looked_at.contains(&"*") && !looked_at.contains(&inner.name.as_str()) {
+        if !handled.contains(&"*") && !handled.contains(&inner.name.as_str()) {
             let at = SourceLocation::new(file, inner.line);
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 &at,
                 inner.name.as_str(),
                 "not valid in this section; remove it",

@@ -13,47 +13,47 @@ const NAVIGATION_COMMANDS: &[&str] = &[
     "refresh",
 ];
 
-pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
+pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), BlockSyntaxError> {
     let text = &source.text;
     let lines = LineIndex::new(text);
-    let wrong = |error: SyntaxError| {
+    let to_error = |error: SyntaxError| {
         let line = lines.line_at(error.span.start);
-        let broken = BlockSyntaxError::new(&source.file, line, error.message);
+        let located = BlockSyntaxError::new(&source.file, line, error.message);
         match error.help {
-            Some(help) => broken.cure(help),
-            None => broken.cure("correct the line; crm configure help shows the syntax"),
+            Some(help) => located.cure(help),
+            None => located.cure("correct the line; crm configure help shows the syntax"),
         }
     };
-    for mut statement in statements(text).map_err(wrong)? {
+    for mut statement in statements(text).map_err(to_error)? {
         let at = SourceLocation::new(&source.file, lines.line_at(statement.span.start));
         strip_command_prefix(&mut statement, text);
         let Some(first) = statement.words.first().map(|word| word.text.clone()) else {
             continue;
         };
-        let known = KEYWORDS.contains(&first.as_str())
+        let is_statement = KEYWORDS.contains(&first.as_str())
             || matches!(first.as_str(), "collocation" | "master");
-        if known {
-            let mut object = parse_statement(&statement).map_err(wrong)?;
+        if is_statement {
+            let mut object = parse_statement(&statement).map_err(to_error)?;
             let what = format!("{first} {}", object.id());
             if object.place == Section::Node {
-                draft.record_node(&object.element);
-                draft.note_not_needed(
+                builder.record_node(&object.element);
+                builder.note_not_needed(
                     &at,
                     what,
                     "nodes are added by joining; their attributes are kept",
                 );
             } else if object.place == Section::Property {
-                options::upgrade_options(&at, &mut object.element, draft)?;
+                options::upgrade_options(&at, &mut object.element, builder)?;
                 if !object.element.has_children() {
                     continue;
                 }
-                draft.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
-            } else if !plugins::note_unsupported(&at, &object.element, draft) {
-                draft.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
+                builder.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
+            } else if !plugins::note_unsupported(&at, &object.element, builder) {
+                builder.note_converted(&at, what.as_str(), format!("{what}, unchanged"));
             }
-            draft.add_object(&at, object);
+            builder.add_object(&at, object);
         } else if NAVIGATION_COMMANDS.contains(&first.as_str()) {
-            draft.note_not_needed(&at, first, "the whole file is applied as one change");
+            builder.note_not_needed(&at, first, "the whole file is applied as one change");
         } else {
             let line: Vec<&str> = statement
                 .words
@@ -61,7 +61,7 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
                 .map(|word| word.text.as_str())
                 .collect();
             let line = line.join(" ");
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 &at,
                 line.as_str(),
                 format!("not a configuration statement; run it once the cluster is up: crm {line}"),
@@ -73,16 +73,19 @@ pub(super) fn read(source: &Source, draft: &mut ImportBuilder) -> Result<(), Blo
 
 /// Strips a leading `crm` and `configure` from a statement.
 fn strip_command_prefix(statement: &mut Statement, text: &str) {
-    let front = statement
+    let prefix_len = statement
         .words
         .iter()
         .take_while(|word| word.is("crm") || word.is("configure"))
         .count();
-    let Some(word) = front.checked_sub(1).and_then(|at| statement.words.get(at)) else {
+    let Some(word) = prefix_len
+        .checked_sub(1)
+        .and_then(|at| statement.words.get(at))
+    else {
         return;
     };
     let from = word.span.end;
-    statement.words.drain(..front);
+    statement.words.drain(..prefix_len);
     if let Some(word) = statement.words.first() {
         // `xml` statements are parsed from the text after their first word.
         let rest = text

@@ -14,7 +14,7 @@ use super::note::{BlockSyntaxError, ConversionResult, Note, SourceLocation};
 #[derive(Debug, Default)]
 pub(super) struct ImportBuilder {
     objects: Vec<Object>,
-    places: BTreeMap<String, SourceLocation>,
+    locations: BTreeMap<String, SourceLocation>,
     /// Notes with their sequence numbers. They are reported by file, then line, then insertion
     /// order.
     notes: BTreeMap<Note, usize>,
@@ -24,7 +24,7 @@ pub(super) struct ImportBuilder {
     /// Ids and names of the nodes in the imported configuration.
     nodes: Vec<(String, String)>,
     /// Nodes whose addresses are known.
-    placed: BTreeSet<String>,
+    nodes_with_steps: BTreeSet<String>,
     /// Location of the first object; errors about the whole configuration are reported there.
     first: Option<SourceLocation>,
 }
@@ -38,7 +38,7 @@ pub(crate) struct ImportResult {
     pub(crate) notes: Vec<Note>,
     /// Manual steps needed in addition to the configuration, in order.
     pub(crate) steps: Vec<String>,
-    places: BTreeMap<String, SourceLocation>,
+    locations: BTreeMap<String, SourceLocation>,
     first: Option<SourceLocation>,
 }
 
@@ -91,9 +91,9 @@ impl ImportBuilder {
         &mut self,
         at: &SourceLocation,
         what: impl Into<String>,
-        instead: impl Into<String>,
+        alternative: impl Into<String>,
     ) {
-        self.note(at, what, ConversionResult::NoEquivalent(instead.into()));
+        self.note(at, what, ConversionResult::NoEquivalent(alternative.into()));
     }
 
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
@@ -105,20 +105,20 @@ impl ImportBuilder {
 
     /// Records a node named in a configuration.
     pub(super) fn record_node(&mut self, element: &Element) {
-        let of = |name| element.get(name).unwrap_or_default().to_owned();
-        self.nodes.push((of("id"), of("uname")));
+        let attribute = |name| element.get(name).unwrap_or_default().to_owned();
+        self.nodes.push((attribute("id"), attribute("uname")));
     }
 
     /// Returns the name of the node with this id.
     pub(super) fn name_of(&self, number: &str) -> Option<&str> {
-        let is_it = |(id, name): &&(String, String)| id == number && !name.is_empty();
-        let found = self.nodes.iter().find(is_it);
+        let is_match = |(id, name): &&(String, String)| id == number && !name.is_empty();
+        let found = self.nodes.iter().find(is_match);
         found.map(|(_, name)| name.as_str())
     }
 
     /// Adds the step that creates a node.
     pub(super) fn add_node_step(&mut self, name: &str, step: &str) {
-        self.placed.insert(name.to_owned());
+        self.nodes_with_steps.insert(name.to_owned());
         self.add_step(step);
     }
 
@@ -132,7 +132,7 @@ impl ImportBuilder {
 
     pub(super) fn add_object(&mut self, at: &SourceLocation, object: Object) {
         self.first.get_or_insert_with(|| at.clone());
-        self.places.insert(object.id().to_owned(), at.clone());
+        self.locations.insert(object.id().to_owned(), at.clone());
         self.objects.push(object);
     }
 
@@ -150,12 +150,12 @@ impl ImportBuilder {
         at: &SourceLocation,
         line: &str,
     ) -> Result<(), BlockSyntaxError> {
-        let wrong = |error: SyntaxError| {
-            let broken = BlockSyntaxError::at(at, format!("{} (in: {line})", error.message));
-            broken.cure("use a simpler name")
+        let to_error = |error: SyntaxError| {
+            let located = BlockSyntaxError::at(at, format!("{} (in: {line})", error.message));
+            located.cure("use a simpler name")
         };
-        for statement in statements(line).map_err(wrong)? {
-            let object = parse_statement(&statement).map_err(wrong)?;
+        for statement in statements(line).map_err(to_error)? {
+            let object = parse_statement(&statement).map_err(to_error)?;
             self.add_object(at, object);
         }
         Ok(())
@@ -163,7 +163,7 @@ impl ImportBuilder {
 
     /// Whether an id is taken.
     pub(super) fn is_taken(&self, id: &str) -> bool {
-        self.places.contains_key(id)
+        self.locations.contains_key(id)
     }
 
     /// Whether an imported file set one of these cluster options.
@@ -189,7 +189,7 @@ impl ImportBuilder {
 
     pub(super) fn finish(mut self) -> ImportResult {
         for (_, name) in std::mem::take(&mut self.nodes) {
-            if !self.placed.contains(&name) {
+            if !self.nodes_with_steps.contains(&name) {
                 self.add_step(super::corosync::join_command(&name, "ADDRESS"));
             }
         }
@@ -200,7 +200,7 @@ impl ImportBuilder {
             objects: self.objects,
             notes: notes.into_iter().map(|(note, _)| note).collect(),
             steps: self.steps,
-            places: self.places,
+            locations: self.locations,
             first: self.first,
         }
     }
@@ -235,17 +235,17 @@ impl ImportResult {
 
     /// Reports a consistency error at the source line of the affected object.
     fn locate_error(&self, error: SyntaxError) -> BlockSyntaxError {
-        let about = error.message.split(':').next().unwrap_or_default();
-        let at = self.places.get(about).or(self.first.as_ref());
-        let nowhere = SourceLocation::new("import", 0);
-        let broken = BlockSyntaxError::at(at.unwrap_or(&nowhere), error.message.clone());
+        let id = error.message.split(':').next().unwrap_or_default();
+        let at = self.locations.get(id).or(self.first.as_ref());
+        let fallback = SourceLocation::new("import", 0);
+        let located = BlockSyntaxError::at(at.unwrap_or(&fallback), error.message.clone());
         match error.help {
-            Some(help) => broken.cure(help),
-            None if error.message.contains("there is no") => broken.cure(
+            Some(help) => located.cure(help),
+            None if error.message.contains("there is no") => located.cure(
                 "also import the file that defines it, or use --apply if the cluster already \
                      has it",
             ),
-            None => broken,
+            None => located,
         }
     }
 

@@ -12,13 +12,13 @@ use crate::xml::Element;
 /// A resource that holds addresses.
 struct AddressHolder {
     id: String,
-    speaks: bool,
+    is_speaker: bool,
     addresses: BTreeSet<IpAddr>,
 }
 
 /// Returns the addresses of a `vrrp` or `IPaddr2` primitive.
 fn address_holder(element: &Element) -> Option<AddressHolder> {
-    let speaks = match element.get("type") {
+    let is_speaker = match element.get("type") {
         Some("vrrp") => true,
         Some("IPaddr2") => false,
         _ => return None,
@@ -33,7 +33,7 @@ fn address_holder(element: &Element) -> Option<AddressHolder> {
     let addresses = all.filter_map(|text| text.trim().split([' ', '/']).next()?.parse().ok());
     Some(AddressHolder {
         id: element.id()?.to_owned(),
-        speaks,
+        is_speaker,
         addresses: addresses.collect(),
     })
 }
@@ -42,9 +42,9 @@ fn address_holder(element: &Element) -> Option<AddressHolder> {
 fn group_or_self(document: &Document, id: &str) -> String {
     let objects = document.objects();
     let groups = objects.iter().filter(|(_, element)| element.is("group"));
-    let mut around =
+    let mut parents =
         groups.filter(|(_, group)| group.children().any(|child| child.id() == Some(id)));
-    let found = around.next().and_then(|(_, group)| group.id());
+    let found = parents.next().and_then(|(_, group)| group.id());
     found.unwrap_or(id).to_owned()
 }
 
@@ -63,18 +63,18 @@ pub(super) fn add_with_handover(
 ) -> Result<Vec<String>, SyntaxError> {
     document.put_all(objects.to_vec(), Mode::Update)?;
     let is_new = |id: &str| objects.iter().any(|object| object.id() == id);
-    let known = document.objects();
-    let all = known
+    let existing = document.objects();
+    let all = existing
         .iter()
         .filter_map(|(_, element)| address_holder(element));
     let (new, old): (Vec<AddressHolder>, Vec<AddressHolder>) =
         all.partition(|holder| is_new(&holder.id));
     let mut pairs: Vec<(String, String)> = Vec::new();
     for old in &old {
-        let takes = |new: &&AddressHolder| {
-            new.speaks != old.speaks && !new.addresses.is_disjoint(&old.addresses)
+        let takes_over = |new: &&AddressHolder| {
+            new.is_speaker != old.is_speaker && !new.addresses.is_disjoint(&old.addresses)
         };
-        if let Some(new) = new.iter().find(takes) {
+        if let Some(new) = new.iter().find(takes_over) {
             let pair = (
                 group_or_self(document, &old.id),
                 group_or_self(document, &new.id),
@@ -85,9 +85,9 @@ pub(super) fn add_with_handover(
         }
     }
     // Also stop the route resources that are tied to a replaced speaker.
-    for (_, location) in known
+    for (_, location) in existing
         .iter()
-        .filter(|(place, _)| *place == ObjectSection::Constraint)
+        .filter(|(section, _)| *section == ObjectSection::Constraint)
     {
         let Some(rsc) = location.get("rsc").filter(|rsc| !is_new(rsc)) else {
             continue;
@@ -119,10 +119,10 @@ pub(super) fn add_with_handover(
     document.put_all(parse_all(&text)?, Mode::Update)?;
     for (old, new) in &pairs {
         // Remove the ordering left by a handover in the opposite direction.
-        let back = format!("{new}-before-{old}");
-        if document.find(&back).is_some() {
+        let reverse_order = format!("{new}-before-{old}");
+        if document.find(&reverse_order).is_some() {
             // Cannot fail: the constraint exists and nothing refers to it.
-            let _ = document.delete(&back);
+            let _ = document.delete(&reverse_order);
         }
     }
     let mut names: Vec<String> = pairs.into_iter().map(|(old, _)| old).collect();

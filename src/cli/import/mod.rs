@@ -41,7 +41,7 @@ pub(crate) struct Source {
 /// Context supplied by the caller.
 pub(crate) struct ImportContext<'a> {
     /// The local host name, used for files that name no node.
-    pub(crate) here: &'a str,
+    pub(crate) local_host: &'a str,
     /// Directory of the built-in alert agents.
     pub(crate) alerts: &'a str,
     /// Whether other hosts still run keepalived, so that VRRP is required.
@@ -53,10 +53,10 @@ pub(crate) struct ImportContext<'a> {
 /// Imports all files into one configuration.
 pub(crate) fn import(
     sources: &[Source],
-    around: &ImportContext<'_>,
+    context: &ImportContext<'_>,
 ) -> Result<ImportResult, BlockSyntaxError> {
     let files = sources.iter().map(|source| source.file.clone());
-    let mut draft = ImportBuilder::new(files);
+    let mut builder = ImportBuilder::new(files);
     let mut read: Vec<(ImportFormat, Source)> = Vec::new();
     for source in sources {
         let mut source = source.clone();
@@ -72,10 +72,10 @@ pub(crate) fn import(
             );
         };
         if let Some(line) = source.guessed_from_line {
-            draft.note_guessed_encoding(&SourceLocation::new(&source.file, line));
+            builder.note_guessed_encoding(&SourceLocation::new(&source.file, line));
         }
         if kind != ImportFormat::Cib {
-            quotes::straighten_quotes(&mut source, &mut draft);
+            quotes::straighten_quotes(&mut source, &mut builder);
         }
         read.push((kind, source));
     }
@@ -84,25 +84,25 @@ pub(crate) fn import(
         read.map(|(_, source)| source)
     };
     for source in all(ImportFormat::Cib) {
-        cib::read(source, &mut draft)?;
+        cib::read(source, &mut builder)?;
     }
     for source in all(ImportFormat::Crm) {
-        crm::read(source, &mut draft)?;
+        crm::read(source, &mut builder)?;
     }
     // Read after the configurations above, which map its node ids to names.
     for source in all(ImportFormat::Corosync) {
-        corosync::read(source, &mut draft)?;
+        corosync::read(source, &mut builder)?;
     }
     // Each of these files applies to one node; together they form one configuration.
     let keepalived: Vec<&Source> = all(ImportFormat::Keepalived).collect();
-    if let (true, true, Some(source)) = (around.is_mixed, keepalived.is_empty(), sources.first()) {
+    if let (true, true, Some(source)) = (context.is_mixed, keepalived.is_empty(), sources.first()) {
         let text = "--mixed is for hosts that still run keepalived, but none of these files is a \
              keepalived configuration";
         return Err(BlockSyntaxError::new(&source.file, 1, text)
             .cure("omit --mixed, or specify the keepalived.conf of each host"));
     }
-    keepalived::read(&keepalived, around, &mut draft)?;
-    Ok(draft.finish())
+    keepalived::read(&keepalived, context, &mut builder)?;
+    Ok(builder.finish())
 }
 
 #[cfg(test)]

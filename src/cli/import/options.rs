@@ -47,15 +47,15 @@ pub(super) fn note_moved_or_removed(
     at: &SourceLocation,
     pair: &Element,
     schema: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> bool {
     let (name, value) = (pair.get("name"), pair.get("value").unwrap_or_default());
     let what = format!("{}={value}", name.unwrap_or_default());
     match upgrade_option(pair, schema) {
-        None => draft.note_not_needed(at, what, "obsolete; left out"),
+        None => builder.note_not_needed(at, what, "obsolete; left out"),
         Some(new) if new.section != "crm_config" => {
             let (section, name, value) = (new.section, new.name, new.value);
-            draft.note_converted(at, what, format!("{section} {name}={value}"));
+            builder.note_converted(at, what, format!("{section} {name}={value}"));
         }
         Some(_) => return false,
     }
@@ -67,7 +67,7 @@ pub(super) fn note_moved_or_removed(
 pub(super) fn upgrade_options(
     at: &SourceLocation,
     set: &mut Element,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let pairs: Vec<Element> = set.children_named("nvpair").cloned().collect();
     for pair in pairs {
@@ -81,10 +81,10 @@ pub(super) fn upgrade_options(
         {
             continue;
         }
-        if !note_moved_or_removed(at, &pair, LAST_LEGACY_SCHEMA, draft)
+        if !note_moved_or_removed(at, &pair, LAST_LEGACY_SCHEMA, builder)
             && let Some(new) = &new
         {
-            draft.note_converted(at, name, format!("the same option, now named {}", new.name));
+            builder.note_converted(at, name, format!("the same option, now named {}", new.name));
         }
         set.retain_children(|it| it.get("name") != Some(name));
         if let Some(new) = new {
@@ -93,7 +93,7 @@ pub(super) fn upgrade_options(
                 section => section,
             };
             let line = format!("{section} {}={}", new.name, value_text(&new.value));
-            draft.add_statement(at, &line)?;
+            builder.add_statement(at, &line)?;
         }
     }
     Ok(())

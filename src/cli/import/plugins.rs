@@ -12,7 +12,7 @@ use super::note::SourceLocation;
 pub(super) fn note_unsupported(
     at: &SourceLocation,
     element: &Element,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> bool {
     let mut found = false;
     for device in element.descendants() {
@@ -20,23 +20,23 @@ pub(super) fn note_unsupported(
         if let Some(why) = corosync::why_requires_corosync(device) {
             let name = device.id().unwrap_or_default();
             let text = format!("{why}; instead, {}", corosync::ALTERNATIVE_HINT);
-            draft.note_no_equivalent(at, format!("{kind} of {name}"), text);
+            builder.note_no_equivalent(at, format!("{kind} of {name}"), text);
             found = true;
             continue;
         }
-        let instead = match device.get("class") {
+        let alternative = match device.get("class") {
             Some("stonith") => glue_plugins::replacement_for(kind),
             _ => None,
         };
-        let Some(instead) = instead else {
+        let Some(alternative) = alternative else {
             continue;
         };
         let name = device.id().unwrap_or_default();
         let text = format!(
             "cluster-glue plugins are not supported, so the device will not start; use instead: \
-             {instead}"
+             {alternative}"
         );
-        draft.note_no_equivalent(at, format!("stonith:{kind} of {name}"), text);
+        builder.note_no_equivalent(at, format!("stonith:{kind} of {name}"), text);
         found = true;
     }
     found

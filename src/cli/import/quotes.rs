@@ -8,7 +8,7 @@ use super::note::SourceLocation;
 const TYPOGRAPHIC_QUOTES: &[char] = &['“', '”', '„', '‟', '«', '»', '‘', '’', '‚'];
 
 /// Replaces pairs of typographic quotes around words with plain quotes, adding a note for each.
-pub(super) fn straighten_quotes(source: &mut Source, draft: &mut ImportBuilder) {
+pub(super) fn straighten_quotes(source: &mut Source, builder: &mut ImportBuilder) {
     if !source.text.contains(TYPOGRAPHIC_QUOTES) {
         return;
     }
@@ -20,7 +20,7 @@ pub(super) fn straighten_quotes(source: &mut Source, draft: &mut ImportBuilder) 
             let inner = &rest[from + open..to];
             let place = SourceLocation::new(&source.file, number);
             let quoted = &rest[from..to + close];
-            draft.note_converted(&place, quoted, format!("\"{inner}\", with plain quotes"));
+            builder.note_converted(&place, quoted, format!("\"{inner}\", with plain quotes"));
             text.push_str(&rest[..from]);
             text.push_str(&format!("\"{inner}\""));
             rest = &rest[to + close..];

@@ -14,26 +14,26 @@ pub(super) fn source(file: &str, text: &str) -> Source {
     }
 }
 
-fn nothing(_: &str, pattern: &str) -> Result<Vec<IncludedFile>, String> {
+fn no_includes(_: &str, pattern: &str) -> Result<Vec<IncludedFile>, String> {
     Err(format!("{pattern} is not there"))
 }
 
-pub(super) fn around() -> ImportContext<'static> {
+pub(super) fn default_context() -> ImportContext<'static> {
     ImportContext {
-        here: "here",
+        local_host: "here",
         alerts: "/agents",
         is_mixed: false,
-        include: &nothing,
+        include: &no_includes,
     }
 }
 
 pub(super) fn imported(sources: &[Source]) -> ImportResult {
-    import(sources, &around()).unwrap_or_else(|broken| panic!("{broken}"))
+    import(sources, &default_context()).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Returns the imported configuration after checking that the crm shell parser accepts it.
 pub(super) fn text(import: &ImportResult) -> String {
-    let text = import.text().unwrap_or_else(|broken| panic!("{broken}"));
+    let text = import.text().unwrap_or_else(|error| panic!("{error}"));
     let objects = parse_all(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
     let mut document = Document::new(Element::new("configuration"));
     document
@@ -42,19 +42,19 @@ pub(super) fn text(import: &ImportResult) -> String {
     text
 }
 
-pub(super) fn broken(text: &str, kind: ImportFormat) -> String {
+pub(super) fn import_error(text: &str, kind: ImportFormat) -> String {
     let source = Source {
         kind: Some(kind),
         ..source("f", text)
     };
-    let result = import(&[source], &around()).and_then(|import| import.text());
-    let broken = result.expect_err("it is broken");
-    assert!(broken.cure.is_some(), "no cure: {broken}");
-    broken.to_string()
+    let result = import(&[source], &default_context()).and_then(|import| import.text());
+    let error = result.expect_err("it is broken");
+    assert!(error.cure.is_some(), "no cure: {error}");
+    error.to_string()
 }
 
 /// Returns `LINE VERDICT` for each note whose item starts with `what`.
-pub(super) fn told(import: &ImportResult, what: &str) -> Vec<String> {
+pub(super) fn verdicts(import: &ImportResult, what: &str) -> Vec<String> {
     let about = import
         .notes
         .iter()
@@ -110,10 +110,10 @@ fn corosync_conf_becomes_init_and_join_steps() {
             "crm cluster two-node on   # needs fence devices; otherwise: systole token --role witness",
         ]
     );
-    assert_eq!(told(&read, "quorum_votes: 2"), ["21 no equivalent"]);
-    assert_eq!(told(&read, "crypto_cipher"), ["5 not needed"]);
-    assert_eq!(told(&read, "wait_for_all"), ["27 not needed"]);
-    assert_eq!(told(&read, "auto_tie_breaker"), ["28 not needed"]);
+    assert_eq!(verdicts(&read, "quorum_votes: 2"), ["21 no equivalent"]);
+    assert_eq!(verdicts(&read, "crypto_cipher"), ["5 not needed"]);
+    assert_eq!(verdicts(&read, "wait_for_all"), ["27 not needed"]);
+    assert_eq!(verdicts(&read, "auto_tie_breaker"), ["28 not needed"]);
     assert_eq!(text(&read), "");
 }
 
@@ -123,13 +123,13 @@ fn a_quorum_device_becomes_a_witness() {
                 last_man_standing: 1\n}\n";
     let read = imported(&[source("corosync.conf", conf)]);
     assert!(read.steps[0].starts_with("systole join --name witness --address qnet.example"));
-    assert_eq!(told(&read, "device net"), ["2 became"]);
-    assert_eq!(told(&read, "last_man_standing"), ["9 no equivalent"]);
+    assert_eq!(verdicts(&read, "device net"), ["2 became"]);
+    assert_eq!(verdicts(&read, "last_man_standing"), ["9 no equivalent"]);
 }
 
 #[test]
 fn corosync_errors_report_line_numbers() {
-    for (text, says) in [
+    for (text, expected) in [
         (
             "totem {\n version: 2\n",
             "f:1: the section totem is never closed",
@@ -145,8 +145,8 @@ fn corosync_errors_report_line_numbers() {
             "f:2: this node has no ring0_addr",
         ),
     ] {
-        let told = broken(text, ImportFormat::Corosync);
-        assert!(told.starts_with(says), "{told}");
+        let message = import_error(text, ImportFormat::Corosync);
+        assert!(message.starts_with(expected), "{message}");
     }
 }
 
@@ -191,10 +191,10 @@ fn old_cib_is_upgraded_to_current_schema() {
         text.contains("rack=a") && !text.contains("node 1"),
         "{text}"
     );
-    assert_eq!(told(&read, "dc-version"), ["6 not needed"]);
-    assert_eq!(told(&read, "no-such-option"), ["7 no equivalent"]);
-    assert_eq!(told(&read, "master ms"), ["15 became"]);
-    assert_eq!(told(&read, "status"), ["27 not needed"]);
+    assert_eq!(verdicts(&read, "dc-version"), ["6 not needed"]);
+    assert_eq!(verdicts(&read, "no-such-option"), ["7 no equivalent"]);
+    assert_eq!(verdicts(&read, "master ms"), ["15 became"]);
+    assert_eq!(verdicts(&read, "status"), ["27 not needed"]);
     assert_eq!(read.steps.len(), 2);
 }
 
@@ -207,7 +207,7 @@ fn nodes_that_did_not_join_are_left_out() {
 
 #[test]
 fn cib_errors_report_line_numbers() {
-    for (text, says) in [
+    for (text, expected) in [
         ("<cib>\n<configuration>\n</cib>", "f:3: "),
         ("<cib/>", "f:1: it has no <configuration>"),
         ("<html/>", "f:1: <html> is not a CIB element"),
@@ -222,8 +222,8 @@ fn cib_errors_report_line_numbers() {
             "f:2: <primitive> is not allowed in <nodes>",
         ),
     ] {
-        let told = broken(text, ImportFormat::Cib);
-        assert!(told.starts_with(says), "{told}");
+        let message = import_error(text, ImportFormat::Cib);
+        assert!(message.starts_with(expected), "{message}");
     }
 }
 
@@ -238,10 +238,10 @@ fn crm_script_imports_its_configuration() {
         text.contains("location l a 100: n1") && text.contains("primitive b"),
         "{text}"
     );
-    assert_eq!(told(&read, "location l"), ["4 became"]);
-    assert_eq!(told(&read, "commit"), ["5 not needed"]);
-    assert_eq!(told(&read, "resource start a"), ["7 no equivalent"]);
-    for (script, says) in [
+    assert_eq!(verdicts(&read, "location l"), ["4 became"]);
+    assert_eq!(verdicts(&read, "commit"), ["5 not needed"]);
+    assert_eq!(verdicts(&read, "resource start a"), ["7 no equivalent"]);
+    for (script, expected) in [
         ("primitive a\n\nprimitive b ocf:x:y pasams a=b\n", "f:1: "),
         (
             "primitive b ocf:x:y\nprimitive c ocf:x:y params a='b\n",
@@ -252,8 +252,8 @@ fn crm_script_imports_its_configuration() {
             "f:2: g: there is no resource \"c\"",
         ),
     ] {
-        let told = broken(script, ImportFormat::Crm);
-        assert!(told.starts_with(says), "{told}");
+        let message = import_error(script, ImportFormat::Crm);
+        assert!(message.starts_with(expected), "{message}");
     }
 }
 
@@ -275,8 +275,8 @@ fn accepts_legacy_cib_without_status() {
         stickiness.map(|note| &note.verdict),
         Some(&note::ConversionResult::Became(new))
     );
-    assert_eq!(told(&read, "expected-quorum-votes"), ["3 not needed"]);
-    assert_eq!(told(&read, "stonith:external/sbd"), ["4 no equivalent"]);
+    assert_eq!(verdicts(&read, "expected-quorum-votes"), ["3 not needed"]);
+    assert_eq!(verdicts(&read, "stonith:external/sbd"), ["4 no equivalent"]);
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn legacy_option_names_are_converted() {
         !text.contains("default-") && !text.contains("expected"),
         "{text}"
     );
-    assert_eq!(told(&read, "default-action-timeout"), ["1 became"]);
+    assert_eq!(verdicts(&read, "default-action-timeout"), ["1 became"]);
 }
 
 #[test]
@@ -307,7 +307,10 @@ fn suggests_replacements_for_cluster_glue_plugins() {
         "a.crm",
         "primitive f stonith:external/ipmi params hostname=n1\n",
     )]);
-    assert_eq!(told(&read, "stonith:external/ipmi"), ["1 no equivalent"]);
+    assert_eq!(
+        verdicts(&read, "stonith:external/ipmi"),
+        ["1 no equivalent"]
+    );
     assert!(read.notes[0].verdict.text().contains("fence_ipmilan"));
 }
 
@@ -320,7 +323,7 @@ fn typographic_quotes_become_plain_ones() {
         text.contains("ip=192.0.2.1") && text.contains("“kept”"),
         "{text}"
     );
-    assert_eq!(told(&read, "“192.0.2.1”"), ["1 became"]);
+    assert_eq!(verdicts(&read, "“192.0.2.1”"), ["1 became"]);
     let conf = "vrrp_script s {\n script “/bin/check now”\n}\nvrrp_instance A {\n track_script {\n s\n }\n}\n";
     let read = imported(&[source("k.conf", conf)]);
     assert!(self::text(&read).contains("command=\"/bin/check now\""));
@@ -438,7 +441,7 @@ fn arbitrary_text_is_imported_or_rejected() {
     proptest!(ProptestConfig::with_cases(400), |(text in any)| {
         for kind in [ImportFormat::Cib, ImportFormat::Crm, ImportFormat::Corosync, ImportFormat::Keepalived] {
             let source = Source { kind: Some(kind), ..source("f", &text) };
-            if let Ok(import) = import(&[source], &around())
+            if let Ok(import) = import(&[source], &default_context())
                 && let Ok(text) = import.text()
             {
                 prop_assert!(parse_all(&text).is_ok(), "{}", text);

@@ -9,15 +9,15 @@ const CIB: &str = r#"<cib crm_feature_set="3.19.0" validate-with="pacemaker-4.0"
 <operations><op id="a-mon" name="monitor" interval="10s" timeout="5s"/></operations></primitive></resources>
 <constraints/></configuration><status/></cib>"#;
 
-fn said(lines: &[&str]) -> String {
+fn run(lines: &[&str]) -> String {
     session_on(CIB, lines)
 }
 
 #[test]
 fn traces_and_untraces_operation() {
-    let on = said(&["resource trace a monitor", "configure show a"]);
+    let on = run(&["resource trace a monitor", "configure show a"]);
     assert!(on.contains("trace_ra=1"), "{on}");
-    let off = said(&[
+    let off = run(&[
         "resource trace a monitor",
         "resource untrace a monitor",
         "configure show a",
@@ -27,13 +27,13 @@ fn traces_and_untraces_operation() {
         !shown.contains("trace_ra") && shown.contains("interval=10s"),
         "{off}"
     );
-    let never = said(&["resource untrace a"]);
-    assert!(never.contains("no operation is traced"), "{never}");
+    let untraced = run(&["resource untrace a"]);
+    assert!(untraced.contains("no operation is traced"), "{untraced}");
 }
 
 #[test]
 fn set_and_monitor_change_single_values() {
-    let set = said(&[
+    let set = run(&[
         "configure set a.delay 7",
         "configure set a.monitor.timeout 21s",
         "configure monitor a 30s:20s",
@@ -42,46 +42,49 @@ fn set_and_monitor_change_single_values() {
     for part in ["delay=7", "timeout=21s", "interval=30s"] {
         assert!(set.contains(part), "{part}: {set}");
     }
-    let wrong = said(&["configure set a.nothing 7", "configure set z.delay 7"]);
+    let invalid = run(&["configure set a.nothing 7", "configure set z.delay 7"]);
     assert!(
-        wrong.contains("a has no nothing") && wrong.contains("no object \"z\""),
-        "{wrong}"
+        invalid.contains("a has no nothing") && invalid.contains("no object \"z\""),
+        "{invalid}"
     );
-    let twice = said(&["configure monitor a 10s"]);
+    let twice = run(&["configure monitor a 10s"]);
     assert!(twice.contains("monitored every 10s already"), "{twice}");
 }
 
 #[test]
 fn get_property_falls_back_to_defaults() {
-    let told = said(&[
+    let output = run(&[
         "configure get_property no-quorum-policy",
         "maintenance on",
         "configure get_property maintenance-mode",
         "configure schema",
         "node server",
     ]);
-    let lines: Vec<&str> = told.lines().filter(|line| !line.starts_with('$')).collect();
+    let lines: Vec<&str> = output
+        .lines()
+        .filter(|line| !line.starts_with('$'))
+        .collect();
     assert_eq!(
         lines,
         ["stop", "true", "pacemaker-4.0", "n1", "n2"],
-        "{told}"
+        "{output}"
     );
 }
 
 #[test]
 fn filter_rewrites_objects() {
-    let told = said(&["configure filter cat a", "configure show a"]);
-    assert!(told.contains("delay=1"), "{told}");
-    let told = said(&["configure filter false a", "configure show a"]);
+    let output = run(&["configure filter cat a", "configure show a"]);
+    assert!(output.contains("delay=1"), "{output}");
+    let output = run(&["configure filter false a", "configure show a"]);
     assert!(
-        told.contains("exit code 1") && told.contains("delay=1"),
-        "{told}"
+        output.contains("exit code 1") && output.contains("delay=1"),
+        "{output}"
     );
 }
 
 #[test]
 fn unsupported_commands_name_an_alternative() {
-    for (line, cure) in [
+    for (line, hint) in [
         ("corosync show", "crm cluster status"),
         ("cluster start", "systemctl start"),
         ("script list", "crm -f FILE"),
@@ -91,41 +94,41 @@ fn unsupported_commands_name_an_alternative() {
         ("configure rsctest a", "crm maintenance action"),
         ("history refresh", "crm report"),
     ] {
-        let told = said(&[line]);
-        assert!(told.contains(cure), "{line}: {told}");
+        let output = run(&[line]);
+        assert!(output.contains(hint), "{line}: {output}");
     }
 }
 
 #[test]
 fn shows_graph_and_scores() {
-    let told = said(&["configure graph", "resource scores"]);
-    assert!(told.contains("<svg") && told.contains("a"), "{told}");
+    let output = run(&["configure graph", "resource scores"]);
+    assert!(output.contains("<svg") && output.contains("a"), "{output}");
 }
 
 #[test]
 fn ms_creates_promotable_clone() {
-    let made = said(&["configure ms m a", "configure show m", "resource promote m"]);
-    assert!(made.contains("clone m a"), "{made}");
+    let created = run(&["configure ms m a", "configure show m", "resource promote m"]);
+    assert!(created.contains("clone m a"), "{created}");
     assert!(
-        made.contains("promotable=true") && !made.contains('['),
-        "{made}"
+        created.contains("promotable=true") && !created.contains('['),
+        "{created}"
     );
-    let plain = said(&["resource promote a", "resource demote nothing"]);
+    let plain = run(&["resource promote a", "resource demote nothing"]);
     assert!(plain.contains("a is not promotable"), "{plain}");
     assert!(plain.contains("no resource \"nothing\""), "{plain}");
 }
 
 #[test]
 fn reports_likely_mistakes() {
-    let traced = said(&["resource trace a junk", "configure show a"]);
+    let traced = run(&["resource trace a junk", "configure show a"]);
     assert!(
         traced.contains("a has no operation \"junk\"") && !traced.contains("trace_ra"),
         "{traced}"
     );
-    let unknown = said(&["resource operations nothing", "history exclude"]);
+    let unknown = run(&["resource operations nothing", "history exclude"]);
     assert!(unknown.contains("no resource \"nothing\""), "{unknown}");
     assert!(unknown.contains("nothing is excluded"), "{unknown}");
-    let names = said(&[
+    let names = run(&[
         "configure fencing_topology n1",
         "configure alert al /nothing/there",
     ]);

@@ -10,20 +10,20 @@ const CIB: &str = r#"<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9"
 <constraints/></configuration><status/></cib>"#;
 
 /// Runs the commands and returns the output of the last one.
-fn last(lines: &[&str]) -> String {
+fn last_output(lines: &[&str]) -> String {
     let all = session_on(CIB, lines);
-    let said = all.rsplit("$ ").next().unwrap_or_default();
-    said.split_once('\n').unwrap_or_default().1.to_owned()
+    let output = all.rsplit("$ ").next().unwrap_or_default();
+    output.split_once('\n').unwrap_or_default().1.to_owned()
 }
 
 #[test]
-fn a_member_that_was_stopped_on_purpose_stays_stopped() {
-    let started = last(&["resource stop b", "resource start g"]);
+fn explicitly_stopped_member_stays_stopped() {
+    let started = last_output(&["resource stop b", "resource start g"]);
     assert!(started.contains("b stays stopped"), "{started}");
     let show = "configure show b";
-    let after = last(&["resource stop b", "resource start g", show]);
+    let after = last_output(&["resource stop b", "resource start g", show]);
     assert!(after.contains("target-role=Stopped"), "{after}");
-    let forced = last(&["resource stop b", "-F resource start g", show]);
+    let forced = last_output(&["resource stop b", "-F resource start g", show]);
     assert!(!forced.contains("target-role"), "{forced}");
     let again = [
         "resource stop b",
@@ -31,28 +31,28 @@ fn a_member_that_was_stopped_on_purpose_stays_stopped() {
         "resource start g",
         show,
     ];
-    assert!(last(&again).contains("target-role=Stopped"));
+    assert!(last_output(&again).contains("target-role=Stopped"));
     // Stopping a group overrides all its members.
-    let stopped = last(&["resource start b", "resource stop g", show]);
+    let stopped = last_output(&["resource start b", "resource stop g", show]);
     assert!(!stopped.contains("target-role"), "{stopped}");
     // A clone's setting also overrides that of its only member.
     let clone = ["resource stop a", "configure clone as a"];
-    let clone = last(&[clone[0], clone[1], "resource start as", "configure show a"]);
+    let clone = last_output(&[clone[0], clone[1], "resource start as", "configure show a"]);
     assert!(!clone.contains("target-role"), "{clone}");
 }
 
 #[test]
 fn conflicting_attributes_are_removed_or_reported() {
     let on = "resource maintenance a on";
-    let told = last(&[on, "resource manage a"]);
-    assert!(told.contains("a stays unmanaged"), "{told}");
-    let whole = last(&["maintenance on", "resource manage a"]);
+    let output = last_output(&[on, "resource manage a"]);
+    assert!(output.contains("a stays unmanaged"), "{output}");
+    let whole = last_output(&["maintenance on", "resource manage a"]);
     assert!(whole.contains("crm maintenance off"), "{whole}");
-    let above = last(&["resource unmanage g", "resource maintenance b off"]);
+    let above = last_output(&["resource unmanage g", "resource maintenance b off"]);
     assert!(above.contains("g stays unmanaged"), "{above}");
-    let own = last(&["resource unmanage g", "resource manage b"]);
+    let own = last_output(&["resource unmanage g", "resource manage b"]);
     assert_eq!(own, "", "its own word counts before that of its group");
-    let quiet = last(&[on, "resource unmanage a"]);
+    let quiet = last_output(&[on, "resource unmanage a"]);
     assert_eq!(quiet, "", "who wants it left alone has it");
     for forced in [
         "-F resource manage a",
@@ -60,10 +60,10 @@ fn conflicting_attributes_are_removed_or_reported() {
         "-F node maintenance n1",
         "-F configure property maintenance-mode=true",
     ] {
-        let after = last(&[on, forced, "configure show a"]);
+        let after = last_output(&[on, forced, "configure show a"]);
         assert!(!after.contains("maintenance"), "{forced}: {after}");
     }
-    let node = last(&[
+    let node = last_output(&[
         "node maintenance n1",
         "-F configure property maintenance-mode=true",
         "configure show n1",
@@ -107,29 +107,29 @@ fn objects_removed_by_filter_are_deleted() {
     let after = |what: &str| {
         let filter = take(what);
         let lines = [before[0], before[1], before[2], &filter, "configure show"];
-        (last(&lines[..4]), last(&lines))
+        (last_output(&lines[..4]), last_output(&lines))
     };
-    let (said, left) = after("primitive.a");
+    let (output, remaining) = after("primitive.a");
     assert!(
-        said.contains("also deleted: l") || !left.contains("location"),
-        "{said}{left}"
+        output.contains("also deleted: l") || !remaining.contains("location"),
+        "{output}{remaining}"
     );
     assert!(
-        !left.contains("primitive a ") && left.contains("primitive b "),
-        "{left}"
+        !remaining.contains("primitive a ") && remaining.contains("primitive b "),
+        "{remaining}"
     );
-    let (_, left) = after("primitive.b");
+    let (_, remaining) = after("primitive.b");
     assert!(
-        !left.contains("primitive b ") && left.contains("group g c"),
-        "{left}"
+        !remaining.contains("primitive b ") && remaining.contains("group g c"),
+        "{remaining}"
     );
     // A template can be deleted only after the resources that use it.
-    let (said, left) = after("t");
-    assert!(!left.contains("rsc_template"), "{said}{left}");
-    let (said, left) = after("rsc_template");
+    let (output, remaining) = after("t");
+    assert!(!remaining.contains("rsc_template"), "{output}{remaining}");
+    let (output, remaining) = after("rsc_template");
     assert!(
-        said.contains("used by") && left.contains("rsc_template"),
-        "{said}"
+        output.contains("used by") && remaining.contains("rsc_template"),
+        "{output}"
     );
 }
 
@@ -137,8 +137,8 @@ fn objects_removed_by_filter_are_deleted() {
 fn selectors_combine_with_and_and_or() {
     let tag = "configure tag shop: a b";
     let names = |words: &str| {
-        let said = last(&[tag, &format!("configure show {words}")]);
-        let lines = said.lines().filter_map(|line| line.split(' ').nth(1));
+        let output = last_output(&[tag, &format!("configure show {words}")]);
+        let lines = output.lines().filter_map(|line| line.split(' ').nth(1));
         lines.map(str::to_owned).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(names("tag:shop and b"), "b");
@@ -150,46 +150,49 @@ fn selectors_combine_with_and_and_or() {
 
 #[test]
 fn legacy_command_aliases_work() {
-    let nodes = last(&["node list"]);
+    let nodes = last_output(&["node list"]);
     assert!(nodes.contains("n1") && nodes.contains("n2"), "{nodes}");
-    let made = last(&["configure master ms-a a", "configure show ms-a"]);
-    assert!(made.contains("ms-a a"), "{made}");
-    let gone = last(&["configure rm a", "configure show"]);
-    assert!(!gone.contains("primitive a "), "{gone}");
+    let created = last_output(&["configure master ms-a a", "configure show ms-a"]);
+    assert!(created.contains("ms-a a"), "{created}");
+    let deleted = last_output(&["configure rm a", "configure show"]);
+    assert!(!deleted.contains("primitive a "), "{deleted}");
 }
 
 #[test]
 fn a_probe_is_traced_as_a_monitor_that_runs_once() {
     let op = "configure monitor a 10s";
-    let traced = last(&[op, "resource trace a probe", "configure show a"]);
+    let traced = last_output(&[op, "resource trace a probe", "configure show a"]);
     let probe = traced
         .split("op monitor interval=0")
         .nth(1)
         .unwrap_or_default();
     assert!(probe.contains("trace_ra=1"), "{traced}");
-    let not = last(&[
+    let untraced = last_output(&[
         op,
         "resource trace a probe",
         "resource untrace a probe",
         "configure show a",
     ]);
     assert!(
-        !not.contains("interval=0") && not.contains("interval=10s"),
-        "{not}"
+        !untraced.contains("interval=0") && untraced.contains("interval=10s"),
+        "{untraced}"
     );
 }
 
 #[test]
 fn resources_that_need_corosync_are_rejected_with_reason() {
-    for wrong in [
+    for statement in [
         "configure primitive dlm ocf:pacemaker:controld",
         "configure primitive dlm systemd:dlm",
         "configure primitive f ocf:heartbeat:Filesystem device=/dev/x directory=/x fstype=gfs2",
     ] {
-        let said = last(&[wrong]);
-        assert!(said.contains("Corosync") && said.contains("[78]"), "{said}");
+        let output = last_output(&[statement]);
+        assert!(
+            output.contains("Corosync") && output.contains("[78]"),
+            "{output}"
+        );
     }
-    let alone = "configure primitive f ocf:heartbeat:Filesystem device=/dev/x directory=/x fstype=gfs2 options=lockproto=lock_nolock";
-    let said = last(&[alone]);
-    assert!(!said.contains("Corosync"), "{said}");
+    let without_locking = "configure primitive f ocf:heartbeat:Filesystem device=/dev/x directory=/x fstype=gfs2 options=lockproto=lock_nolock";
+    let output = last_output(&[without_locking]);
+    assert!(!output.contains("Corosync"), "{output}");
 }

@@ -76,7 +76,7 @@ impl Cluster<'_> {
         text + "</status></cib>"
     }
 
-    fn says(&self, lines: &[&str]) -> String {
+    fn run(&self, lines: &[&str]) -> String {
         session_on(&self.text(), lines)
     }
 }
@@ -87,7 +87,7 @@ const STANDBY: &str = r#"<instance_attributes id="h3-i"><nvpair id="h3-s" name="
 const THREE_FAILURES: &str = r#"<transient_attributes id="1"><instance_attributes id="s1"><nvpair id="s1-1" name="fail-count-db#monitor_10000" value="3"/><nvpair id="s1-2" name="last-failure-db#monitor_10000" value="1699999900"/></instance_attributes></transient_attributes>"#;
 
 #[test]
-fn a_resource_that_stays_and_why_not_elsewhere() {
+fn explains_placement_and_rejected_nodes() {
     let cluster = Cluster {
         resources: DB,
         constraints: r#"<rsc_location id="cli-prefer-db" rsc="db" node="h2" score="1000"/>"#,
@@ -96,7 +96,7 @@ fn a_resource_that_stays_and_why_not_elsewhere() {
         running: &[("db", "h2")],
         ..Cluster::default()
     };
-    insta::assert_snapshot!(cluster.says(&[
+    insta::assert_snapshot!(cluster.run(&[
         "explain db",
         "explain db --node h1",
         "explain node h1",
@@ -112,17 +112,17 @@ fn a_resource_that_stays_and_why_not_elsewhere() {
 }
 
 #[test]
-fn the_smallest_score_that_moves_it_was_tried() {
+fn suggested_score_is_the_smallest_that_moves() {
     let cluster = Cluster {
         resources: DB,
         constraints: r#"<rsc_location id="near" rsc="db" node="h2" score="70"/><rsc_location id="far" rsc="db" node="h1" score="-30"/>"#,
         running: &[("db", "h2")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db"]);
-    insta::assert_snapshot!(said);
+    let output = cluster.run(&["explain db"]);
+    insta::assert_snapshot!(output);
     // A score lower by one is not sufficient.
-    let less = said
+    let less = output
         .lines()
         .find(|line| line.contains("configure location db-on-h1"));
     let words: Vec<&str> = less
@@ -132,17 +132,17 @@ fn the_smallest_score_that_moves_it_was_tried() {
     let score: i64 = words[5].trim_end_matches(':').parse().expect("a number");
     for (score, moves) in [(score, true), (score - 1, false)] {
         let command = format!("configure location l db {score}: h1");
-        let said = cluster.says(&[&command, "explain db"]);
+        let output = cluster.run(&[&command, "explain db"]);
         assert_eq!(
-            said.contains("will be moved to h1"),
+            output.contains("will be moved to h1"),
             moves,
-            "{score}: {said}"
+            "{score}: {output}"
         );
     }
 }
 
 #[test]
-fn a_lost_node_and_what_follows() {
+fn explains_recovery_from_lost_node() {
     let cluster = Cluster {
         resources: &format!("{DB}{WEB}"),
         constraints: r#"<rsc_colocation id="web-with-db" rsc="web" with-rsc="db" score="INFINITY"/><rsc_order id="db-first" first="db" then="web"/>"#,
@@ -151,7 +151,7 @@ fn a_lost_node_and_what_follows() {
         running: &[("db", "h2"), ("web", "h2")],
         ..Cluster::default()
     };
-    insta::assert_snapshot!(cluster.says(&[
+    insta::assert_snapshot!(cluster.run(&[
         "explain web",
         "explain node h2",
         "explain --transition",
@@ -169,7 +169,7 @@ fn explains_offline_node() {
         ..Cluster::default()
     };
     let mut text = cluster.text();
-    let mut said = super::session_on(&text, &["explain node h2"]);
+    let mut output = super::session_on(&text, &["explain node h2"]);
     for more in [
         r#"incarnation="7""#,
         r#"incarnation="7" fenced-incarnation="7" proof="fence" expected="down""#,
@@ -185,9 +185,9 @@ fn explains_offline_node() {
                 r#"expected="down" in_ccm="false" crmd="offline" join="down""#,
             );
         }
-        said += &super::session_on(&text, &["explain node h2"]);
+        output += &super::session_on(&text, &["explain node h2"]);
     }
-    let lines: Vec<&str> = said
+    let lines: Vec<&str> = output
         .lines()
         .filter(|line| line.starts_with("h2 "))
         .collect();
@@ -203,18 +203,18 @@ fn explains_offline_node() {
 }
 
 #[test]
-fn who_is_promoted_and_who_is_not() {
+fn explains_promotion() {
     let cluster = Cluster {
         resources: r#"<clone id="s-clone"><meta_attributes id="s-c"><nvpair id="s-p" name="promotable" value="true"/></meta_attributes><primitive id="s" class="ocf" provider="systole" type="Dummy"/></clone>"#,
         h1_transient: r#"<transient_attributes id="1"><instance_attributes id="s1"><nvpair id="s1-1" name="master-s" value="5"/></instance_attributes></transient_attributes>"#,
         h3: STANDBY,
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain s-clone"]);
+    let output = cluster.run(&["explain s-clone"]);
     // The cloned primitive's own id gives the same explanation.
-    let inside = cluster.says(&["explain s"]);
-    assert_eq!(inside.replace("explain s\n", "explain s-clone\n"), said);
-    insta::assert_snapshot!(said);
+    let inside = cluster.run(&["explain s"]);
+    assert_eq!(inside.replace("explain s\n", "explain s-clone\n"), output);
+    insta::assert_snapshot!(output);
 }
 
 #[test]
@@ -226,62 +226,63 @@ fn explains_that_nothing_starts_without_fence_device() {
     // Turn the fence device into an ordinary resource.
     let agent = r#"class="ocf" provider="systole" type="Dummy""#;
     let text = cluster.text().replace(r#"class="stonith" type="x""#, agent);
-    let said = session_on(&text, &["explain db"]);
+    let output = session_on(&text, &["explain db"]);
     assert!(
-        said.contains("db does not run, and the cluster takes no action at all: fencing is on, but there is no fence device (`crm configure primitive"),
-        "{said}"
+        output.contains("db does not run, and the cluster takes no action at all: fencing is on, but there is no fence device (`crm configure primitive"),
+        "{output}"
     );
 }
 
 #[test]
-fn a_failure_that_blocks() {
+fn explains_blocking_failure() {
     let cluster = Cluster {
         resources: r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations><op id="db-mon" name="monitor" interval="10s" on-fail="block"/></operations></primitive>"#,
         h1_history: r#"<lrm_rsc_op id="db_last_failure_0" operation_key="db_monitor_10000" operation="monitor" transition-key="2:1:0:u" transition-magic="0:1;2:1:0:u" call-id="2" rc-code="1" op-status="0" interval="10000" last-rc-change="1699999900"/>"#,
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    insta::assert_snapshot!(cluster.says(&["explain db", "explain node h1"]));
+    insta::assert_snapshot!(cluster.run(&["explain db", "explain node h1"]));
 }
 
 #[test]
-fn what_is_told_to_stop_and_what_has_no_quorum() {
+fn explains_target_role_and_quorum_loss() {
     let stopped = Cluster {
         resources: r#"<group id="g"><meta_attributes id="g-m"><nvpair id="g-t" name="target-role" value="Stopped"/></meta_attributes><primitive id="a" class="ocf" provider="systole" type="Dummy"/></group>"#,
         ..Cluster::default()
     };
-    let alone = Cluster {
+    let without_quorum = Cluster {
         resources: DB,
         no_quorum: true,
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    let said = stopped.says(&["explain g"]) + &alone.says(&["explain db", "explain --transition"]);
-    insta::assert_snapshot!(said);
+    let output =
+        stopped.run(&["explain g"]) + &without_quorum.run(&["explain db", "explain --transition"]);
+    insta::assert_snapshot!(output);
 }
 
 #[test]
-fn a_saved_transition_is_explained_as_it_was() {
+fn explains_saved_transition() {
     let cluster = Cluster {
         resources: DB,
         ..Cluster::default()
     };
     let cib = parse(cluster.text(), &Limits::CIB).expect("it is XML");
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let file = folder.path().join("pe-input-7.bz2");
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let file = dir.path().join("pe-input-7.bz2");
     std::fs::write(
         &file,
         scheduler_inputs::pack(&cib, 3, 1_600_000_000).expect("memory takes all"),
     )
     .expect("a file");
     let shown = file.display().to_string();
-    let said = session_on("<cib/>", &[&format!("explain --transition {shown}")]);
-    insta::assert_snapshot!(said.replace(&shown, "FILE"));
+    let output = session_on("<cib/>", &[&format!("explain --transition {shown}")]);
+    insta::assert_snapshot!(output.replace(&shown, "FILE"));
 }
 
 /// Returns the first line of output after the prompt.
-fn first(said: &str) -> &str {
-    said.lines().nth(1).unwrap_or_default()
+fn first_line(output: &str) -> &str {
+    output.lines().nth(1).unwrap_or_default()
 }
 
 /// History entry of a failed monitor of db on h1.
@@ -289,19 +290,19 @@ const FAILED: &str = r#"<lrm_rsc_op id="db_last_failure_0" operation_key="db_mon
 
 #[test]
 fn first_line_states_planned_outcome() {
-    let alone = |running| Cluster {
+    let without_quorum = |running| Cluster {
         resources: DB,
         no_quorum: true,
         running,
         ..Cluster::default()
     };
-    let said = alone(&[]).says(&["explain db"]);
-    let begin =
+    let output = without_quorum(&[]).run(&["explain db"]);
+    let prefix =
         "db does not run, and can't be started on h2: there is no quorum (no-quorum-policy=stop).";
-    assert!(first(&said).starts_with(begin), "{said}");
-    let said = alone(&[("db", "h1")]).says(&["explain db"]);
-    let begin = "db runs on h1, and will be stopped: there is no quorum (no-quorum-policy=stop).";
-    assert!(first(&said).starts_with(begin), "{said}");
+    assert!(first_line(&output).starts_with(prefix), "{output}");
+    let output = without_quorum(&[("db", "h1")]).run(&["explain db"]);
+    let prefix = "db runs on h1, and will be stopped: there is no quorum (no-quorum-policy=stop).";
+    assert!(first_line(&output).starts_with(prefix), "{output}");
 }
 
 #[test]
@@ -314,15 +315,15 @@ fn reports_root_cause_rather_than_direct_dependency() {
         running: &[("app", "h1"), ("web", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain web"]);
+    let output = cluster.run(&["explain web"]);
     assert_eq!(
-        first(&said),
+        first_line(&output),
         "web runs on h1, and will be stopped: db is disabled (target-role=Stopped). \
          `crm resource start db` resolves this."
     );
     assert!(
-        said.contains("Dependency chain: app (web-with-app), then db (app-with-db)."),
-        "{said}"
+        output.contains("Dependency chain: app (web-with-app), then db (app-with-db)."),
+        "{output}"
     );
 }
 
@@ -339,35 +340,35 @@ fn group_moves_when_last_member_fails() {
         running: &[("a", "h1"), ("web", "h1"), ("db", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain a"]);
-    let begin = "a runs on h1, and will be moved to h2: migration-threshold 1 is reached: db failed 3 times";
-    assert!(first(&said).starts_with(begin), "{said}");
+    let output = cluster.run(&["explain a"]);
+    let prefix = "a runs on h1, and will be moved to h2: migration-threshold 1 is reached: db failed 3 times";
+    assert!(first_line(&output).starts_with(prefix), "{output}");
     // The whole group is explained in one answer.
-    let said = cluster.says(&["explain g"]);
+    let output = cluster.run(&["explain g"]);
     assert!(
-        first(&said).starts_with("db runs on h1, but failed"),
-        "{said}"
+        first_line(&output).starts_with("db runs on h1, but failed"),
+        "{output}"
     );
     assert!(
-        said.contains("a and web run on h1, and will be moved to h2"),
-        "{said}"
+        output.contains("a and web run on h1, and will be moved to h2"),
+        "{output}"
     );
-    assert!(said.lines().count() <= 16, "{said}");
+    assert!(output.lines().count() <= 16, "{output}");
 }
 
 #[test]
 fn suggests_fixes_for_tickets_maintenance_and_health() {
-    let ends = |cluster: &Cluster<'_>, why: &str, cure: &str| {
-        let said = cluster.says(&["explain db"]);
-        let line = first(&said);
-        assert!(line.contains(why) && line.contains(cure), "{said}");
+    let assert_explains = |cluster: &Cluster<'_>, why: &str, hint: &str| {
+        let output = cluster.run(&["explain db"]);
+        let line = first_line(&output);
+        assert!(line.contains(why) && line.contains(hint), "{output}");
     };
     let ticket = Cluster {
         resources: DB,
         constraints: r#"<rsc_ticket id="db-needs-t" rsc="db" ticket="t"/>"#,
         ..Cluster::default()
     };
-    ends(
+    assert_explains(
         &ticket,
         "ticket t is not granted (db-needs-t)",
         "`crm -F site ticket grant t` resolves this, but only if",
@@ -378,7 +379,7 @@ fn suggests_fixes_for_tickets_maintenance_and_health() {
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    ends(
+    assert_explains(
         &maintenance,
         "the cluster takes no action on it: the cluster is in maintenance",
         "`crm configure property maintenance-mode=false` resolves this",
@@ -391,7 +392,7 @@ fn suggests_fixes_for_tickets_maintenance_and_health() {
         h3: red,
         ..Cluster::default()
     };
-    ends(
+    assert_explains(
         &health,
         "h3: node health",
         "`crm node attribute h3 delete '#health-disk'` resolves this",
@@ -410,10 +411,10 @@ fn reports_required_and_remaining_capacity() {
         h3: r#"<utilization id="h3-u"><nvpair id="h3-u1" name="memory" value="6"/></utilization>"#,
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db"]);
+    let output = cluster.run(&["explain db"]);
     assert!(
-        first(&said).contains("h3: requires 8 memory, but only 6 is available"),
-        "{said}"
+        first_line(&output).contains("h3: requires 8 memory, but only 6 is available"),
+        "{output}"
     );
 }
 
@@ -430,17 +431,20 @@ fn reports_failure_expiry_and_date_rules() {
         running: &[("db", "h2")],
         ..Cluster::default()
     };
-    let said = cluster(&expires).says(&["explain db"]);
+    let output = cluster(&expires).run(&["explain db"]);
     assert!(
-        said.contains("db can be retried on h1 at 2023-11-14 22:21:41Z (failure-timeout=10m)."),
-        "{said}"
+        output.contains("db can be retried on h1 at 2023-11-14 22:21:41Z (failure-timeout=10m)."),
+        "{output}"
     );
     assert!(
-        said.contains("Location nights takes effect at 2023-11-14 23:00:01Z (d)."),
-        "{said}"
+        output.contains("Location nights takes effect at 2023-11-14 23:00:01Z (d)."),
+        "{output}"
     );
-    let said = cluster(DB).says(&["explain db"]);
-    assert!(said.contains("not retried on h1 automatically"), "{said}");
+    let output = cluster(DB).run(&["explain db"]);
+    assert!(
+        output.contains("not retried on h1 automatically"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -451,13 +455,16 @@ fn clone_is_explained_in_one_answer() {
         running: &[("s", "h1"), ("s", "h2")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain s-clone"]);
-    assert_eq!(first(&said), "s-clone runs on h1 and h2, and stays there.");
-    assert!(
-        said.contains("Not on h3: it is in standby (`crm node online h3` resolves this)."),
-        "{said}"
+    let output = cluster.run(&["explain s-clone"]);
+    assert_eq!(
+        first_line(&output),
+        "s-clone runs on h1 and h2, and stays there."
     );
-    assert!(said.lines().count() < 8, "{said}");
+    assert!(
+        output.contains("Not on h3: it is in standby (`crm node online h3` resolves this)."),
+        "{output}"
+    );
+    assert!(output.lines().count() < 8, "{output}");
 }
 
 #[test]
@@ -468,12 +475,15 @@ fn score_table_requires_scores_flag() {
         running: &[("db", "h2")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db"]);
-    assert!(!said.contains("because"), "{said}");
-    let said = cluster.says(&["explain db --scores", "explain node h2 --scores"]);
-    assert!(said.contains("h2           70    <- chosen\n"), "{said}");
-    assert!(said.contains("+70 location near\n"), "{said}");
-    assert!(said.contains("resource      score  now\n"), "{said}");
+    let output = cluster.run(&["explain db"]);
+    assert!(!output.contains("because"), "{output}");
+    let output = cluster.run(&["explain db --scores", "explain node h2 --scores"]);
+    assert!(
+        output.contains("h2           70    <- chosen\n"),
+        "{output}"
+    );
+    assert!(output.contains("+70 location near\n"), "{output}");
+    assert!(output.contains("resource      score  now\n"), "{output}");
 }
 
 #[test]
@@ -488,9 +498,9 @@ fn suggests_fixes_for_masked_causes() {
         constraints: r#"<rsc_colocation id="web-with-db" rsc="web" with-rsc="db" score="INFINITY"/>"#,
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain web"]);
+    let output = cluster.run(&["explain web"]);
     assert_eq!(
-        first(&said),
+        first_line(&output),
         "web does not run: it is disabled (target-role=Stopped). \
          `crm resource start web`, then `crm resource start db` resolve this."
     );
@@ -504,9 +514,9 @@ fn node_explanation_reflects_planned_actions() {
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain node h2", "explain node h1"]);
-    assert!(!said.contains("will be started here"), "{said}");
-    assert!(!said.contains("db: runs, stays"), "{said}");
+    let output = cluster.run(&["explain node h2", "explain node h1"]);
+    assert!(!output.contains("will be started here"), "{output}");
+    assert!(!output.contains("db: runs, stays"), "{output}");
 }
 
 #[test]
@@ -517,12 +527,12 @@ fn instance_stop_is_explained_by_its_own_node() {
         running: &[("s", "h1"), ("s", "h2"), ("s", "h3")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain s-clone"]);
+    let output = cluster.run(&["explain s-clone"]);
     assert!(
-        first(&said).ends_with(
+        first_line(&output).ends_with(
             "runs on h3, and will be stopped: h3 is in standby. `crm node online h3` resolves this."
         ),
-        "{said}"
+        "{output}"
     );
 }
 
@@ -538,19 +548,19 @@ fn suggests_raising_capacity() {
         h3: r#"<utilization id="h3-u"><nvpair id="h3-u1" name="memory" value="6"/></utilization>"#,
         ..Cluster::default()
     };
-    let said = cluster.says(&[
+    let output = cluster.run(&[
         "explain db",
         "node utilization h3 set memory 8",
         "explain db",
     ]);
     assert!(
-        first(&said)
+        first_line(&output)
             .contains("memory 8` resolves this, but only if the node really has that capacity."),
-        "{said}"
+        "{output}"
     );
     assert!(
-        said.contains("db does not run, and will be started on h3"),
-        "{said}"
+        output.contains("db does not run, and will be started on h3"),
+        "{output}"
     );
 }
 
@@ -563,13 +573,13 @@ fn partial_fix_reports_remaining_obstacle() {
         lost: "h3",
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db"]);
+    let output = cluster.run(&["explain db"]);
     assert!(
-        first(&said).starts_with(
+        first_line(&output).starts_with(
             "db does not run: it is disabled (target-role=Stopped). `crm resource start db` resolves this. \
              Then db does not run, and can't be started on h"
         ),
-        "{said}"
+        "{output}"
     );
 }
 
@@ -581,12 +591,12 @@ fn names_nodes_that_must_return_when_no_command_helps() {
         lost: "h3",
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db"]);
+    let output = cluster.run(&["explain db"]);
     assert!(
-        first(&said).ends_with(
+        first_line(&output).ends_with(
             "This is resolved when enough of these nodes rejoin (run `systemctl start systole` there): h3."
         ),
-        "{said}"
+        "{output}"
     );
 }
 
@@ -598,15 +608,15 @@ fn failure_without_fail_count_is_cleaned_up_in_file() {
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db", "resource cleanup db", "explain db"]);
+    let output = cluster.run(&["explain db", "resource cleanup db", "explain db"]);
     assert!(
-        first(&said).ends_with("`crm resource cleanup db` resolves this."),
-        "{said}"
+        first_line(&output).ends_with("`crm resource cleanup db` resolves this."),
+        "{output}"
     );
-    let then = said.lines().last().unwrap_or_default();
+    let then = output.lines().last().unwrap_or_default();
     assert!(
-        !said.contains("refresh") && !then.contains("blocked from acting"),
-        "{said}"
+        !output.contains("refresh") && !then.contains("blocked from acting"),
+        "{output}"
     );
 }
 
@@ -622,12 +632,12 @@ fn shows_configured_constraint_ids_and_rule_expressions() {
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain web"]);
-    let line = first(&said);
+    let output = cluster.run(&["explain web"]);
+    let line = first_line(&output);
     assert!(
         line.contains("h1: colocation apart keeps it apart from db")
             && line.contains("h2, h3: location only-h1 (#uname ne h1)"),
-        "{said}"
+        "{output}"
     );
 }
 
@@ -638,14 +648,14 @@ fn suggests_stickiness_when_healthy_resource_moves() {
         running: &[("db", "h1"), ("web", "h1")],
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db", "explain web"]);
-    let moved = said.lines().find(|line| line.contains("will be moved"));
+    let output = cluster.run(&["explain db", "explain web"]);
+    let moved = output.lines().find(|line| line.contains("will be moved"));
     assert!(
         moved.is_some_and(|line| line
             .ends_with("it has no preference for its current node (resource-stickiness=0).")),
-        "{said}"
+        "{output}"
     );
-    assert!(said.contains("set resource-stickiness 1   #"), "{said}");
+    assert!(output.contains("set resource-stickiness 1   #"), "{output}");
 }
 
 #[test]
@@ -656,14 +666,14 @@ fn status_and_transition_use_same_sentences() {
         h3: STANDBY,
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain db", "status"]);
-    let sentence = first(&said)
+    let output = cluster.run(&["explain db", "status"]);
+    let sentence = first_line(&output)
         .split(". `crm")
         .next()
         .expect("it has a beginning");
     assert!(
-        said.contains(&format!("  * {sentence}; details: crm explain db\n")),
-        "{said}"
+        output.contains(&format!("  * {sentence}; details: crm explain db\n")),
+        "{output}"
     );
     let failed = Cluster {
         resources: DB,
@@ -671,9 +681,9 @@ fn status_and_transition_use_same_sentences() {
         running: &[("db", "h1")],
         ..Cluster::default()
     };
-    let said = failed.says(&["explain db --json", "explain --transition --json"]);
+    let output = failed.run(&["explain db --json", "explain --transition --json"]);
     let line = r#""db runs on h1, but failed, and will be started on h2 instead: monitor every 10s of db failed on h1: Error (on-fail=restart).""#;
-    assert_eq!(said.matches(line).count(), 2, "{said}");
+    assert_eq!(output.matches(line).count(), 2, "{output}");
 }
 
 #[test]
@@ -686,6 +696,6 @@ fn transition_explanation_lists_warnings() {
         constraints: &(order("one", "db", "web") + &order("two", "web", "db")),
         ..Cluster::default()
     };
-    let said = cluster.says(&["explain --transition"]);
-    assert!(said.contains("\nWarnings:\n  "), "{said}");
+    let output = cluster.run(&["explain --transition"]);
+    assert!(output.contains("\nWarnings:\n  "), "{output}");
 }

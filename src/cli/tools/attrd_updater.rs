@@ -78,37 +78,39 @@ struct AttrdArgs {
 
 /// `attrd_updater`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = AttrdArgs::default();
-    while let Some((option, given)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = AttrdArgs::default();
+    while let Some((option, given)) = parser.next()? {
         match option {
             "help" => {
                 let what = "query and change transient attributes";
                 return help(tool, "attrd_updater", what, OPTIONS);
             }
             "version" => return version(tool),
-            "name" => asked.name = Some(given),
-            "pattern" => asked.pattern = Some(given),
-            "node" => asked.node = Some(given),
-            "update" => (asked.command, asked.value) = (Some(AttrdAction::Update), Some(given)),
-            "update-both" => (asked.command, asked.value) = (Some(AttrdAction::Both), Some(given)),
-            "update-delay" => asked.command = Some(AttrdAction::Delay),
-            "query" => asked.command = Some(AttrdAction::Query),
-            "delete" => asked.command = Some(AttrdAction::Delete),
-            "lines" => asked.command = Some(AttrdAction::Lines),
-            "refresh" => asked.command = Some(AttrdAction::Refresh),
-            "all" => asked.all = true,
-            "delay" => asked.delay = Some(given),
-            "set" => asked.set = Some(given),
-            "private" => asked.private = true,
-            "wait" => asked.wait = parse_wait(&given)?,
-            "utilization" => asked.utilization = true,
+            "name" => options.name = Some(given),
+            "pattern" => options.pattern = Some(given),
+            "node" => options.node = Some(given),
+            "update" => (options.command, options.value) = (Some(AttrdAction::Update), Some(given)),
+            "update-both" => {
+                (options.command, options.value) = (Some(AttrdAction::Both), Some(given))
+            }
+            "update-delay" => options.command = Some(AttrdAction::Delay),
+            "query" => options.command = Some(AttrdAction::Query),
+            "delete" => options.command = Some(AttrdAction::Delete),
+            "lines" => options.command = Some(AttrdAction::Lines),
+            "refresh" => options.command = Some(AttrdAction::Refresh),
+            "all" => options.all = true,
+            "delay" => options.delay = Some(given),
+            "set" => options.set = Some(given),
+            "private" => options.private = true,
+            "wait" => options.wait = parse_wait(&given)?,
+            "utilization" => options.utilization = true,
             "output-as" => tool.set_output_format(&given)?,
             _ => {}
         }
     }
     // Default to a query, as old agents expect.
-    let command = asked.command.unwrap_or(AttrdAction::Query);
+    let command = options.command.unwrap_or(AttrdAction::Query);
     if command == AttrdAction::Refresh {
         return match tool.access.live() {
             true => attribute_manager::check_response(attribute_manager::send_attribute_request(
@@ -119,12 +121,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             false => Ok(()),
         };
     }
-    if asked.utilization {
-        run_on_utilization(tool, command, &asked)
+    if options.utilization {
+        run_on_utilization(tool, command, &options)
     } else if tool.access.live() {
-        run_on_cluster(tool, command, asked)
+        run_on_cluster(tool, command, options)
     } else {
-        run_on_file(tool, command, asked)
+        run_on_file(tool, command, options)
     }
 }
 
@@ -138,8 +140,12 @@ fn parse_wait(word: &str) -> Result<AckMode, Failure> {
     }
 }
 
-fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Result<(), Failure> {
-    let dampening_ms = match asked.delay.as_deref().map(span::parse_ms) {
+fn run_on_cluster(
+    tool: &mut Tool,
+    command: AttrdAction,
+    options: AttrdArgs,
+) -> Result<(), Failure> {
+    let dampening_ms = match options.delay.as_deref().map(span::parse_ms) {
         None => None,
         Some(Ok(ms)) => Some(ms),
         Some(Err(e)) => return Err(Failure::usage(format!("--delay: {e}"))),
@@ -148,18 +154,18 @@ fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Re
         return Err(Failure::usage("no dampening delay specified").cure("specify -d SECONDS"));
     }
     let in_agent = std::env::var_os("OCF_RESKEY_CRM_meta_on_node").is_some();
-    let node = match node_name(&asked) {
+    let node = match node_name(&options) {
         None if in_agent => Some(attribute_node(&mut *tool.access)?),
         node => node,
     };
     let node = node.map(NodeName::from);
     if command == AttrdAction::Lines {
         // Waiting for a CIB write after each of hundreds of lines would be slow.
-        let wait = match asked.wait {
+        let wait = match options.wait {
             AckMode::Written | AckMode::Local => AckMode::Local,
             AckMode::Cluster => AckMode::Cluster,
         };
-        let mut done = Ok(());
+        let mut result = Ok(());
         for (name, value) in read_stdin_pairs()? {
             let update = Request::Update {
                 which: AttributeSelector::Name(name),
@@ -167,31 +173,31 @@ fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Re
                 value,
                 dampening_ms,
                 both: false,
-                set_id: asked.set.clone(),
-                private: asked.private,
+                set_id: options.set.clone(),
+                private: options.private,
                 wait,
             };
-            let answer = attribute_manager::send_attribute_request(&mut *tool.access, &update)?;
-            done = done.and(attribute_manager::check_response(answer));
+            let response = attribute_manager::send_attribute_request(&mut *tool.access, &update)?;
+            result = result.and(attribute_manager::check_response(response));
         }
-        return done;
+        return result;
     }
-    let which = match (asked.name, asked.pattern) {
+    let selector = match (options.name, options.pattern) {
         (Some(name), _) => AttributeSelector::Name(name),
         (None, Some(pattern)) if command != AttrdAction::Query => {
             AttributeSelector::Pattern(pattern)
         }
         _ => return Err(missing_name_error()),
     };
-    let request = match (command, which) {
-        (AttrdAction::Query, which) => {
-            let name = match which {
+    let request = match (command, selector) {
+        (AttrdAction::Query, selector) => {
+            let name = match selector {
                 AttributeSelector::Name(name) | AttributeSelector::Pattern(name) => name,
             };
             let request = Request::Query {
                 name: name.clone(),
                 node,
-                all: asked.all,
+                all: options.all,
             };
             return match attribute_manager::send_attribute_request(&mut *tool.access, &request)? {
                 AttributeResponse::Values(values) => show(tool, &name, &values),
@@ -202,19 +208,19 @@ fn run_on_cluster(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Re
                 AttributeResponse::Refused(why) => Err(attribute_manager::rejection_error(&why)),
             };
         }
-        (AttrdAction::Delay, which) => Request::Dampen {
-            which,
+        (AttrdAction::Delay, selector) => Request::Dampen {
+            which: selector,
             dampening_ms: dampening_ms.unwrap_or(0),
         },
-        (_, which) => Request::Update {
-            which,
+        (_, selector) => Request::Update {
+            which: selector,
             node,
-            value: asked.value.filter(|_| command != AttrdAction::Delete),
+            value: options.value.filter(|_| command != AttrdAction::Delete),
             dampening_ms,
             both: command == AttrdAction::Both,
-            set_id: asked.set,
-            private: asked.private,
-            wait: asked.wait,
+            set_id: options.set,
+            private: options.private,
+            wait: options.wait,
         },
     };
     attribute_manager::check_response(attribute_manager::send_attribute_request(
@@ -237,8 +243,8 @@ fn read_stdin_pairs() -> Result<Vec<(String, Option<String>)>, Failure> {
 }
 
 /// Returns the explicitly named node. Agents on remote nodes name their node.
-fn node_name(asked: &AttrdArgs) -> Option<String> {
-    let node = asked.node.clone();
+fn node_name(options: &AttrdArgs) -> Option<String> {
+    let node = options.node.clone();
     node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost"))
 }
 
@@ -274,11 +280,11 @@ fn escape_for_shell(text: &str) -> String {
     out
 }
 
-fn run_on_file(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Result<(), Failure> {
+fn run_on_file(tool: &mut Tool, command: AttrdAction, options: AttrdArgs) -> Result<(), Failure> {
     if command == AttrdAction::Delay {
         return Ok(());
     }
-    let node = node_name(&asked);
+    let node = node_name(&options);
     if command == AttrdAction::Lines {
         let root = tool.access.cib()?.into_root();
         let (uname, id) = resolve_target_node(tool, &root, node)?;
@@ -287,9 +293,9 @@ fn run_on_file(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Resul
         }
         return Ok(());
     }
-    let name = asked.name.ok_or_else(missing_name_error)?;
+    let name = options.name.ok_or_else(missing_name_error)?;
     let root = tool.access.cib()?.into_root();
-    if command == AttrdAction::Query && asked.all {
+    if command == AttrdAction::Query && options.all {
         let status = root.child("status").into_iter();
         let states = status.flat_map(|status| status.children_named("node_state"));
         let value = |state: &Element| {
@@ -309,7 +315,7 @@ fn run_on_file(tool: &mut Tool, command: AttrdAction, asked: AttrdArgs) -> Resul
         let values = [(NodeName::from(&uname), value.to_owned())];
         return show(tool, &name, &values);
     }
-    let value = asked.value.filter(|_| command != AttrdAction::Delete);
+    let value = options.value.filter(|_| command != AttrdAction::Delete);
     attribute::set_transient(&mut *tool.access, &uname, &id, &name, value.as_deref())
 }
 
@@ -330,36 +336,41 @@ fn resolve_target_node(
 fn run_on_utilization(
     tool: &mut Tool,
     command: AttrdAction,
-    asked: &AttrdArgs,
+    options: &AttrdArgs,
 ) -> Result<(), Failure> {
     let simple = matches!(
         command,
         AttrdAction::Update | AttrdAction::Delete | AttrdAction::Query
     );
-    if !simple || asked.private || asked.all || asked.delay.is_some() || asked.pattern.is_some() {
+    if !simple
+        || options.private
+        || options.all
+        || options.delay.is_some()
+        || options.pattern.is_some()
+    {
         let text = "--utilization uses the CIB directly, for one attribute of one node";
         return Err(
             Failure::usage(text).cure("combine it only with -n, -N, -S and one of -U, -D, -Q")
         );
     }
-    let name = asked.name.as_deref().ok_or_else(missing_name_error)?;
+    let name = options.name.as_deref().ok_or_else(missing_name_error)?;
     let root = tool.access.cib()?.into_root();
-    let (uname, id) = resolve_target_node(tool, &root, node_name(asked))?;
+    let (uname, id) = resolve_target_node(tool, &root, node_name(options))?;
     if command == AttrdAction::Query {
         let Some(value) = attribute::get_transient_utilization(&root, &id, name) else {
             return Err(missing_attribute_error(tool, name));
         };
         return show(tool, name, &[(NodeName::from(&uname), value.to_owned())]);
     }
-    let value = asked
+    let value = options
         .value
         .as_deref()
         .filter(|_| command == AttrdAction::Update);
-    let place = NodeIdentity::new(id, uname.as_str());
+    let identity = NodeIdentity::new(id, uname.as_str());
     attribute::set_transient_utilization(
         &mut *tool.access,
-        &place,
-        asked.set.as_deref(),
+        &identity,
+        options.set.as_deref(),
         name,
         value,
     )
@@ -367,8 +378,8 @@ fn run_on_utilization(
 
 /// Returns the error for a query that finds nothing, with the exit code of Pacemaker's tool.
 fn missing_attribute_error(tool: &mut Tool, name: &str) -> Failure {
-    if let Some(doubt) = tool.access.doubt() {
-        tool.error(&format!("attrd_updater: {doubt}"));
+    if let Some(warning) = tool.access.doubt() {
+        tool.error(&format!("attrd_updater: {warning}"));
     }
     Failure::new(
         CrmExit::CONFIG,

@@ -102,29 +102,29 @@ struct CibadminArgs {
 
 /// Runs `cibadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let Some(asked) = parse_args(tool, args)? else {
+    let Some(options) = parse_args(tool, args)? else {
         return Ok(());
     };
-    let dangerous = matches!(asked.command, "erase" | "delete-all" | "upgrade");
-    if dangerous && !asked.force {
+    let dangerous = matches!(options.command, "erase" | "delete-all" | "upgrade");
+    if dangerous && !options.force {
         return Err(Failure::new(
             CrmExit::UNSAFE,
             "this can destroy the configuration of the cluster",
         )
         .cure("use --force to proceed"));
     }
-    let input = read_input(&asked)?;
-    match asked.command {
+    let input = read_input(&options)?;
+    match options.command {
         "empty" => {
             let mut root = Cib::empty().into_root();
-            if let Some(schema) = &asked.schema {
+            if let Some(schema) = &options.schema {
                 root.set("validate-with", schema);
             }
             return output(tool, &root);
         }
         "md5-sum" | "md5-sum-versioned" => {
             let input = input.ok_or_else(missing_input)?;
-            let text = if asked.command == "md5-sum" {
+            let text = if options.command == "md5-sum" {
                 digest::on_disk(&input)
             } else {
                 digest::v2(&input)
@@ -134,7 +134,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
         _ => {}
     }
-    let op = match asked.command {
+    let op = match options.command {
         "create" => Op::Create,
         "modify" => Op::Modify,
         "replace" => Op::Replace,
@@ -146,12 +146,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "upgrade" => Op::Upgrade,
         _ => Op::Query,
     };
-    let needs = matches!(op, Op::Create | Op::Modify | Op::Replace | Op::Patch)
-        || matches!(op, Op::Delete | Op::DeleteAll) && asked.xpath.is_none();
-    if needs && input.is_none() {
+    let needs_input = matches!(op, Op::Create | Op::Modify | Op::Replace | Op::Patch)
+        || matches!(op, Op::Delete | Op::DeleteAll) && options.xpath.is_none();
+    if needs_input && input.is_none() {
         return Err(missing_input());
     }
-    let target = match (asked.xpath, asked.section) {
+    let target = match (options.xpath, options.section) {
         (Some(xpath), _) => Target::XPath(xpath),
         (None, Some(section)) => Target::Section(section),
         (None, None) => Target::Whole,
@@ -169,14 +169,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let given = input.clone();
     let creates = op == Op::Create;
     let mut command = Command::new(op, target, input);
-    command.flags = asked.flags;
+    command.flags = options.flags;
     command.flags.score |= modify;
     command.origin.client = "cibadmin".to_owned();
-    command.origin.user.clone_from(&asked.user);
+    command.origin.user.clone_from(&options.user);
     if !query {
         return match (tool.access.write(command), &given) {
             (Err(failure), Some(given)) if failure.exit == CrmExit::CONFIG => {
-                let file = asked.file.as_deref().unwrap_or("the input");
+                let file = options.file.as_deref().unwrap_or("the input");
                 Err(add_line_numbers(failure, given, file))
             }
             (Err(failure), Some(given)) if creates && failure.exit == CrmExit::EXISTS => {
@@ -187,14 +187,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         };
     }
     let cib = tool.access.cib()?;
-    if let (Some(style), false) = (asked.access, asked.user.is_empty()) {
+    if let (Some(style), false) = (options.access, options.user.is_empty()) {
         return show_access(tool, &cib, &command, style);
     }
-    if let (true, Target::XPath(xpath)) = (asked.paths, &command.target) {
+    if let (true, Target::XPath(xpath)) = (options.paths, &command.target) {
         return print_match_paths(tool, cib.root(), xpath);
     }
     match crate::cib::query(&cib, &command).map_err(cib_call_failure)? {
-        Some(answer) => output(tool, &answer),
+        Some(result) => output(tool, &result),
         None => Ok(()),
     }
 }
@@ -234,7 +234,7 @@ fn show_access(
     let mut by_root = command.clone();
     by_root.origin.user.clear();
     crate::cib::query(cib, &by_root).map_err(cib_call_failure)?;
-    let places = match &command.target {
+    let index_paths = match &command.target {
         Target::Whole => vec![Vec::new()],
         Target::Section(name) => {
             let parts = ["/cib", "/cib/configuration"].map(|above| format!("{above}/{name}"));
@@ -246,8 +246,15 @@ fn show_access(
         }
         Target::XPath(xpath) => match_index_paths(root, xpath)?,
     };
-    let heads = command.flags.no_children;
-    let text = show_access::render(root, user, &acl.rights(root), style, &places, heads);
+    let no_children = command.flags.no_children;
+    let text = show_access::render(
+        root,
+        user,
+        &acl.rights(root),
+        style,
+        &index_paths,
+        no_children,
+    );
     if style == AccessStyle::Color && !tool.is_xml() {
         return Ok(tool.out.write_styled(&text)?);
     }
@@ -256,10 +263,10 @@ fn show_access(
 
 /// Returns the index paths of an XPath's matches.
 fn match_index_paths(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
-    let wrong =
+    let to_failure =
         |error: &dyn std::fmt::Display| Failure::usage(format!("invalid XPath {xpath:?}: {error}"));
-    let parsed = XPath::parse(xpath).map_err(|error| wrong(&error))?;
-    let found = parsed.select(root).map_err(|error| wrong(&error))?;
+    let parsed = XPath::parse(xpath).map_err(|error| to_failure(&error))?;
+    let found = parsed.select(root).map_err(|error| to_failure(&error))?;
     Ok(found.into_iter().map(|found| found.path).collect())
 }
 
@@ -267,10 +274,10 @@ fn match_index_paths(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Fai
 fn print_match_paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
     let lines: Vec<String> = match_index_paths(root, xpath)?
         .iter()
-        .map(|place| {
+        .map(|index_path| {
             let mut at = root;
             let mut path = patch::path_below("", root);
-            for index in place {
+            for index in index_path {
                 let Some(child) = at.at(&[*index]) else { break };
                 path = patch::path_below(&path, child);
                 at = child;
@@ -290,7 +297,7 @@ fn print_match_paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(),
 /// line numbers.
 fn add_line_numbers(failure: Failure, input: &Element, file: &str) -> Failure {
     let named = |id: &str| failure.message.contains(&format!("id=\"{id}\""));
-    let places: Vec<String> = input
+    let locations: Vec<String> = input
         .descendants()
         .filter(|it| it.line() > 0 && it.id().is_some_and(named))
         .map(|it| {
@@ -298,14 +305,14 @@ fn add_line_numbers(failure: Failure, input: &Element, file: &str) -> Failure {
             format!("<{} id=\"{id}\"> in line {}", it.tag(), it.line())
         })
         .collect();
-    if places.is_empty() {
+    if locations.is_empty() {
         return failure;
     }
-    let cure = format!(
+    let hint = format!(
         "nothing was changed; in {file} correct {}",
-        places.join(", ")
+        locations.join(", ")
     );
-    failure.cure(cure)
+    failure.cure(hint)
 }
 
 fn cib_call_failure(error: crate::cib::Error) -> Failure {
@@ -321,16 +328,16 @@ fn missing_input() -> Failure {
 }
 
 fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, Failure> {
-    let mut asked = CibadminArgs {
+    let mut options = CibadminArgs {
         command: "query",
         ..CibadminArgs::default()
     };
-    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["show-access", "empty"]);
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args).with_optional(&["show-access", "empty"]);
+    while let Some((name, value)) = parser.next()? {
         match name {
-            "show-access" => asked.access = Some(parse_style(options.take_attached())?),
-            "user" => asked.user = value,
-            "node-path" => asked.paths = true,
+            "show-access" => options.access = Some(parse_style(parser.take_attached())?),
+            "user" => options.user = value,
+            "node-path" => options.paths = true,
             "output-as" => tool.set_output_format(&value)?,
             "help" => {
                 write!(tool.out, "{HELP}")?;
@@ -346,32 +353,32 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
             }
             "query" | "create" | "modify" | "replace" | "delete" | "delete-all" | "patch"
             | "erase" | "bump" | "upgrade" | "empty" | "md5-sum" | "md5-sum-versioned" => {
-                asked.command = name;
+                options.command = name;
                 if name == "empty" {
-                    asked.schema = options.take_optional();
+                    options.schema = parser.take_optional();
                 }
             }
-            "xml-file" => asked.file = Some(value),
-            "xml-text" => asked.text = Some(value),
-            "xml-pipe" => asked.pipe = true,
+            "xml-file" => options.file = Some(value),
+            "xml-text" => options.text = Some(value),
+            "xml-pipe" => options.pipe = true,
             "scope" => {
-                asked.section = (value != "all" && value != "cib").then_some(value);
-                asked.xpath = None;
+                options.section = (value != "all" && value != "cib").then_some(value);
+                options.xpath = None;
             }
             "xpath" => {
-                asked.xpath = Some(value);
-                asked.section = None;
+                options.xpath = Some(value);
+                options.section = None;
             }
-            "force" => asked.force = true,
-            "allow-create" => asked.flags.can_create = true,
-            "score" => asked.flags.score = true,
-            "no-children" => asked.flags.no_children = true,
+            "force" => options.force = true,
+            "allow-create" => options.flags.can_create = true,
+            "score" => options.flags.score = true,
+            "no-children" => options.flags.no_children = true,
             _ => {}
         }
     }
-    match options.free.first() {
+    match parser.free.first() {
         Some(word) => Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help")),
-        None => Ok(Some(asked)),
+        None => Ok(Some(options)),
     }
 }
 
@@ -388,15 +395,15 @@ fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {
     }
 }
 
-fn read_input(asked: &CibadminArgs) -> Result<Option<Element>, Failure> {
-    let bytes = if let Some(file) = &asked.file {
+fn read_input(options: &CibadminArgs) -> Result<Option<Element>, Failure> {
+    let bytes = if let Some(file) = &options.file {
         std::fs::read(file).map_err(|error| {
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?
-    } else if let Some(text) = &asked.text {
+    } else if let Some(text) = &options.text {
         text.as_bytes().to_vec()
-    } else if asked.pipe {
+    } else if options.pipe {
         let mut bytes = Vec::new();
         std::io::stdin()
             .lock()
@@ -407,7 +414,7 @@ fn read_input(asked: &CibadminArgs) -> Result<Option<Element>, Failure> {
         return Ok(None);
     };
     let element = parse(&bytes, &Limits::CIB).map_err(|error| {
-        let from = asked.file.as_deref().unwrap_or("the input");
+        let from = options.file.as_deref().unwrap_or("the input");
         Failure::new(CrmExit::DATA, format!("{from} can't be read: {error}"))
             .cure("nothing was changed; correct it and run the command again")
     })?;

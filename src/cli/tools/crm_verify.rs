@@ -41,10 +41,10 @@ enum Source {
 
 /// Runs `crm_verify`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let (mut source, mut save) = (None, None);
     let (mut verbose, mut quiet) = (false, false);
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" | "help-all" => {
                 return help(tool, "crm_verify", "check a configuration", OPTIONS);
@@ -81,8 +81,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let found = validate::validate_offline(&root, !live, has_status);
     if verbose && !quiet {
         // The cluster accepts these, so they are only warnings.
-        for doubt in validate::unparsable_values(&root, None, !live) {
-            tool.error(&format!("warning: {}", doubt.text));
+        for finding in validate::unparsable_values(&root, None, !live) {
+            tool.error(&format!("warning: {}", finding.text));
         }
     }
     if found.is_empty() {

@@ -33,9 +33,9 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `crmadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["nodes"]);
-    let (mut quiet, mut export, mut asked) = (false, false, None);
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args).with_optional(&["nodes"]);
+    let (mut quiet, mut export, mut command) = (false, false, None);
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 let what = "show nodes and the state of the cluster";
@@ -45,15 +45,15 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "quiet" => quiet = true,
             "bash-export" => export = true,
             "output-as" => tool.set_output_format(&value)?,
-            "nodes" => asked = Some((name, options.take_optional().unwrap_or_default())),
+            "nodes" => command = Some((name, parser.take_optional().unwrap_or_default())),
             "verbose" | "timeout" | "ipc-name" => {}
-            _ => asked = Some((name, value)),
+            _ => command = Some((name, value)),
         }
     }
-    if let Some(word) = options.free.first() {
+    if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
     }
-    match asked {
+    match command {
         Some(("nodes", kinds)) => print_nodes(tool, &kinds, quiet, export),
         Some(("status", node)) => print_controller_state(tool, &node, quiet),
         Some(("pacemakerd", _)) => print_daemon_status(tool, quiet),
@@ -74,11 +74,11 @@ struct ListedNode {
 }
 
 fn print_nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), Failure> {
-    let wanted: Vec<&str> = match kinds {
+    let selected: Vec<&str> = match kinds {
         "" | "all" => vec!["cluster", "guest", "remote"],
         kinds => kinds.split(',').collect(),
     };
-    if let Some(unknown) = wanted
+    if let Some(unknown) = selected
         .iter()
         .find(|kind| !["all", "cluster", "guest", "remote"].contains(kind))
     {
@@ -86,10 +86,10 @@ fn print_nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Resul
             .cure("use all, or any of cluster,guest,remote"));
     }
     let root = tool.access.cib()?.into_root();
-    let all = wanted.contains(&"all");
+    let all = selected.contains(&"all");
     let found: Vec<ListedNode> = configured_nodes(&root)
         .into_iter()
-        .filter(|node| all || wanted.contains(&node.kind))
+        .filter(|node| all || selected.contains(&node.kind))
         .collect();
     let elements = found.iter().map(|node| {
         Element::new("node")

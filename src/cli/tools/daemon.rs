@@ -62,10 +62,10 @@ fn run(
     args: &[String],
     name: &str,
     what: &str,
-    known: Vec<&'static ClusterOption>,
+    cluster_options: Vec<&'static ClusterOption>,
 ) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    while let Some((option, _)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    while let Some((option, _)) = parser.next()? {
         match option {
             "help" => return help(tool, name, what, OPTIONS),
             "version" => return version(tool),
@@ -73,9 +73,9 @@ fn run(
             _ => {}
         }
     }
-    match options.free.first().map(String::as_str) {
+    match parser.free.first().map(String::as_str) {
         Some("metadata") => {
-            let element = daemon::metadata(name, what, known);
+            let element = daemon::metadata(name, what, cluster_options);
             tool.line("<?xml version=\"1.0\"?>")?;
             tool.line(write::pretty(&element).trim_end())
         }

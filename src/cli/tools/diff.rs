@@ -46,40 +46,40 @@ struct DiffArgs {
 
 /// Runs `crm_diff`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = DiffArgs::default();
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = DiffArgs::default();
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 let what = "compare two configurations, or apply a patch to one";
                 return help(tool, "crm_diff", what, OPTIONS);
             }
             "version" => return version(tool),
-            "original" => asked.old = Some(Input::File(value)),
-            "original-string" => asked.old = Some(Input::Text(value)),
-            "new" => asked.new = Some(Input::File(value)),
-            "new-string" => asked.new = Some(Input::Text(value)),
-            "patch" => asked.patch = Some(Input::File(value)),
-            "cib" => asked.as_cib = true,
-            "no-version" => asked.no_version = true,
+            "original" => options.old = Some(Input::File(value)),
+            "original-string" => options.old = Some(Input::Text(value)),
+            "new" => options.new = Some(Input::File(value)),
+            "new-string" => options.new = Some(Input::Text(value)),
+            "patch" => options.patch = Some(Input::File(value)),
+            "cib" => options.as_cib = true,
+            "no-version" => options.no_version = true,
             "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
-    if asked.as_cib && asked.no_version {
+    if options.as_cib && options.no_version {
         let message = "-u/--no-version incompatible with -c/--cib";
         return Err(Failure::usage(message));
     }
-    if asked.no_version && asked.patch.is_some() {
+    if options.no_version && options.patch.is_some() {
         tool.error("Warning: -u/--no-version ignored with -p/--patch");
     }
-    let old = asked.old.as_ref().ok_or_else(|| {
+    let old = options.old.as_ref().ok_or_else(|| {
         Failure::usage("no original document specified").cure("use -o FILE or -O TEXT")
     })?;
     let old = old.read()?;
-    match (&asked.patch, &asked.new) {
-        (Some(patch), _) => apply(tool, &old, &patch.read()?, asked.as_cib),
-        (None, Some(new)) => compare(tool, &old, &new.read()?, &asked),
+    match (&options.patch, &options.new) {
+        (Some(patch), _) => apply(tool, &old, &patch.read()?, options.as_cib),
+        (None, Some(new)) => compare(tool, &old, &new.read()?, &options),
         (None, None) => Err(Failure::usage("no new document or patch specified")
             .cure("use -n FILE, -N TEXT or -p PATCH")),
     }
@@ -91,8 +91,11 @@ impl Input {
             Input::Text(text) => ("the text", text.clone().into_bytes()),
             Input::File(file) if file == "-" => {
                 let mut bytes = Vec::new();
-                let most = Limits::CIB.bytes as u64 + 1;
-                std::io::stdin().lock().take(most).read_to_end(&mut bytes)?;
+                let limit = Limits::CIB.bytes as u64 + 1;
+                std::io::stdin()
+                    .lock()
+                    .take(limit)
+                    .read_to_end(&mut bytes)?;
                 ("the standard input", bytes)
             }
             Input::File(file) => {
@@ -126,9 +129,14 @@ fn apply(tool: &mut Tool, old: &Element, patch: &Element, as_cib: bool) -> Resul
     tool.line(text.trim_end())
 }
 
-fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &DiffArgs) -> Result<(), Failure> {
+fn compare(
+    tool: &mut Tool,
+    old: &Element,
+    new: &Element,
+    options: &DiffArgs,
+) -> Result<(), Failure> {
     let mut target = new.clone();
-    if asked.no_version {
+    if options.no_version {
         // Ignore version differences.
         for name in ["admin_epoch", "epoch", "num_updates"] {
             match old.get(name) {
@@ -141,7 +149,7 @@ fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &DiffArgs) -> R
     }
     let new = &target;
     // CIB patches ignore attribute order; otherwise the patch must reproduce the file exactly.
-    let patch = if asked.as_cib {
+    let patch = if options.as_cib {
         patch::diff(old, new)
     } else {
         patch::diff_in_order(old, new)
@@ -149,7 +157,7 @@ fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &DiffArgs) -> R
     if patch.changes.is_empty() {
         return Ok(());
     }
-    let patch = match (asked.as_cib, asked.no_version) {
+    let patch = match (options.as_cib, options.no_version) {
         (true, _) => patch.with_digest(new),
         (_, true) => patch.without_versions(),
         _ => patch,

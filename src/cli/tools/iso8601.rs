@@ -70,40 +70,40 @@ struct Iso8601Args {
     period: Option<String>,
     duration: Option<String>,
     expected: Option<String>,
-    form: DateFormat,
+    format: DateFormat,
     local: bool,
 }
 
 /// Runs `iso8601`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = Iso8601Args::default();
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = Iso8601Args::default();
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => return help(tool, "iso8601", "read ISO 8601 dates", OPTIONS),
             "version" => return version(tool),
-            "now" => asked.date = Some(None),
-            "date" => asked.date = Some(Some(value)),
-            "period" => asked.period = Some(value),
-            "duration" => asked.duration = Some(value),
-            "expected" => asked.expected = Some(value),
-            "seconds" => asked.form = DateFormat::Seconds,
-            "epoch" => asked.form = DateFormat::Epoch,
-            "ordinal" => asked.form = DateFormat::Ordinal,
-            "week" => asked.form = DateFormat::Week,
-            "local" => asked.local = true,
+            "now" => options.date = Some(None),
+            "date" => options.date = Some(Some(value)),
+            "period" => options.period = Some(value),
+            "duration" => options.duration = Some(value),
+            "expected" => options.expected = Some(value),
+            "seconds" => options.format = DateFormat::Seconds,
+            "epoch" => options.format = DateFormat::Epoch,
+            "ordinal" => options.format = DateFormat::Ordinal,
+            "week" => options.format = DateFormat::Week,
+            "local" => options.local = true,
             "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
     let now_s = clock::wall_s();
     let now = DateTime::from_epoch(now_s).at_offset(clock::utc_offset_s(now_s));
-    print_result(tool, &asked, now)
+    print_result(tool, &options, now)
 }
 
-fn print_result(tool: &mut Tool, asked: &Iso8601Args, now: DateTime) -> Result<(), Failure> {
-    let shown = |date| asked.form.format(date, asked.local);
-    let date = match &asked.date {
+fn print_result(tool: &mut Tool, options: &Iso8601Args, now: DateTime) -> Result<(), Failure> {
+    let shown = |date| options.format.format(date, options.local);
+    let date = match &options.date {
         None => None,
         Some(None) => {
             tool.line(&format!("Current date/time: {}", shown(now)))?;
@@ -119,13 +119,13 @@ fn print_result(tool: &mut Tool, asked: &Iso8601Args, now: DateTime) -> Result<(
         }
     };
     let mut duration = None;
-    if let Some(text) = &asked.duration {
+    if let Some(text) = &options.duration {
         let read = Duration::parse(text).ok_or_else(|| invalid("duration", text, "P1M"))?;
         tool.line(&format!("Duration: {}", format_duration(&read)))?;
         tool.element(text_element("duration", &format_duration(&read)));
         duration = Some(read);
     }
-    if let Some(text) = &asked.period {
+    if let Some(text) = &options.period {
         let (start, end) = parse_period(text, now)
             .ok_or_else(|| invalid("interval", text, "2005-040/2005-043"))?;
         let (start, end) = (shown(start), shown(end));
@@ -141,14 +141,14 @@ fn print_result(tool: &mut Tool, asked: &Iso8601Args, now: DateTime) -> Result<(
             let end = date.plus(&duration);
             // Quirk: the end is shown in the date's offset, but compared with the expected value in
             // UTC.
-            let local = asked.form.format(end, true);
+            let local = options.format.format(end, true);
             tool.line(&format!("Duration ends at: {local}"))?;
             tool.element(text_element("duration_ends", &local));
             Some(end)
         }
         (date, _) => date,
     };
-    match (result, &asked.expected) {
+    match (result, &options.expected) {
         (Some(result), Some(expected)) if shown(result) != *expected => {
             // The result is already printed; the exit code reports the mismatch.
             Err(Failure::new(CrmExit::ERROR, ""))
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn formats_durations() {
-        for (text, wanted) in [
+        for (text, expected) in [
             (
                 "P1Y2M3W4DT5H6M7S",
                 "   1 year  2 months 25 days 18367 seconds (5 hours 6 minutes 7 seconds)",
@@ -244,7 +244,7 @@ mod tests {
         ] {
             assert_eq!(
                 format_duration(&Duration::parse(text).unwrap()),
-                wanted,
+                expected,
                 "{text}"
             );
         }
@@ -257,13 +257,13 @@ mod tests {
             parse_period(text, now)
                 .map(|(start, end)| format!("{} {}", start.ordinal(), end.ordinal()))
         };
-        for (text, wanted) in [
+        for (text, expected) in [
             ("2005-040/2005-043", "2005-040 00:00:00Z 2005-043 00:00:00Z"),
             ("2005-040/P1M", "2005-040 00:00:00Z 2005-068 00:00:00Z"),
             ("P1M/2005-040", "2005-009 00:00:00Z 2005-040 00:00:00Z"),
             ("PT1S", "2023-318 22:13:20Z 2023-318 22:13:21Z"),
         ] {
-            assert_eq!(show(text).as_deref(), Some(wanted), "{text}");
+            assert_eq!(show(text).as_deref(), Some(expected), "{text}");
         }
         for text in [
             "",

@@ -34,10 +34,10 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `crm_node`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = None;
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut command = None;
     let mut force = false;
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 return help(
@@ -53,10 +53,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "output-to" => tool.redirect_output(&value)?,
             "verbose" | "quiet" => {}
             // The last command wins: agents call `crm_node -l -p` for the partition.
-            _ => asked = Some((name, value)),
+            _ => command = Some((name, value)),
         }
     }
-    let Some((name, value)) = asked else {
+    let Some((name, value)) = command else {
         return Err(Failure::usage("no command specified").cure("one of -n, -i, -l, -p, -q"));
     };
     // Check before contacting the cluster, so that a usage error does not depend on the cluster's
@@ -84,7 +84,7 @@ fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> 
     }
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let known = facts.nodes.iter().filter(|node| !node.pacemaker_remote);
+    let cluster_nodes = facts.nodes.iter().filter(|node| !node.pacemaker_remote);
     match name {
         "cluster-id" => {
             let local = local_node(&mut *tool.access)?;
@@ -99,14 +99,14 @@ fn run_command(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> 
             print_property(tool, "uname", node.name.as_str())
         }
         "list" => {
-            for node in known.clone() {
+            for node in cluster_nodes.clone() {
                 tool.line(&format!("{} {} {}", node.id, node.name, state(node)))?;
             }
-            tool.element(Element::new("nodes").with_children(known.map(element)));
+            tool.element(Element::new("nodes").with_children(cluster_nodes.map(element)));
             Ok(())
         }
         "partition" => {
-            let members: Vec<&Node> = known.filter(|node| node.online).collect();
+            let members: Vec<&Node> = cluster_nodes.filter(|node| node.online).collect();
             let names: Vec<&str> = members.iter().map(|node| node.name.as_str()).collect();
             tool.line(&names.join(" "))?;
             tool.element(Element::new("nodes").with_children(members.into_iter().map(element)));

@@ -29,9 +29,9 @@ const UNIMPLEMENTED: CrmExit = CrmExit(3);
 
 /// Runs `crm_rule`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let (mut check, mut text, mut date, mut rules) = (false, None, None, Vec::new());
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => return help(tool, "crm_rule", "evaluate rules", OPTIONS),
             "version" => return version(tool),
@@ -155,7 +155,7 @@ fn evaluate_rule(
 mod tests {
     use super::*;
 
-    fn judged(conditions: &str) -> Result<DateVerdict, (CrmExit, &'static str)> {
+    fn evaluate(conditions: &str) -> Result<DateVerdict, (CrmExit, &'static str)> {
         let text = format!("<constraints><rule id=\"r\">{conditions}</rule></constraints>");
         let document = xml::parse(&text, &Limits::CIB).unwrap();
         // 2026-11-21 00:03:17
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn classifies_date_expressions() {
-        for (attributes, wanted) in [
+        for (attributes, expected) in [
             ("operation='gt' start='2026-11-21'", DateVerdict::InEffect),
             ("operation='gt' start='2026-11-22'", DateVerdict::NotYet),
             ("operation='lt' end='2026-11-22'", DateVerdict::InEffect),
@@ -175,15 +175,15 @@ mod tests {
             ("operation='gt' start='2026x'", DateVerdict::Unreadable),
             ("operation='gt'", DateVerdict::Unreadable),
         ] {
-            let found = judged(&format!("<date_expression id='d' {attributes}/>"));
-            assert_eq!(found, Ok(wanted), "{attributes}");
+            let found = evaluate(&format!("<date_expression id='d' {attributes}/>"));
+            assert_eq!(found, Ok(expected), "{attributes}");
         }
     }
 
     #[test]
     fn date_spec_with_years_can_expire() {
         let spec = |attributes: &str| {
-            judged(&format!(
+            evaluate(&format!(
                 "<date_expression id='d' operation='date_spec'><date_spec id='s' {attributes}/></date_expression>"
             ))
         };
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn requires_exactly_one_date_expression() {
-        let exit = |conditions: &str| judged(conditions).map_err(|(exit, _)| exit);
+        let exit = |conditions: &str| evaluate(conditions).map_err(|(exit, _)| exit);
         let date = "<date_expression id='d' operation='gt' start='2026-01-01'/>";
         assert_eq!(exit(""), Err(UNIMPLEMENTED));
         assert_eq!(exit(&date.repeat(2)), Err(UNIMPLEMENTED));

@@ -59,20 +59,20 @@ struct ShadowArgs {
 
 /// Runs `crm_shadow`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = ShadowArgs::default();
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = ShadowArgs::default();
     let mut command = None;
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 let what = "test configuration changes on a shadow CIB";
                 return help(tool, "crm_shadow", what, OPTIONS);
             }
             "version" => return version(tool),
-            "force" => asked.force = true,
-            "batch" => asked.batch = true,
-            "all" => asked.all = true,
-            "validate-with" => asked.schema = Some(value),
+            "force" => options.force = true,
+            "batch" => options.batch = true,
+            "all" => options.all = true,
+            "validate-with" => options.schema = Some(value),
             "output-as" => tool.set_output_format(&value)?,
             "verbose" => {}
             _ => command = Some((name, value)),
@@ -89,13 +89,13 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     tool.access = access::open_without_shadow();
     match command {
         "create" => {
-            shadow::create(&mut *tool.access, &name, asked.force)?;
-            enter_new_shadow(tool, &name, &asked)
+            shadow::create(&mut *tool.access, &name, options.force)?;
+            enter_new_shadow(tool, &name, &options)
         }
         "create-empty" => {
-            let schema = shadow::create_empty(&name, asked.schema.as_deref(), asked.force)?;
+            let schema = shadow::create_empty(&name, options.schema.as_deref(), options.force)?;
             tool.line(&format!("Created new {schema} configuration"))?;
-            enter_new_shadow(tool, &name, &asked)
+            enter_new_shadow(tool, &name, &options)
         }
         "reset" => {
             let what =
@@ -103,22 +103,27 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             // The current tool requires --force to reset the active shadow CIB. Version 2.1 did
             // not, and its clients rely on that, also for resetting a named one while none is
             // active.
-            let unused = access::active_shadow().is_none();
-            let there = access::shadow_file(OsStr::new(&name)).exists();
-            let plain =
-                is_active_shadow(&name) && !api_version::expects_current_tools() || unused && there;
-            require_force(&name, asked.force || plain, what, "the shadow copy")?;
+            let none_active = access::active_shadow().is_none();
+            let exists = access::shadow_file(OsStr::new(&name)).exists();
+            let force_implied = is_active_shadow(&name) && !api_version::expects_current_tools()
+                || none_active && exists;
+            require_force(
+                &name,
+                options.force || force_implied,
+                what,
+                "the shadow copy",
+            )?;
             shadow::reset_to_active(&mut *tool.access, &name)?;
-            enter_new_shadow(tool, &name, &asked)
+            enter_new_shadow(tool, &name, &options)
         }
         "commit" => {
             let what = "The commit command overwrites the active cluster configuration.";
-            require_force(&name, asked.force, what, "the cluster")?;
-            shadow::commit(&mut *tool.access, &name, asked.all)
+            require_force(&name, options.force, what, "the cluster")?;
+            shadow::commit(&mut *tool.access, &name, options.all)
         }
         "delete" => {
             let what = "The delete command removes the specified shadow file.";
-            require_force(&name, asked.force, what, "the shadow file")?;
+            require_force(&name, options.force, what, "the shadow file")?;
             shadow::delete(&name)?;
             if !is_active_shadow(&name) {
                 return Ok(());
@@ -132,7 +137,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             enter(
                 tool,
                 &name,
-                &asked,
+                &options,
                 "To switch to the named shadow instance, enter",
             )
         }
@@ -187,7 +192,7 @@ fn is_active_shadow(name: &str) -> bool {
 }
 
 /// Requires --force for a command that overwrites or deletes.
-fn require_force(name: &str, force: bool, what: &str, victim: &str) -> Result<(), Failure> {
+fn require_force(name: &str, force: bool, what: &str, object: &str) -> Result<(), Failure> {
     if force {
         return Ok(());
     }
@@ -199,20 +204,20 @@ fn require_force(name: &str, force: bool, what: &str, victim: &str) -> Result<()
         ));
     }
     text.push(format!(
-        "To prevent accidental destruction of {victim}, the --force flag is required in order to proceed."
+        "To prevent accidental destruction of {object}, the --force flag is required in order to proceed."
     ));
     Err(Failure::usage(text.join("\n")))
 }
 
-fn enter_new_shadow(tool: &mut Tool, name: &str, asked: &ShadowArgs) -> Result<(), Failure> {
+fn enter_new_shadow(tool: &mut Tool, name: &str, options: &ShadowArgs) -> Result<(), Failure> {
     let what = "A new shadow instance was created. To begin using it, enter";
-    enter(tool, name, asked, what)
+    enter(tool, name, options, what)
 }
 
 /// Prints how to activate a shadow CIB, or starts a shell in which it is active.
-fn enter(tool: &mut Tool, name: &str, asked: &ShadowArgs, what: &str) -> Result<(), Failure> {
+fn enter(tool: &mut Tool, name: &str, options: &ShadowArgs, what: &str) -> Result<(), Failure> {
     let terminal = std::io::IsTerminal::is_terminal(&std::io::stdin());
-    if asked.batch || tool.is_xml() || !terminal || is_active_shadow(name) {
+    if options.batch || tool.is_xml() || !terminal || is_active_shadow(name) {
         let text = format!("{what} the following into your shell:\n\texport CIB_shadow={name}");
         return print_instruction(tool, &text);
     }
@@ -251,14 +256,14 @@ fn edit(name: &OsStr, file: &Path) -> Result<(), Failure> {
     })?;
     let mut words = editor.split_whitespace();
     let mut program = terminal_program(OsStr::new(words.next().unwrap_or("vi")));
-    let ended = program.args(words).arg(file).status().map_err(|error| {
+    let status = program.args(words).arg(file).status().map_err(|error| {
         Failure::new(
             CrmExit::OS_FILE,
             format!("failed to run the editor {editor:?}: {error}"),
         )
         .cure("set EDITOR")
     })?;
-    if ended.success() {
+    if status.success() {
         return Ok(());
     }
     let message = format!("the editor {editor:?} failed");

@@ -20,54 +20,54 @@ pub(super) enum AccessStyle {
 /// The elements where permissions change, keyed by index path.
 type PermissionMap = BTreeMap<Vec<usize>, AccessLevel>;
 
-fn permission_name(right: AccessLevel) -> &'static str {
-    match right {
+fn permission_name(permission: AccessLevel) -> &'static str {
+    match permission {
         AccessLevel::Write => "writable",
         AccessLevel::Read => "readable",
         AccessLevel::Denied => "denied",
     }
 }
 
-/// Renders the elements at `places` with their permissions; with `heads`, without their children.
+/// Renders the elements at `index_paths` with their permissions; with `no_children`, without their children.
 pub(super) fn render(
     root: &Element,
     user: &str,
-    rights: &PermissionMap,
+    permissions: &PermissionMap,
     style: AccessStyle,
-    places: &[Vec<usize>],
-    heads: bool,
+    index_paths: &[Vec<usize>],
+    no_children: bool,
 ) -> String {
-    let mut page = AccessRenderer {
-        rights,
+    let mut renderer = AccessRenderer {
+        permissions,
         style,
-        heads,
-        top: 0,
+        no_children,
+        root_depth: 0,
         out: format!("<!-- ACLs as evaluated for user {user} -->\n"),
     };
-    for place in places {
-        let Some(element) = root.at(place) else {
+    for index_path in index_paths {
+        let Some(element) = root.at(index_path) else {
             continue;
         };
         // An element inherits its ancestor's permission unless it has its own.
-        let around = (0..place.len())
+        let inherited = (0..index_path.len())
             .rev()
-            .find_map(|length| rights.get(&place[..length]));
-        page.top = place.len();
-        page.render_element(
+            .find_map(|length| permissions.get(&index_path[..length]));
+        renderer.root_depth = index_path.len();
+        renderer.render_element(
             element,
-            &mut place.clone(),
-            around.copied().unwrap_or(AccessLevel::Denied),
+            &mut index_path.clone(),
+            inherited.copied().unwrap_or(AccessLevel::Denied),
         );
     }
-    page.out
+    renderer.out
 }
 
 struct AccessRenderer<'a> {
-    rights: &'a PermissionMap,
+    permissions: &'a PermissionMap,
     style: AccessStyle,
-    heads: bool,
+    no_children: bool,
     /// Depth of the element being shown.
-    top: usize,
+    root_depth: usize,
     out: String,
 }
 
@@ -80,17 +80,17 @@ impl AccessRenderer<'_> {
         }
     }
 
-    fn render_element(&mut self, element: &Element, path: &mut Vec<usize>, around: AccessLevel) {
-        let own = self.rights.get(path.as_slice()).copied();
-        let right = own.unwrap_or(around);
-        let is_top = path.len() == self.top;
+    fn render_element(&mut self, element: &Element, path: &mut Vec<usize>, inherited: AccessLevel) {
+        let own = self.permissions.get(path.as_slice()).copied();
+        let permission = own.unwrap_or(inherited);
+        let is_top = path.len() == self.root_depth;
         let marked = own.is_some() || is_top;
-        let indent = "  ".repeat(path.len() - self.top);
+        let indent = "  ".repeat(path.len() - self.root_depth);
         if marked && self.style == AccessStyle::Text {
             if !is_top {
                 self.out.push_str(&format!("{indent}\n"));
             }
-            let label = match right {
+            let label = match permission {
                 AccessLevel::Write => "WRITABLE",
                 AccessLevel::Read => "READABLE",
                 AccessLevel::Denied => "~DENIED~",
@@ -102,26 +102,26 @@ impl AccessRenderer<'_> {
         if marked && self.style == AccessStyle::Namespace {
             head.set_tag(&format!(
                 "pcmk-access-{}:{}",
-                permission_name(right),
+                permission_name(permission),
                 element.tag()
             ));
         }
         if is_top && self.style == AccessStyle::Namespace {
-            for right in
+            for permission in
                 [AccessLevel::Write, AccessLevel::Read, AccessLevel::Denied].map(permission_name)
             {
-                let uri = format!("http://clusterlabs.org/ns/pacemaker/access/{right}");
-                head.set(&format!("xmlns:pcmk-access-{right}"), &uri);
+                let uri = format!("http://clusterlabs.org/ns/pacemaker/access/{permission}");
+                head.set(&format!("xmlns:pcmk-access-{permission}"), &uri);
             }
         }
-        let (colour, plain) = match (self.style, right) {
+        let (colour, plain) = match (self.style, permission) {
             (AccessStyle::Color, AccessLevel::Write) => ("\x1b[32m", "\x1b[0m"),
             (AccessStyle::Color, AccessLevel::Read) => ("\x1b[34m", "\x1b[0m"),
             (AccessStyle::Color, AccessLevel::Denied) => ("\x1b[31m", "\x1b[0m"),
             _ => ("", ""),
         };
         let tag = self.escape(write::compact(&head));
-        if element.nodes().is_empty() || self.heads {
+        if element.nodes().is_empty() || self.no_children {
             self.out
                 .push_str(&format!("{indent}{colour}{tag}{plain}\n"));
             return;
@@ -131,7 +131,7 @@ impl AccessRenderer<'_> {
         for (index, node) in element.nodes().iter().enumerate() {
             path.push(index);
             match node {
-                Node::Element(child) => self.render_element(child, path, right),
+                Node::Element(child) => self.render_element(child, path, permission),
                 Node::Comment(text) => {
                     let text = self.escape(text.to_string());
                     self.out.push_str(&format!("{indent}  <!--{text}-->\n"));

@@ -29,10 +29,10 @@ const STANDBY_OPTIONS: &[(char, &str, bool)] = &[
 
 /// `crm_standby`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(STANDBY_OPTIONS, args);
+    let mut parser = OptionParser::new(STANDBY_OPTIONS, args);
     let (mut node, mut lifetime, mut value, mut id) = (None, None, None, None);
     let (mut delete, mut quiet) = (false, false);
-    while let Some((option, given)) = options.next()? {
+    while let Some((option, given)) = parser.next()? {
         match option {
             "help" => {
                 let what = "query, set or end the standby mode of a node";
@@ -53,14 +53,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         None => local_node(&mut *tool.access)?,
     };
     let query = value.is_none() && !delete;
-    let anywhere = lifetime.is_none();
+    let any_lifetime = lifetime.is_none();
     let lifetime = match lifetime {
         Some(lifetime) => lifetime,
         // A permanent standby attribute overrides the transient one.
         None if query && !has_permanent_standby(tool, &node)? => "reboot".to_owned(),
         None => "forever".to_owned(),
     };
-    let mut asked = attribute::AttributeArgs {
+    let mut options = attribute::AttributeArgs {
         name: Some("standby".to_owned()),
         node: Some(node),
         lifetime: Some(lifetime),
@@ -69,15 +69,15 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         ..attribute::AttributeArgs::default()
     };
     match value {
-        Some(value) => asked.value = Some(value),
-        None if delete => asked.delete = true,
+        Some(value) => options.value = Some(value),
+        None if delete => options.delete = true,
         None => {
-            asked.query = true;
+            options.query = true;
             // Quirk: with an explicit lifetime, an unset attribute is an error.
-            asked.default = anywhere.then(|| "off".to_owned());
+            options.default = any_lifetime.then(|| "off".to_owned());
         }
     }
-    attribute::execute_request(tool, &asked)
+    attribute::execute_request(tool, &options)
 }
 
 /// Whether the node has a permanent standby attribute.
@@ -110,10 +110,10 @@ const FAILCOUNT_OPTIONS: &[(char, &str, bool)] = &[
 
 /// `crm_failcount`: the fail count of a resource on a node, for one operation or all.
 pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(FAILCOUNT_OPTIONS, args);
+    let mut parser = OptionParser::new(FAILCOUNT_OPTIONS, args);
     let (mut rsc, mut operation, mut interval, mut node) = (None, None, None, None);
     let (mut query, mut delete, mut quiet, mut value) = (false, false, false, None);
-    while let Some((option, given)) = options.next()? {
+    while let Some((option, given)) = parser.next()? {
         match option {
             "help" => {
                 let what = "query or clear the fail count of a resource";
@@ -156,8 +156,8 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if delete || value.is_some() {
         return failures.clear(&mut *tool.access);
     }
-    let told = failures.format_total(&mut *tool.access, quiet)?;
-    tool.line(&told)
+    let total = failures.format_total(&mut *tool.access, quiet)?;
+    tool.line(&total)
 }
 
 fn interval_ms(text: Option<&str>) -> u64 {

@@ -88,13 +88,13 @@ struct StonithAdminArgs {
 
 /// Runs `stonith_admin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = StonithAdminArgs {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = StonithAdminArgs {
         timeout_ms: DEFAULT_TIMEOUT_MS,
         ..StonithAdminArgs::default()
     };
     let mut command = None;
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" | "help-all" => {
                 return help(
@@ -107,7 +107,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "version" => return version(tool),
             "output-as" => tool.set_output_format(&value)?,
             "output-to" => tool.redirect_output(&value)?,
-            name if asked.apply_option(name, &value)? => {}
+            name if options.apply_option(name, &value)? => {}
             // The first command wins.
             _ => drop(command.get_or_insert((name, value))),
         }
@@ -115,46 +115,46 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let (command, given) =
         command.ok_or_else(|| Failure::usage("no command").cure("see --help"))?;
     match command {
-        "fence" => fence(tool, &asked, given, Action::Off),
-        "reboot" => fence(tool, &asked, given, Action::Reboot),
-        "unfence" => fence(tool, &asked, given, Action::On),
+        "fence" => fence(tool, &options, given, Action::Off),
+        "reboot" => fence(tool, &options, given, Action::Reboot),
+        "unfence" => fence(tool, &options, given, Action::On),
         "confirm" => {
             ensure_node_exists(tool, &given)?;
             confirm(tool, given)
         }
-        "history" => history(tool, &asked, &given),
-        "last" => print_last_fenced(tool, &asked, given),
+        "history" => history(tool, &options, &given),
+        "last" => print_last_fenced(tool, &options, given),
         "list-registered" => {
             let names = query_names(tool, FencerToolRequest::Registered)?;
             print_names(tool, ("registered fence devices", "fence device"), names)
         }
         "list" => {
-            let question = FencerToolRequest::Able(given.as_str().into(), asked.timeout_ms);
-            let names = query_names(tool, question)?;
+            let request = FencerToolRequest::Able(given.as_str().into(), options.timeout_ms);
+            let names = query_names(tool, request)?;
             print_names(tool, ("registered fence devices", "fence device"), names)
         }
-        "list-targets" => list_targets(tool, &asked, &given),
+        "list-targets" => list_targets(tool, &options, &given),
         "list-installed" => {
             let names = agents::fence_agents().into_iter().collect();
             print_names(tool, ("installed fence devices", "fence device"), names)
         }
         "query" => {
-            let question = FencerToolRequest::Status(given.as_str().into(), asked.timeout_ms);
+            let request = FencerToolRequest::Status(given.as_str().into(), options.timeout_ms);
             let failed = |exit, why| Failure::new(exit, format!("device {given}: {why}"));
-            check_reply(send_fencer_request(tool, question)?, failed)
+            check_reply(send_fencer_request(tool, request)?, failed)
         }
         "metadata" => {
-            let agent = format!("stonith:{}", asked.agent("--metadata")?);
+            let agent = format!("stonith:{}", options.agent("--metadata")?);
             let (_, text) = agents::metadata(&agent)?;
             tool.cdata_element("metadata", &text);
             tool.line(text.trim_end())
         }
-        "validate" => validate(tool, &asked),
+        "validate" => validate(tool, &options),
         "register" => {
             let device = Device {
                 id: given.as_str().into(),
-                agent: asked.agent("--register")?,
-                params: asked.params,
+                agent: options.agent("--register")?,
+                params: options.params,
                 provides_unfencing: false,
             };
             let failed = |exit, why| Failure::new(exit, format!("Can't register {given}: {why}"));
@@ -164,12 +164,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             )
         }
         "deregister" => {
-            let question = FencerToolRequest::Deregister(given.as_str().into());
+            let request = FencerToolRequest::Deregister(given.as_str().into());
             let failed = |exit, why| Failure::new(exit, format!("Can't deregister {given}: {why}"));
-            check_reply(send_fencer_request(tool, question)?, failed)
+            check_reply(send_fencer_request(tool, request)?, failed)
         }
         "register-level" | "deregister-level" => {
-            change_topology_level(tool, asked, command, &given)
+            change_topology_level(tool, options, command, &given)
         }
         other => Err(Failure::usage(format!("--{other} is not a command"))),
     }
@@ -179,9 +179,9 @@ impl StonithAdminArgs {
     /// Applies an option. Returns false if it is a command.
     fn apply_option(&mut self, name: &str, value: &str) -> Result<bool, Failure> {
         let ms = |value: &str| {
-            let wrong =
+            let to_failure =
                 |_| Failure::usage(format!("--{name} {value}: expected a time such as 60s"));
-            span::parse_ms(value).map_err(wrong)
+            span::parse_ms(value).map_err(to_failure)
         };
         match name {
             "agent" => self.agent = Some(value.to_owned()),
@@ -234,8 +234,8 @@ impl StonithAdminArgs {
     }
 }
 
-fn send_fencer_request(tool: &mut Tool, asked: FencerToolRequest) -> Result<Reply, Failure> {
-    send_request(&mut *tool.access, asked)
+fn send_fencer_request(tool: &mut Tool, request: FencerToolRequest) -> Result<Reply, Failure> {
+    send_request(&mut *tool.access, request)
 }
 
 /// Converts a fencer reply to success, or to an error with its exit code.
@@ -268,29 +268,29 @@ fn failure_text(why: &fencer::Failure) -> String {
 
 fn fence(
     tool: &mut Tool,
-    asked: &StonithAdminArgs,
+    options: &StonithAdminArgs,
     node: String,
     action: Action,
 ) -> Result<(), Failure> {
     ensure_node_exists(tool, &node)?;
-    let question = FencerToolRequest::Fence {
+    let request = FencerToolRequest::Fence {
         target: NodeName::from(node.as_str()),
         action,
-        timeout_ms: asked.timeout_ms,
-        delay: asked.delay,
-        tolerance_ms: asked.tolerance_ms,
-        client: asked.tag.clone().unwrap_or_else(|| {
+        timeout_ms: options.timeout_ms,
+        delay: options.delay,
+        tolerance_ms: options.tolerance_ms,
+        client: options.tag.clone().unwrap_or_else(|| {
             // The client name format of Pacemaker's tools.
             format!("stonith_admin.{}", std::process::id())
         }),
     };
-    let word = if action == Action::On {
+    let verb = if action == Action::On {
         "unfence"
     } else {
         "fence"
     };
-    let failed = |exit, why| Failure::new(exit, format!("Couldn't {word} {node}: {why}"));
-    check_reply(send_fencer_request(tool, question)?, failed)
+    let failed = |exit, why| Failure::new(exit, format!("Couldn't {verb} {node}: {why}"));
+    check_reply(send_fencer_request(tool, request)?, failed)
 }
 
 /// Fails if the node is unknown.
@@ -314,8 +314,8 @@ fn confirm(tool: &mut Tool, node: String) -> Result<(), Failure> {
     }
 }
 
-fn query_names(tool: &mut Tool, question: FencerToolRequest) -> Result<Vec<String>, Failure> {
-    match send_fencer_request(tool, question)? {
+fn query_names(tool: &mut Tool, request: FencerToolRequest) -> Result<Vec<String>, Failure> {
+    match send_fencer_request(tool, request)? {
         Reply::Names(names) => Ok(names),
         other => {
             check_reply(other, Failure::new)?;
@@ -325,10 +325,10 @@ fn query_names(tool: &mut Tool, question: FencerToolRequest) -> Result<Vec<Strin
 }
 
 /// `-s`: lists the nodes that a device can fence.
-fn list_targets(tool: &mut Tool, asked: &StonithAdminArgs, device: &str) -> Result<(), Failure> {
+fn list_targets(tool: &mut Tool, options: &StonithAdminArgs, device: &str) -> Result<(), Failure> {
     let failed = |exit, why| Failure::new(exit, format!("Couldn't list targets: {why}"));
-    let question = FencerToolRequest::Targets(device.into(), asked.timeout_ms);
-    let Reply::Names(names) = send_checked(tool, question, failed)? else {
+    let request = FencerToolRequest::Targets(device.into(), options.timeout_ms);
+    let Reply::Names(names) = send_checked(tool, request, failed)? else {
         return Err(failed(CrmExit::ERROR, "No data available".into()));
     };
     print_names(tool, ("fence targets", "fence target"), names)
@@ -337,10 +337,10 @@ fn list_targets(tool: &mut Tool, asked: &StonithAdminArgs, device: &str) -> Resu
 /// Sends a request and converts a failure reply to an error.
 fn send_checked(
     tool: &mut Tool,
-    question: FencerToolRequest,
+    request: FencerToolRequest,
     failed: impl Fn(CrmExit, String) -> Failure,
 ) -> Result<Reply, Failure> {
-    let reply = send_fencer_request(tool, question)?;
+    let reply = send_fencer_request(tool, request)?;
     check_reply(reply.clone(), failed)?;
     Ok(reply)
 }
@@ -348,14 +348,14 @@ fn send_checked(
 /// Prints names and their count.
 fn print_names(
     tool: &mut Tool,
-    (title, one): (&str, &str),
+    (title, noun): (&str, &str),
     names: Vec<String>,
 ) -> Result<(), Failure> {
     for name in &names {
         tool.line(name)?;
     }
-    print_count(tool, one, names.len())?;
-    let what = (one == "fence device").then_some("device");
+    print_count(tool, noun, names.len())?;
+    let what = (noun == "fence device").then_some("device");
     tool.element(
         Element::new("list")
             .with("name", title)
@@ -369,15 +369,15 @@ fn print_names(
     Ok(())
 }
 
-fn print_count(tool: &mut Tool, one: &str, number: usize) -> Result<(), Failure> {
+fn print_count(tool: &mut Tool, noun: &str, number: usize) -> Result<(), Failure> {
     let s = if number == 1 { "" } else { "s" };
-    tool.line(&format!("{number} {one}{s} found"))
+    tool.line(&format!("{number} {noun}{s} found"))
 }
 
 /// `-r`, `-d`: adds or removes topology levels outside the configuration.
 fn change_topology_level(
     tool: &mut Tool,
-    asked: StonithAdminArgs,
+    options: StonithAdminArgs,
     command: &str,
     given: &str,
 ) -> Result<(), Failure> {
@@ -387,21 +387,21 @@ fn change_topology_level(
         (None, None) => LevelTarget::Node(given.to_owned()),
     };
     let register = command == "register-level";
-    let (word, least) = if register {
+    let (verb, min_index) = if register {
         ("register", 1)
     } else {
         ("unregister", 0)
     };
-    let index = asked.index;
+    let index = options.index;
     let failed = |exit, why: String| {
-        let text = format!("Can't {word} topology level {index} for {given}: {why}");
+        let text = format!("Can't {verb} topology level {index} for {given}: {why}");
         Failure::new(exit, text).cure("use --index=LEVEL with a level from 1 to 9")
     };
-    if !(least..=9).contains(&index) {
+    if !(min_index..=9).contains(&index) {
         return Err(failed(CrmExit::SOFTWARE, "Invalid argument".into()));
     }
-    let question = if register {
-        let devices = asked.devices.iter().flat_map(|words| words.split(','));
+    let request = if register {
+        let devices = options.devices.iter().flat_map(|words| words.split(','));
         FencerToolRequest::Level(Level {
             target,
             index,
@@ -410,32 +410,32 @@ fn change_topology_level(
     } else {
         FencerToolRequest::Unlevel(target, index)
     };
-    check_reply(send_fencer_request(tool, question)?, failed)
+    check_reply(send_fencer_request(tool, request)?, failed)
 }
 
 /// `-K`: validates the parameters with the agent.
-fn validate(tool: &mut Tool, asked: &StonithAdminArgs) -> Result<(), Failure> {
-    let agent = asked.agent("--validate")?;
+fn validate(tool: &mut Tool, options: &StonithAdminArgs) -> Result<(), Failure> {
+    let agent = options.agent("--validate")?;
     let installed = agents::fence_agents().contains(&agent);
     let result = if installed {
-        agents::validate_fence_agent(&agent, &asked.params, asked.timeout_ms)?
+        agents::validate_fence_agent(&agent, &options.params, options.timeout_ms)?
     } else {
         (Err(format!("Agent {agent} not found")), String::new())
     };
-    let (valid, said) = (result.0 == Ok(0), result.1.trim().to_owned());
-    let word = if valid { "succeeded" } else { "failed" };
-    tool.line(&format!("Validation of {agent} {word}"))?;
-    let said = match &result.0 {
+    let (valid, output) = (result.0 == Ok(0), result.1.trim().to_owned());
+    let verb = if valid { "succeeded" } else { "failed" };
+    tool.line(&format!("Validation of {agent} {verb}"))?;
+    let output = match &result.0 {
         Err(why) => why.clone(),
-        Ok(_) => said,
+        Ok(_) => output,
     };
-    if !said.is_empty() {
-        tool.line(&said)?;
+    if !output.is_empty() {
+        tool.line(&output)?;
     }
     let code = if valid { "0" } else { "1" };
     let mut command = Element::new("command").with("code", code);
-    if !said.is_empty() {
-        command.push(text_element("output", &said).with("source", "stderr"));
+    if !output.is_empty() {
+        command.push(text_element("output", &output).with("source", "stderr"));
     }
     tool.element(
         Element::new("validate")
@@ -456,10 +456,10 @@ fn validate(tool: &mut Tool, asked: &StonithAdminArgs) -> Result<(), Failure> {
 }
 
 /// `-H`: the fencing history.
-fn history(tool: &mut Tool, asked: &StonithAdminArgs, node: &str) -> Result<(), Failure> {
+fn history(tool: &mut Tool, options: &StonithAdminArgs, node: &str) -> Result<(), Failure> {
     let all = node == "*" || node.is_empty();
-    if asked.cleanup {
-        if !asked.quiet {
+    if options.cleanup {
+        if !options.quiet {
             tool.line(&format!("cleaning up fencing-history for node {node}"))?;
         }
         let target = (!all).then(|| NodeName::from(node));
@@ -469,27 +469,27 @@ fn history(tool: &mut Tool, asked: &StonithAdminArgs, node: &str) -> Result<(), 
             failed,
         );
     }
-    if asked.broadcast && !asked.quiet {
+    if options.broadcast && !options.quiet {
         tool.line("gather fencing-history from all nodes")?;
     }
-    let of_node = fetch_history(tool, asked.broadcast)?
+    let of_node = fetch_history(tool, options.broadcast)?
         .only(|record| all || record.target.as_str().eq_ignore_ascii_case(node));
-    let wanted = display_options();
+    let display = display_options();
     // Text output shows only the last success unless verbose; XML includes everything.
-    let shown = if asked.verbose {
+    let shown = if options.verbose {
         of_node.clone()
     } else {
         of_node.reduced().only(|record| record.state == State::Done)
     };
     for record in shown.records() {
         let text = match record.completed_ms {
-            Some(ms) if asked.quiet => (ms / 1000).to_string(),
-            _ => shown.line(record, &wanted),
+            Some(ms) if options.quiet => (ms / 1000).to_string(),
+            _ => shown.line(record, &display),
         };
         tool.line(&text)?;
     }
     print_count(tool, "event", shown.records().len())?;
-    let events: Vec<Element> = of_node.events(&wanted).collect();
+    let events: Vec<Element> = of_node.events(&display).collect();
     tool.element(
         Element::new("list")
             .with("name", "fencing history")
@@ -519,10 +519,10 @@ fn fetch_history(tool: &mut Tool, gather: bool) -> Result<FencingHistoryView, Fa
 /// `-h`: when a node was last fenced.
 fn print_last_fenced(
     tool: &mut Tool,
-    asked: &StonithAdminArgs,
+    options: &StonithAdminArgs,
     node: String,
 ) -> Result<(), Failure> {
-    let name = if asked.by_id {
+    let name = if options.by_id {
         let cib = tool.access.cib()?;
         let facts = facts_of(&cib);
         let mut nodes = facts.nodes.iter();

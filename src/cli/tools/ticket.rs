@@ -59,32 +59,32 @@ struct TicketArgs {
 
 /// Runs `crm_ticket`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let Some(asked) = parse_args(tool, args)? else {
+    let Some(options) = parse_args(tool, args)? else {
         return Ok(());
     };
-    match asked.command {
-        Some(command @ ("info" | "details" | "raw")) => list(tool, command, &asked),
-        Some("query-xml") => query(tool, asked.ticket.as_deref()),
-        Some("constraints") => constraints(tool, asked.ticket.as_deref()),
-        Some("get-attr") => get(tool, &asked),
-        Some("cleanup") => cleanup(tool, &asked),
-        _ if asked.changes.is_empty() => {
+    match options.command {
+        Some(command @ ("info" | "details" | "raw")) => list(tool, command, &options),
+        Some("query-xml") => query(tool, options.ticket.as_deref()),
+        Some("constraints") => constraints(tool, options.ticket.as_deref()),
+        Some("get-attr") => get(tool, &options),
+        Some("cleanup") => cleanup(tool, &options),
+        _ if options.changes.is_empty() => {
             Err(Failure::usage("Must supply a command").cure("see --help"))
         }
         _ => {
-            let id = require_ticket_id(&asked, CrmExit::USAGE)?;
-            ticket::update_attributes(&mut *tool.access, id, &asked.changes, asked.force)
+            let id = require_ticket_id(&options, CrmExit::USAGE)?;
+            ticket::update_attributes(&mut *tool.access, id, &options.changes, options.force)
         }
     }
 }
 
 fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = TicketArgs::default();
-    let mut unset: Option<String> = None;
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = TicketArgs::default();
+    let mut pending_name: Option<String> = None;
+    while let Some((name, value)) = parser.next()? {
         let mut set = |name: &str, value: &str| {
-            asked
+            options
                 .changes
                 .push((name.to_owned(), Some(value.to_owned())));
         };
@@ -98,38 +98,38 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Fa
                 return Ok(None);
             }
             "info" | "details" | "raw" | "query-xml" | "constraints" | "cleanup" => {
-                asked.command = Some(name);
+                options.command = Some(name);
             }
             "get-attr" => {
-                asked.command = Some(name);
-                asked.get = value;
+                options.command = Some(name);
+                options.get = value;
             }
             "grant" => set("granted", "true"),
             "revoke" => set("granted", "false"),
             "standby" => set("standby", "true"),
             "activate" => set("standby", "false"),
             "set-attr" => {
-                if let Some(name) = unset.replace(value) {
+                if let Some(name) = pending_name.replace(value) {
                     return Err(missing_value_error(&name));
                 }
             }
             // A value belongs to the preceding name.
             "attr-value" => {
-                if let Some(name) = unset.take() {
+                if let Some(name) = pending_name.take() {
                     set(&name, &value);
                 }
             }
-            "delete-attr" => asked.changes.push((value, None)),
-            "default" => asked.default = Some(value),
-            "force" => asked.force = true,
-            "ticket" => asked.ticket = Some(value),
+            "delete-attr" => options.changes.push((value, None)),
+            "default" => options.default = Some(value),
+            "force" => options.force = true,
+            "ticket" => options.ticket = Some(value),
             "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
-    match unset {
+    match pending_name {
         Some(name) => Err(missing_value_error(&name)),
-        None => Ok(Some(asked)),
+        None => Ok(Some(options)),
     }
 }
 
@@ -137,8 +137,8 @@ fn missing_value_error(name: &str) -> Failure {
     Failure::usage(format!("Must supply value with -v for -S {name}")).cure("specify -v VALUE")
 }
 
-fn require_ticket_id(asked: &TicketArgs, exit: CrmExit) -> Result<&str, Failure> {
-    asked.ticket.as_deref().ok_or_else(|| {
+fn require_ticket_id(options: &TicketArgs, exit: CrmExit) -> Result<&str, Failure> {
+    options.ticket.as_deref().ok_or_else(|| {
         Failure::new(exit, "Must supply ticket ID with -t").cure("specify -t TICKET")
     })
 }
@@ -162,9 +162,9 @@ fn known_tickets(tool: &mut Tool) -> Result<BTreeMap<String, Ticket>, Failure> {
     Ok(known)
 }
 
-fn list(tool: &mut Tool, command: &str, asked: &TicketArgs) -> Result<(), Failure> {
+fn list(tool: &mut Tool, command: &str, options: &TicketArgs) -> Result<(), Failure> {
     let mut tickets = known_tickets(tool)?;
-    if let Some(id) = &asked.ticket {
+    if let Some(id) = &options.ticket {
         let ticket = tickets
             .remove(id)
             .ok_or_else(|| ticket::unknown_ticket_error(id))?;
@@ -303,33 +303,33 @@ fn constraints(tool: &mut Tool, id: Option<&str>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn get(tool: &mut Tool, asked: &TicketArgs) -> Result<(), Failure> {
+fn get(tool: &mut Tool, options: &TicketArgs) -> Result<(), Failure> {
     // Quirk: a query without a ticket fails as not found, not as a usage error.
-    let id = require_ticket_id(asked, CrmExit::NO_SUCH)?;
-    let value = ticket::get(&mut *tool.access, id, &asked.get)?;
-    let value = value.or_else(|| asked.default.clone());
-    let value = value.ok_or_else(|| ticket::missing_attribute_error(id, &asked.get))?;
+    let id = require_ticket_id(options, CrmExit::NO_SUCH)?;
+    let value = ticket::get(&mut *tool.access, id, &options.get)?;
+    let value = value.or_else(|| options.default.clone());
+    let value = value.ok_or_else(|| ticket::missing_attribute_error(id, &options.get))?;
     tool.line(&value)?;
     let attribute = Element::new("attribute")
-        .with("name", &asked.get)
+        .with("name", &options.get)
         .with("value", &value);
     let ticket = Element::new("ticket").with("id", id).with_child(attribute);
     tool.element(Element::new("tickets").with_child(ticket));
     Ok(())
 }
 
-fn cleanup(tool: &mut Tool, asked: &TicketArgs) -> Result<(), Failure> {
-    let id = require_ticket_id(asked, CrmExit::USAGE)?;
+fn cleanup(tool: &mut Tool, options: &TicketArgs) -> Result<(), Failure> {
+    let id = require_ticket_id(options, CrmExit::USAGE)?;
     let root = tool.access.cib()?.into_root();
     let Some(found) = ticket::state(&root, id) else {
         // With --force, cleaning up a missing ticket succeeds.
-        return if asked.force {
+        return if options.force {
             tool.line(&format!("Cleaned up {id}"))
         } else {
             Err(ticket::unknown_ticket_error(id))
         };
     };
-    if text::is_true(found.get("granted")) && !asked.force {
+    if text::is_true(found.get("granted")) && !options.force {
         return Err(ticket::revoke_needs_force(id));
     }
     let mut new = root.clone();
@@ -369,12 +369,12 @@ mod tests {
         );
         assert_eq!(format_ticket("A", &standby, false), "A\trevoked");
         let granted = ticket(&[("granted", "true"), ("standby", "true"), ("a", "b")]);
-        let wanted = "A\tgranted [standby]\t(granted=true, standby=true, a=b)";
+        let expected = "A\tgranted [standby]\t(granted=true, standby=true, a=b)";
         let found = format_ticket("A", &granted, true);
         for part in ["granted=true", "standby=true", "a=b"] {
             assert!(found.contains(part), "{found}");
         }
-        assert_eq!(found.len(), wanted.len());
+        assert_eq!(found.len(), expected.len());
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub struct Tool {
     /// Standard output.
     pub out: OutputWriter,
     /// Output that is buffered until the end.
-    pub(crate) answer: ToolOutput,
+    pub(crate) output: ToolOutput,
 }
 
 /// The output format of a tool (`--output-as`).
@@ -68,7 +68,7 @@ impl Tool {
     /// # Errors
     /// Returns a usage error for an unknown format.
     pub(crate) fn set_output_format(&mut self, name: &str) -> Result<(), Failure> {
-        self.answer.format = match name {
+        self.output.format = match name {
             "text" => Format::Text,
             "xml" => Format::Xml,
             "none" => Format::None,
@@ -98,7 +98,7 @@ impl Tool {
 
     /// Whether XML output was requested.
     pub(crate) fn is_xml(&self) -> bool {
-        self.answer.format == Format::Xml
+        self.output.format == Format::Xml
     }
 
     /// Prints a line in text mode.
@@ -106,7 +106,7 @@ impl Tool {
     /// # Errors
     /// Fails if standard output is closed.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), Failure> {
-        if self.answer.format == Format::Text {
+        if self.output.format == Format::Text {
             writeln!(self.out, "{text}")?;
         }
         Ok(())
@@ -115,7 +115,7 @@ impl Tool {
     /// Adds an element in XML mode.
     pub(crate) fn element(&mut self, element: Element) {
         if self.is_xml() {
-            self.answer.elements.push(element);
+            self.output.elements.push(element);
         }
     }
 
@@ -123,13 +123,13 @@ impl Tool {
     /// document has at most one.
     pub(crate) fn cdata_element(&mut self, tag: &'static str, text: &str) {
         self.element(Element::new(tag));
-        self.answer.cdata = Some((tag, text.replace("]]>", "]]]]><![CDATA[>")));
+        self.output.cdata = Some((tag, text.replace("]]>", "]]]]><![CDATA[>")));
     }
 
     /// Reports an error message; the caller decides whether to continue and which exit code to use.
     pub(crate) fn error(&mut self, text: &str) {
         if self.is_xml() {
-            self.answer.errors.push(text.to_owned());
+            self.output.errors.push(text.to_owned());
         } else {
             // Nothing can be reported if standard error is closed.
             let _ = writeln!(OutputWriter::on(std::io::stderr()), "{text}");
@@ -140,9 +140,9 @@ impl Tool {
     pub(crate) fn finish(&mut self, name: &str, result: Result<(), Failure>) -> CrmExit {
         let finds_nothing = |failure: &Failure| failure.exit == CrmExit::NO_SUCH;
         if result.as_ref().err().is_none_or(finds_nothing)
-            && let Some(doubt) = self.access.doubt()
+            && let Some(warning) = self.access.doubt()
         {
-            self.error(&format!("{name}: {doubt}"));
+            self.error(&format!("{name}: {warning}"));
         }
         let exit = match result {
             Ok(()) => CrmExit::OK,
@@ -157,13 +157,13 @@ impl Tool {
             }
         };
         let written = if self.is_xml() {
-            let answer = std::mem::take(&mut self.answer);
+            let buffered = std::mem::take(&mut self.output);
             let document =
-                show::xml::envelope(&answer.request, answer.elements, exit, &answer.errors);
+                show::xml::envelope(&buffered.request, buffered.elements, exit, &buffered.errors);
             let document = api_version::adapt_to_local_clients(document);
             let mut document = write::pretty(&document);
             // The XML tree has no CDATA nodes.
-            if let Some((tag, text)) = answer.cdata {
+            if let Some((tag, text)) = buffered.cdata {
                 let filled = format!("<{tag}><![CDATA[{text}]]></{tag}>");
                 document = document.replacen(&format!("<{tag}/>"), &filled, 1);
             }

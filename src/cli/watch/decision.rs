@@ -127,7 +127,7 @@ pub(super) fn differing_names(differences: &[Difference]) -> BTreeSet<&str> {
 mod tests {
     use super::*;
 
-    fn answer(lines: &[&str]) -> SchedulerResult {
+    fn result_of(lines: &[&str]) -> SchedulerResult {
         SchedulerResult {
             summary: lines.iter().map(|line| (*line).to_owned()).collect(),
             ..SchedulerResult::default()
@@ -155,13 +155,13 @@ mod tests {
 
     #[test]
     fn groups_differences_by_resource() {
-        let theirs = answer(&[
+        let theirs = result_of(&[
             "* Fence (reboot) n3 'x'",
             "* Move vip ( n1 -> n2 )",
             "* Start c:0 ( n1 )",
             "* Stop a ( n1 )",
         ]);
-        let ours = answer(&[
+        let ours = result_of(&[
             "* Fence (reboot) n3 'x'",
             "* Move vip ( n1 -> n4 )",
             "* Start c:1 ( n2 )",

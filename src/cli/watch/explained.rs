@@ -33,26 +33,29 @@ impl ComparisonCase<'_> {
                     .to_owned(),
             );
         }
-        let at_work: Vec<(&KnownChange, TopLevelIds)> = KNOWN_CHANGES
+        let applicable: Vec<(&KnownChange, TopLevelIds)> = KNOWN_CHANGES
             .iter()
-            .map(|one| (one, (one.touches)(&self)))
+            .map(|one| (one, (one.affected)(&self)))
             .filter(|(_, tops)| !tops.is_empty())
             .collect();
         // Prefer explanations that do not need tie-breaking differences.
         for ties in [false, true] {
-            let single = at_work
+            let single = applicable
                 .iter()
                 .find(|(_, tops)| self.matches_except(tops, ties));
             if let Some((one, _)) = single {
-                let then = if ties {
+                let suffix = if ties {
                     ", which also changes the choice among equally scored nodes"
                 } else {
                     ""
                 };
-                return Some(format!("{}{then} ({})", one.what, one.spec));
+                return Some(format!("{}{suffix} ({})", one.what, one.rule));
             }
-            let all: TopLevelIds = at_work.iter().flat_map(|(_, tops)| tops.clone()).collect();
-            if at_work.len() > 1 && self.matches_except(&all, ties) {
+            let all: TopLevelIds = applicable
+                .iter()
+                .flat_map(|(_, tops)| tops.clone())
+                .collect();
+            if applicable.len() > 1 && self.matches_except(&all, ties) {
                 return Some("a combination of several known changes".to_owned());
             }
         }
@@ -66,11 +69,11 @@ impl ComparisonCase<'_> {
     fn matches_except(&self, touched: &TopLevelIds, ties: bool) -> bool {
         let mut touched = self.with_linked(touched);
         loop {
-            let rest = |answer: &SchedulerResult| SchedulerResult {
-                summary: self.filter_lines(&answer.summary, &touched, summary_line_resource),
-                scores: self.filter_lines(&answer.scores, &touched, |line| line.split(' ').next()),
+            let rest = |result: &SchedulerResult| SchedulerResult {
+                summary: self.filter_lines(&result.summary, &touched, summary_line_resource),
+                scores: self.filter_lines(&result.scores, &touched, |line| line.split(' ').next()),
                 // Additional dependencies on probes may occur as well.
-                graph: without_probes(&self.filter_graph(&answer.graph, &touched)),
+                graph: without_probes(&self.filter_graph(&result.graph, &touched)),
             };
             let (theirs, ours) = (rest(&self.theirs), rest(&self.ours));
             if theirs == ours {
@@ -80,16 +83,18 @@ impl ComparisonCase<'_> {
                 return false;
             }
             // Colocated resources then have different scores; the resource's own must match.
-            let weighed = |rsc: &str| {
-                let [there, here] = [&theirs, &ours].map(|answer| scores_of(rsc, &answer.scores));
-                theirs.scores == ours.scores || (!here.is_empty() && there == here)
+            let has_same_scores = |rsc: &str| {
+                let [their_scores, our_scores] =
+                    [&theirs, &ours].map(|result| scores_of(rsc, &result.scores));
+                theirs.scores == ours.scores
+                    || (!our_scores.is_empty() && their_scores == our_scores)
             };
             let other =
                 |line: &&String| !(theirs.summary.contains(*line) && ours.summary.contains(*line));
             let lines = theirs.summary.iter().chain(&ours.summary).filter(other);
             let tied: TopLevelIds = lines
                 .filter_map(|line| summary_line_resource(line))
-                .filter(|rsc| weighed(rsc) && self.has_tied_nodes(rsc, &ours.scores))
+                .filter(|rsc| has_same_scores(rsc) && self.has_tied_nodes(rsc, &ours.scores))
                 .filter_map(|rsc| self.top_level_of(rsc))
                 .map(str::to_owned)
                 .collect();
@@ -119,8 +124,13 @@ impl ComparisonCase<'_> {
             .into_iter()
             .filter_map(score)
             .collect();
-        let most = best.values().max();
-        best.is_empty() || best.values().filter(|value| Some(*value) == most).count() > 1
+        let max_score = best.values().max();
+        best.is_empty()
+            || best
+                .values()
+                .filter(|value| Some(*value) == max_score)
+                .count()
+                > 1
     }
 
     fn filter_lines(
@@ -147,9 +157,9 @@ impl ComparisonCase<'_> {
         let rows = rows.iter().filter_map(|row| {
             let (action, inputs) = split_row(row)?;
             // A shutdown depends on all stops on its node, so skip it if any of them is affected.
-            let leaves = action.starts_with("crm_event do_shutdown-");
-            let stays = leaves && !inputs.iter().all(|input| untouched(input));
-            (untouched(action) && !stays).then(|| {
+            let is_shutdown = action.starts_with("crm_event do_shutdown-");
+            let is_affected = is_shutdown && !inputs.iter().all(|input| untouched(input));
+            (untouched(action) && !is_affected).then(|| {
                 let inputs: Vec<&str> = inputs.into_iter().filter(|one| untouched(one)).collect();
                 join_row(action, &inputs)
             })
@@ -160,23 +170,23 @@ impl ComparisonCase<'_> {
     /// Drops the scores of `or` rules on unusable nodes, where 2.1 ignores such rules.
     /// (rules/placement §7.4)
     fn without_rules_on_unusable_nodes(&self) -> (Vec<String>, Vec<String>) {
-        let ruled = |one: &&Element| {
+        let has_or_rule = |one: &&Element| {
             one.is("rsc_location")
                 && one
                     .children_named("rule")
                     .any(|rule| rule.get("boolean-op") == Some("or"))
         };
-        let rules = self.cib.descendants().filter(ruled);
+        let rules = self.cib.descendants().filter(has_or_rule);
         let tops: TopLevelIds = rules.flat_map(|one| self.referenced_by(one)).collect();
         let tops = self.with_linked(&tops);
-        let kept = |line: &&String| {
+        let is_retained = |line: &&String| {
             let mut words = line.split_whitespace();
             let top = words.next().and_then(|rsc| self.top_level_of(rsc));
             let node = words.find(|word| word.ends_with(':')).unwrap_or_default();
             top.is_none_or(|top| !tops.contains(top))
                 || self.is_node_usable(node.trim_end_matches(':'))
         };
-        let keep = |lines: &[String]| lines.iter().filter(kept).cloned().collect();
+        let keep = |lines: &[String]| lines.iter().filter(is_retained).cloned().collect();
         (keep(&self.theirs.scores), keep(&self.ours.scores))
     }
 }

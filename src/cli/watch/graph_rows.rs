@@ -20,7 +20,7 @@ use crate::xml::Element;
 ///   gives it no node, its actions are left unchanged (rules/placement §13.4 step 4d, §11.4).
 pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
     let rows = runnable_rows(rows);
-    let mut behind: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut next_member: BTreeMap<&str, &str> = BTreeMap::new();
     let ids_in = |element: &'_ Element| -> Vec<String> {
         element
             .descendants()
@@ -33,13 +33,13 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
             .children_named("primitive")
             .filter_map(Element::id)
             .collect();
-        behind.extend(ids.windows(2).map(|pair| (pair[0], pair[1])));
+        next_member.extend(ids.windows(2).map(|pair| (pair[0], pair[1])));
     }
     let clones = || cib.descendants().filter(|element| element.is("clone"));
     let cloned: BTreeSet<String> = clones().flat_map(ids_in).collect();
     let cloned_groups = || clones().filter(|clone| clone.child("group").is_some());
     let in_cloned_groups: BTreeSet<String> = cloned_groups().flat_map(ids_in).collect();
-    let apart = serialized_clones(cib);
+    let serialized = serialized_clones(cib);
     let inner = |clone: &str, rsc: &str| {
         let clone = clones().find(|one| one.id() == Some(clone));
         clone.is_some_and(|one| one.descendants().skip(1).any(|e| e.id() == Some(rsc)))
@@ -48,14 +48,14 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
         let first = resource_and_task(input)
             .map(|(first, _)| first)
             .unwrap_or_default();
-        let mut pairs = apart.iter();
+        let mut pairs = serialized.iter();
         pairs.any(|[one, two]| inner(one, first) && inner(two, rsc))
     };
     let never_cleared = unscheduled_clear_inputs(&rows);
-    let idle = unused_start_events(&rows);
-    let needless = |action: &str| idle.contains(action);
+    let unused = unused_start_events(&rows);
+    let is_unused = |action: &str| unused.contains(action);
     let is_new = |rsc: &str, task: &str, input: &str| match resource_and_task(input) {
-        Some((other, "stop")) if task == "start" => behind.get(rsc) == Some(&other),
+        Some((other, "stop")) if task == "start" => next_member.get(rsc) == Some(&other),
         Some((other, "stop" | "stopped")) if task == "stop" => other == rsc && cloned.contains(rsc),
         Some((other, "start" | "running")) if task == "start" => {
             other == rsc && cloned.contains(rsc)
@@ -68,17 +68,17 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
         };
         let rsc = action_resource(action).unwrap_or_default();
         let base = rsc.split(':').next().unwrap_or(rsc);
-        let ended = || {
+        let is_stopped = || {
             inputs
                 .iter()
                 .any(|input| input.contains(&format!(" {rsc}_stop_0 stop ")))
         };
-        if needless(action)
-            || (action.contains(" cancel on ") && in_cloned_groups.contains(base) && ended())
+        if is_unused(action)
+            || (action.contains(" cancel on ") && in_cloned_groups.contains(base) && is_stopped())
         {
             return None;
         }
-        inputs.retain(|input| !needless(input) && !never_cleared.contains(*input));
+        inputs.retain(|input| !is_unused(input) && !never_cleared.contains(*input));
         if let Some((rsc, task)) = resource_and_task(action) {
             inputs.retain(|input| !is_new(rsc, task, input) && !is_of_instances(rsc, input));
         }
@@ -92,12 +92,14 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
 fn runnable_rows(mut rows: Vec<String>) -> Vec<String> {
     loop {
         let before = rows.len();
-        let done: BTreeSet<String> = rows
+        let scheduled: BTreeSet<String> = rows
             .iter()
             .filter_map(|row| Some(split_row(row)?.0.to_owned()))
             .collect();
-        let comes = |input: &str| done.contains(input) || is_clear_failure(input);
-        rows.retain(|row| split_row(row).is_none_or(|(_, inputs)| inputs.into_iter().all(comes)));
+        let is_satisfied = |input: &str| scheduled.contains(input) || is_clear_failure(input);
+        rows.retain(|row| {
+            split_row(row).is_none_or(|(_, inputs)| inputs.into_iter().all(is_satisfied))
+        });
         if rows.len() == before {
             return rows;
         }
@@ -133,14 +135,14 @@ fn serialized_clones(cib: &Element) -> Vec<[&str; 2]> {
 
 /// Returns the inputs that clear failures but have no row of their own.
 fn unscheduled_clear_inputs(rows: &[String]) -> BTreeSet<String> {
-    let done: BTreeSet<&str> = rows
+    let scheduled: BTreeSet<&str> = rows
         .iter()
         .filter_map(|row| Some(split_row(row)?.0))
         .collect();
     let inputs = rows.iter().filter_map(|row| split_row(row));
     inputs
         .flat_map(|(_, inputs)| inputs)
-        .filter(|input| is_clear_failure(input) && !done.contains(input))
+        .filter(|input| is_clear_failure(input) && !scheduled.contains(input))
         .map(str::to_owned)
         .collect()
 }
@@ -148,16 +150,18 @@ fn unscheduled_clear_inputs(rows: &[String]) -> BTreeSet<String> {
 /// Returns the `start` pseudo-events that no action waits for, even indirectly, and their unused
 /// notifications.
 fn unused_start_events(rows: &[String]) -> BTreeSet<String> {
-    let mut idle: BTreeSet<String> = BTreeSet::new();
+    let mut unused: BTreeSet<String> = BTreeSet::new();
     loop {
-        let before = idle.len();
+        let before = unused.len();
         let live = rows.iter().filter_map(|row| split_row(row));
-        let live: Vec<_> = live.filter(|(action, _)| !idle.contains(*action)).collect();
+        let live: Vec<_> = live
+            .filter(|(action, _)| !unused.contains(*action))
+            .collect();
         let waited_for: BTreeSet<&str> = live
             .iter()
             .flat_map(|(_, inputs)| inputs.iter().copied())
             .collect();
-        let announces = |action: &str| {
+        let is_start_notification = |action: &str| {
             let phases = ["_confirmed-pre_notify_start_0", "_pre_notify_start_0"];
             let mut clones = phases.iter().filter_map(|phase| {
                 let key = action.split(' ').nth(1)?;
@@ -165,20 +169,20 @@ fn unused_start_events(rows: &[String]) -> BTreeSet<String> {
             });
             clones.any(|clone| {
                 let start = format!("pseudo_event {clone}_start_0 ");
-                idle.iter().any(|other| other.starts_with(&start))
+                unused.iter().any(|other| other.starts_with(&start))
             })
         };
         let starts = live.iter().map(|(action, _)| *action).filter(|action| {
-            let starts = action.contains("_start_0 start on ") || announces(action);
+            let starts = action.contains("_start_0 start on ") || is_start_notification(action);
             action.starts_with("pseudo_event ") && starts
         });
         let more: Vec<String> = starts
             .filter(|action| !waited_for.contains(action))
             .map(str::to_owned)
             .collect();
-        idle.extend(more);
-        if idle.len() == before {
-            return idle;
+        unused.extend(more);
+        if unused.len() == before {
+            return unused;
         }
     }
 }
@@ -193,14 +197,16 @@ fn resource_and_task(identity: &str) -> Option<(&str, &str)> {
 /// Extracts the resource from `rsc_op r-1_start_0 start on n1 via -`.
 pub(super) fn action_resource(action: &str) -> Option<&str> {
     let key = action.split(' ').nth(1)?;
-    let told = ["_pre_notify", "_post_notify", "_confirmed-"];
-    let told = told.iter().find_map(|word| key.split_once(word));
-    match told {
+    let notify_markers = ["_pre_notify", "_post_notify", "_confirmed-"];
+    let notify_markers = notify_markers.iter().find_map(|word| key.split_once(word));
+    match notify_markers {
         Some((rsc, _)) => Some(rsc),
         None => {
             let (key, _interval) = key.rsplit_once('_')?;
-            let of_two_words = ["_migrate_to", "_migrate_from", "_clear_failcount"];
-            let base = of_two_words.iter().find_map(|task| key.strip_suffix(task));
+            let compound_tasks = ["_migrate_to", "_migrate_from", "_clear_failcount"];
+            let base = compound_tasks
+                .iter()
+                .find_map(|task| key.strip_suffix(task));
             base.or_else(|| Some(key.rsplit_once('_')?.0))
         }
     }
@@ -237,7 +243,7 @@ mod tests {
     use super::*;
     use crate::xml::{Limits, parse};
 
-    fn left(cib: &str, given: &[&str]) -> Vec<String> {
+    fn filtered(cib: &str, given: &[&str]) -> Vec<String> {
         let cib = parse(cib, &Limits::default()).expect("well-formed");
         rows(&cib, given.iter().map(|row| (*row).to_owned()).collect())
     }
@@ -253,18 +259,18 @@ mod tests {
     #[test]
     fn removes_unused_start_with_its_notifications() {
         let pre = "pseudo_event c_pre_notify_start_0 notify on - via -";
-        let told = "pseudo_event c_confirmed-pre_notify_start_0 notified on - via -";
+        let confirmed = "pseudo_event c_confirmed-pre_notify_start_0 notified on - via -";
         let start = "pseudo_event c_start_0 start on - via -";
         let rows = [
             format!("{pre} <- []"),
-            format!("{told} <- [{pre}]"),
-            format!("{start} <- [{told}]"),
+            format!("{confirmed} <- [{pre}]"),
+            format!("{start} <- [{confirmed}]"),
         ];
         let mut rows: Vec<&str> = rows.iter().map(String::as_str).collect();
-        assert!(left("<cib/>", &rows).is_empty());
+        assert!(filtered("<cib/>", &rows).is_empty());
         let waits = format!("rsc_op db_start_0 start on n1 via - <- [{start}]");
         rows.push(&waits);
-        assert_eq!(left("<cib/>", &rows), rows);
+        assert_eq!(filtered("<cib/>", &rows), rows);
     }
 
     #[test]
@@ -277,10 +283,10 @@ mod tests {
             "rsc_op c_stop_0 stop on n1 via - <- []".to_owned(),
         ];
         let mut rows: Vec<&str> = rows.iter().map(String::as_str).collect();
-        assert_eq!(left("<cib/>", &rows), rows[2..]);
+        assert_eq!(filtered("<cib/>", &rows), rows[2..]);
         let ends = format!("{stop} <- []");
         rows.push(&ends);
-        assert_eq!(left("<cib/>", &rows), rows);
+        assert_eq!(filtered("<cib/>", &rows), rows);
     }
 
     #[test]
@@ -296,9 +302,9 @@ mod tests {
             "pseudo_event b_start_0 start on - via - <- []",
             "pseudo_event g:0_running_0 running on - via - <- []",
         ];
-        let alone =
+        let expected =
             "rsc_op r:0_start_0 start on n1 via - <- [pseudo_event b_start_0 start on - via -]";
-        assert_eq!(left(&cib("Serialize"), &rows)[0], alone);
-        assert_eq!(left(&cib("Mandatory"), &rows), rows);
+        assert_eq!(filtered(&cib("Serialize"), &rows)[0], expected);
+        assert_eq!(filtered(&cib("Mandatory"), &rows), rows);
     }
 }

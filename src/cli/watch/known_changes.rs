@@ -10,9 +10,9 @@ use crate::xml::Element;
 /// A known scheduling change between Pacemaker 2.1 and 3.0.
 pub(super) struct KnownChange {
     pub(super) what: &'static str,
-    pub(super) spec: &'static str,
+    pub(super) rule: &'static str,
     /// Returns the resources that it may affect in a case.
-    pub(super) touches: fn(&ComparisonCase<'_>) -> TopLevelIds,
+    pub(super) affected: fn(&ComparisonCase<'_>) -> TopLevelIds,
 }
 
 /// All known changes. One applies only if it affects some resource.
@@ -20,73 +20,73 @@ pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
     KnownChange {
         what: "colocation preferences are merged differently for negative scores, along chains, and \
              in groups and clones",
-        spec: "rules/placement §10.5.1, §13.4, §22",
-        touches: complex_colocations,
+        rule: "rules/placement §10.5.1, §13.4, §22",
+        affected: complex_colocations,
     },
     KnownChange {
         what: "a group member that cannot stop blocks the start of the preceding member",
-        spec: "rules/actions §9.2 rule 7, §14.4, §20",
-        touches: blocked_groups,
+        rule: "rules/actions §9.2 rule 7, §14.4, §20",
+        affected: blocked_groups,
     },
     KnownChange {
         what: "a clone instance does not start while its probes are unrunnable",
-        spec: "rules/actions §7.2 (a) 1",
-        touches: clones_that_wait_for_probes,
+        rule: "rules/actions §7.2 (a) 1",
+        affected: clones_that_wait_for_probes,
     },
     KnownChange {
         what: "a Serialize ordering no longer hides a second ordering of the same pair",
-        spec: "rules/actions §1.4, §10.1",
-        touches: serialized_twice,
+        rule: "rules/actions §1.4, §10.1",
+        affected: serialized_twice,
     },
     KnownChange {
         what: "an expired failure does not determine the role, and does not restart a monitor \
              without a digest",
-        spec: "rules/input §22.3, §22.4",
-        touches: with_expiring_failures,
+        rule: "rules/input §22.3, §22.4",
+        affected: with_expiring_failures,
     },
     KnownChange {
         what: "a clone instance stays, or its members stop, when its preferred nodes are reserved \
              for other instances",
-        spec: "rules/placement §13.4 step 4",
-        touches: clones_only_pacemaker_moves,
+        rule: "rules/placement §13.4 step 4",
+        affected: clones_only_pacemaker_moves,
     },
     KnownChange {
         what: "an unmanaged resource active on an offline node also counts as active for its group \
              and clone",
-        spec: "rules/input §26 step 3",
-        touches: unmanaged_on_lost_nodes,
+        rule: "rules/input §26 step 3",
+        affected: unmanaged_on_lost_nodes,
     },
     KnownChange {
         what: "a surplus unmanaged instance does not occupy a slot of its clone",
-        spec: "rules/placement §13.4, assign-instance step 2",
-        touches: unmanaged_surplus_instances,
+        rule: "rules/placement §13.4, assign-instance step 2",
+        affected: unmanaged_surplus_instances,
     },
     KnownChange {
         what: "an unmanaged resource is not started, and no action waits for its start",
-        spec: "rules/actions §3.4, §8.10",
-        touches: unmanaged_and_running,
+        rule: "rules/actions §3.4, §8.10",
+        affected: unmanaged_and_running,
     },
     KnownChange {
         what: "a pending probe is not treated as a definition change",
-        spec: "our own rule, rules/input §28.5",
-        touches: with_pending_probe,
+        rule: "our own rule, rules/input §28.5",
+        affected: with_pending_probe,
     },
     KnownChange {
         what: "clones with clone-node-max above 1 are globally unique by default",
-        spec: "rules/input §11.3",
-        touches: multi_instance_per_node_clones,
+        rule: "rules/input §11.3",
+        affected: multi_instance_per_node_clones,
     },
     KnownChange {
         what: "with two transient attribute sets, the last one determines the fail count and \
              failure time",
-        spec: "rules/input §4.2, §8.3",
-        touches: conflicting_fail_counts,
+        rule: "rules/input §4.2, §8.3",
+        affected: conflicting_fail_counts,
     },
     KnownChange {
         what: "fail counts are per operation; 2.1 looks for other attribute names if the feature \
              set is below 3.0.13",
-        spec: "rules/input §25.1",
-        touches: per_operation_fail_counts,
+        rule: "rules/input §25.1",
+        affected: per_operation_fail_counts,
     },
 ];
 
@@ -100,12 +100,12 @@ fn complex_colocations(case: &ComparisonCase<'_>) -> TopLevelIds {
     let all = || case.cib.descendants().filter(|e| e.is("rsc_colocation"));
     let differs = |one: &&Element| {
         let tops = case.referenced_by(one);
-        let alone = all()
+        let is_isolated = all()
             .filter(|other| !case.referenced_by(other).is_disjoint(&tops))
             .count()
             == 1;
-        let repels = one.get("score").is_some_and(|score| score.starts_with('-'));
-        repels || !alone || tops.len() > 2 || tops.iter().any(|top| !simple(top))
+        let is_negative = one.get("score").is_some_and(|score| score.starts_with('-'));
+        is_negative || !is_isolated || tops.len() > 2 || tops.iter().any(|top| !simple(top))
     };
     all()
         .filter(differs)
@@ -116,12 +116,12 @@ fn complex_colocations(case: &ComparisonCase<'_>) -> TopLevelIds {
 /// Returns the groups in which our summary reports a blocked or unrunnable action.
 fn blocked_groups(case: &ComparisonCase<'_>) -> TopLevelIds {
     let words = ["blocked", "unrunnable", "unmigrateable"];
-    let held = case
+    let blocked = case
         .ours
         .summary
         .iter()
         .filter(|line| words.iter().any(|word| line.contains(word)));
-    let tops = held
+    let tops = blocked
         .filter_map(|line| summary_line_resource(line))
         .filter_map(|rsc| case.top_level_of(rsc));
     let has_group = |top: &&str| {
@@ -149,13 +149,13 @@ fn clones_that_wait_for_probes(case: &ComparisonCase<'_>) -> TopLevelIds {
 
 /// Returns the resources with a pending probe.
 fn with_pending_probe(case: &ComparisonCase<'_>) -> TopLevelIds {
-    let under_way = |row: &Element| {
+    let is_pending = |row: &Element| {
         row.get("operation") == Some("monitor")
             && row.get("interval") == Some("0")
             && row.get("op-status") == Some("-1")
     };
     let entries = case.cib.descendants().filter(|e| e.is("lrm_resource"));
-    let probed = entries.filter(|entry| entry.children().any(under_way));
+    let probed = entries.filter(|entry| entry.children().any(is_pending));
     let ids = probed.filter_map(Element::id);
     ids.filter_map(|id| case.top_level_of(id))
         .map(str::to_owned)
@@ -166,9 +166,12 @@ fn with_pending_probe(case: &ComparisonCase<'_>) -> TopLevelIds {
 /// start.
 fn unmanaged_and_running(case: &ComparisonCase<'_>) -> TopLevelIds {
     let rscs = &case.facts.rscs;
-    let left = |rsc: &RscIdx| !rscs[*rsc].flags.managed && !rscs[*rsc].active.is_empty();
-    let left = rscs.indexes().filter(left);
-    left.filter_map(|rsc| case.top_level_id(rsc)).collect()
+    let is_unmanaged_active =
+        |rsc: &RscIdx| !rscs[*rsc].flags.managed && !rscs[*rsc].active.is_empty();
+    let is_unmanaged_active = rscs.indexes().filter(is_unmanaged_active);
+    is_unmanaged_active
+        .filter_map(|rsc| case.top_level_id(rsc))
+        .collect()
 }
 
 fn serialized_twice(case: &ComparisonCase<'_>) -> TopLevelIds {
@@ -213,8 +216,8 @@ fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
         .clones()
         .filter_map(|rsc| case.top_level_id(rsc))
         .collect();
-    let goes = |line: &&String| line.contains(" -> ") && !case.ours.summary.contains(line);
-    let gone = case.theirs.summary.iter().filter(goes);
+    let is_extra_move = |line: &&String| line.contains(" -> ") && !case.ours.summary.contains(line);
+    let extra_moves = case.theirs.summary.iter().filter(is_extra_move);
     let probed = |rows: &[String]| -> BTreeSet<(String, String)> {
         let probe = |row: &String| {
             let (rsc, node) = row.strip_prefix("rsc_op ")?.split_once("_monitor_0 ")?;
@@ -222,13 +225,13 @@ fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
         };
         rows.iter().filter_map(probe).collect()
     };
-    let (there, here) = (probed(&case.theirs.graph), probed(&case.ours.graph));
+    let (their_probes, our_probes) = (probed(&case.theirs.graph), probed(&case.ours.graph));
     let base = |rsc: &str| rsc.split(':').next().unwrap_or_default().to_owned();
-    let by_another = there.difference(&here).filter(|(rsc, node)| {
-        let mut others = here.difference(&there);
+    let by_another = their_probes.difference(&our_probes).filter(|(rsc, node)| {
+        let mut others = our_probes.difference(&their_probes);
         others.any(|(other, at)| at == node && base(other) == base(rsc))
     });
-    let rscs = gone.filter_map(|line| summary_line_resource(line));
+    let rscs = extra_moves.filter_map(|line| summary_line_resource(line));
     let rscs = rscs.chain(by_another.map(|(rsc, _)| rsc.as_str()));
     let tops = rscs.filter_map(|rsc| case.top_level_of(rsc));
     tops.filter(|top| clones.contains(*top))
@@ -238,35 +241,38 @@ fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
 
 fn unmanaged_on_lost_nodes(case: &ComparisonCase<'_>) -> TopLevelIds {
     let lost = |node: &NodeIdx| !case.facts.nodes[*node].online;
-    let there = |rsc: &RscIdx| {
-        let it = &case.facts.rscs[*rsc];
-        it.is_primitive() && it.parent.is_some() && !it.flags.managed && it.active.iter().any(lost)
+    let is_affected = |rsc: &RscIdx| {
+        let resource = &case.facts.rscs[*rsc];
+        resource.is_primitive()
+            && resource.parent.is_some()
+            && !resource.flags.managed
+            && resource.active.iter().any(lost)
     };
-    let all = case.facts.rscs.indexes().filter(there);
+    let all = case.facts.rscs.indexes().filter(is_affected);
     all.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
 /// Returns the clones with surplus instances that are active and unmanaged.
 fn unmanaged_surplus_instances(case: &ComparisonCase<'_>) -> TopLevelIds {
-    let there = |rsc: &RscIdx| {
-        let it = &case.facts.rscs[*rsc];
-        let runs = it.is_primitive() && !it.active.is_empty();
-        runs && it.parent.is_some() && it.flags.removed && !it.flags.managed
+    let is_affected = |rsc: &RscIdx| {
+        let resource = &case.facts.rscs[*rsc];
+        let runs = resource.is_primitive() && !resource.active.is_empty();
+        runs && resource.parent.is_some() && resource.flags.removed && !resource.flags.managed
     };
-    let all = case.facts.rscs.indexes().filter(there);
+    let all = case.facts.rscs.indexes().filter(is_affected);
     all.filter_map(|rsc| case.top_level_id(rsc)).collect()
 }
 
 /// Returns the clones that allow several instances per node and do not set globally-unique.
 fn multi_instance_per_node_clones(case: &ComparisonCase<'_>) -> TopLevelIds {
-    let says = |one: &Element, name: &str, is: fn(&str) -> bool| {
+    let has_attribute = |one: &Element, name: &str, is: fn(&str) -> bool| {
         let mut pairs = one.descendants().filter(|pair| pair.is("nvpair"));
         pairs.any(|pair| pair.get("name") == Some(name) && pair.get("value").is_some_and(is))
     };
     let several = |one: &&Element| {
         (one.is("clone") || one.is("master"))
-            && says(one, "clone-node-max", |value| value != "1")
-            && !says(one, "globally-unique", |_| true)
+            && has_attribute(one, "clone-node-max", |value| value != "1")
+            && !has_attribute(one, "globally-unique", |_| true)
     };
     let clones = case.cib.descendants().filter(several);
     clones
@@ -287,13 +293,13 @@ fn conflicting_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
     let mut rscs = TopLevelIds::new();
     let all = case.cib.descendants();
     for attributes in all.filter(|e| e.is("transient_attributes")) {
-        let mut said: BTreeMap<&str, &str> = BTreeMap::new();
+        let mut first_values: BTreeMap<&str, &str> = BTreeMap::new();
         for block in attributes.children_named("instance_attributes") {
             for pair in block.children() {
                 let (Some(name), Some(value)) = (pair.get("name"), pair.get("value")) else {
                     continue;
                 };
-                if *said.entry(name).or_insert(value) != value {
+                if *first_values.entry(name).or_insert(value) != value {
                     rscs.extend(failures(name));
                 }
             }
@@ -307,7 +313,10 @@ fn conflicting_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
 /// 2.1 to read them.
 fn per_operation_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
     let set = case.cib.get("crm_feature_set").unwrap_or_default();
-    let numbers: Vec<u32> = set.split('.').map_while(|it| it.parse().ok()).collect();
+    let numbers: Vec<u32> = set
+        .split('.')
+        .map_while(|resource| resource.parse().ok())
+        .collect();
     if numbers >= vec![3, 0, 13] {
         return TopLevelIds::new();
     }

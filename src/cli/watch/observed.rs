@@ -18,12 +18,12 @@ use super::decision::Difference;
 #[derive(Debug, Default)]
 pub(crate) struct PlacementObserver {
     before: Option<(PlacementMap, PlacementMap)>,
-    differ: BTreeMap<(String, String), Difference>,
+    differences: BTreeMap<(String, String), Difference>,
 }
 
 impl PlacementObserver {
-    /// Compares the actual placement (`now`) with ours (`wanted`). Returns the current differences.
-    pub(crate) fn observe(&mut self, now: PlacementMap, wanted: PlacementMap) -> Vec<Difference> {
+    /// Compares the actual placement (`now`) with ours (`desired`). Returns the current differences.
+    pub(crate) fn observe(&mut self, now: PlacementMap, desired: PlacementMap) -> Vec<Difference> {
         if let Some((before, ours)) = self.before.take() {
             for (rsc, nodes) in &now {
                 for (node, role) in nodes {
@@ -55,19 +55,19 @@ impl PlacementObserver {
             }
         }
         // A difference is resolved once the actual state matches our current decision.
-        self.differ.retain(|(rsc, node), _| {
-            role_on_node(&now, rsc, node) != role_on_node(&wanted, rsc, node)
+        self.differences.retain(|(rsc, node), _| {
+            role_on_node(&now, rsc, node) != role_on_node(&desired, rsc, node)
         });
-        self.before = Some((now, wanted));
+        self.before = Some((now, desired));
         let mut found: BTreeMap<String, Difference> = BTreeMap::new();
-        for it in self.differ.values() {
-            let known = found.entry(it.about.clone()).or_insert_with(|| Difference {
+        for it in self.differences.values() {
+            let merged = found.entry(it.about.clone()).or_insert_with(|| Difference {
                 about: it.about.clone(),
                 theirs: Vec::new(),
                 ours: Vec::new(),
             });
-            known.theirs.extend(it.theirs.iter().cloned());
-            known.ours.extend(it.ours.iter().cloned());
+            merged.theirs.extend(it.theirs.iter().cloned());
+            merged.ours.extend(it.ours.iter().cloned());
         }
         found.into_values().collect()
     }
@@ -78,13 +78,13 @@ impl PlacementObserver {
             theirs: vec![theirs],
             ours: vec![format!("{} on {node}", role_label(ours))],
         };
-        self.differ
+        self.differences
             .insert((rsc.to_owned(), node.to_owned()), difference);
     }
 }
 
-fn role_on_node(standing: &PlacementMap, rsc: &str, node: &str) -> Option<Role> {
-    standing.get(rsc)?.get(node).copied()
+fn role_on_node(placement: &PlacementMap, rsc: &str, node: &str) -> Option<Role> {
+    placement.get(rsc)?.get(node).copied()
 }
 
 fn role_label(role: Option<Role>) -> String {
@@ -95,53 +95,57 @@ fn role_label(role: Option<Role>) -> String {
 mod tests {
     use super::*;
 
-    fn standing(of: &[(&str, &str)]) -> PlacementMap {
-        let mut standing = PlacementMap::new();
-        standing.insert("vip".to_owned(), BTreeMap::new());
+    fn placement(of: &[(&str, &str)]) -> PlacementMap {
+        let mut placement = PlacementMap::new();
+        placement.insert("vip".to_owned(), BTreeMap::new());
         for (rsc, node) in of {
-            let nodes = standing.entry((*rsc).to_owned()).or_default();
+            let nodes = placement.entry((*rsc).to_owned()).or_default();
             nodes.insert((*node).to_owned(), Role::Started);
         }
-        standing
+        placement
     }
 
     #[test]
     fn reports_different_placement_while_it_lasts() {
-        let mut seen = PlacementObserver::default();
-        let on = |node| standing(&[("vip", node)]);
-        let nowhere = || standing(&[]);
-        assert!(seen.observe(on("n1"), on("n2")).is_empty());
+        let mut observer = PlacementObserver::default();
+        let on = |node| placement(&[("vip", node)]);
+        let nowhere = || placement(&[]);
+        assert!(observer.observe(on("n1"), on("n2")).is_empty());
         assert!(
-            seen.observe(nowhere(), on("n2")).is_empty(),
+            observer.observe(nowhere(), on("n2")).is_empty(),
             "it is on its way"
         );
-        let found = seen.observe(on("n3"), on("n2"));
+        let found = observer.observe(on("n3"), on("n2"));
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].theirs, ["Started on n3"]);
         assert_eq!(found[0].ours, ["Stopped on n3"]);
-        assert_eq!(seen.observe(on("n3"), on("n2")), found, "it is still so");
+        assert_eq!(
+            observer.observe(on("n3"), on("n2")),
+            found,
+            "it is still so"
+        );
         assert!(
-            seen.observe(on("n3"), on("n3")).is_empty(),
+            observer.observe(on("n3"), on("n3")).is_empty(),
             "we would have it there now"
         );
     }
 
     #[test]
     fn matching_placement_is_not_a_difference() {
-        let mut seen = PlacementObserver::default();
-        let on = |node| standing(&[("vip", node)]);
-        for (now, wanted) in [("n1", "n2"), ("n2", "n2"), ("n2", "n2")] {
-            assert!(seen.observe(on(now), on(wanted)).is_empty());
+        let mut observer = PlacementObserver::default();
+        let on = |node| placement(&[("vip", node)]);
+        for (now, desired) in [("n1", "n2"), ("n2", "n2"), ("n2", "n2")] {
+            assert!(observer.observe(on(now), on(desired)).is_empty());
         }
     }
 
     #[test]
     fn reports_unexpected_stop() {
-        let mut seen = PlacementObserver::default();
-        let on = standing(&[("vip", "n1")]);
-        assert!(seen.observe(on.clone(), on.clone()).is_empty());
-        let found = seen.observe(standing(&[]), on.clone());
+        let mut observer = PlacementObserver::default();
+        let on = placement(&[("vip", "n1")]);
+        assert!(observer.observe(on.clone(), on.clone()).is_empty());
+        let found = observer.observe(placement(&[]), on.clone());
         assert_eq!(found[0].theirs, ["Stopped on n1"]);
-        assert!(seen.observe(on.clone(), on).is_empty(), "it is back");
+        assert!(observer.observe(on.clone(), on).is_empty(), "it is back");
     }
 }

@@ -8,7 +8,7 @@ use super::decision::{Difference, differing_names};
 /// The current differences.
 #[derive(Debug, Default)]
 pub(crate) struct DifferenceTracker {
-    known: BTreeMap<String, Difference>,
+    reported: BTreeMap<String, Difference>,
 }
 
 /// The changes since the last comparison.
@@ -23,21 +23,21 @@ pub(crate) struct DifferenceChanges {
 impl DifferenceTracker {
     /// Stores the current differences and returns what changed.
     pub(crate) fn update(&mut self, now: Vec<Difference>) -> DifferenceChanges {
-        let there = differing_names(&now);
+        let current_names = differing_names(&now);
         let gone = self
-            .known
+            .reported
             .keys()
-            .filter(|name| !there.contains(name.as_str()));
+            .filter(|name| !current_names.contains(name.as_str()));
         let gone = gone.cloned().collect();
-        let is_new = |it: &&Difference| self.known.get(&it.about) != Some(it);
+        let is_new = |it: &&Difference| self.reported.get(&it.about) != Some(it);
         let new = now.iter().filter(is_new).cloned().collect();
-        self.known = now.into_iter().map(|it| (it.about.clone(), it)).collect();
+        self.reported = now.into_iter().map(|it| (it.about.clone(), it)).collect();
         DifferenceChanges { new, gone }
     }
 
     /// Returns the number of current differences.
     pub(crate) fn count(&self) -> usize {
-        self.known.len()
+        self.reported.len()
     }
 }
 
@@ -55,17 +55,17 @@ mod tests {
 
     #[test]
     fn reports_difference_when_it_appears_and_resolves() {
-        let mut memory = DifferenceTracker::default();
-        let first = memory.update(vec![about("a", "1"), about("b", "1")]);
+        let mut tracker = DifferenceTracker::default();
+        let first = tracker.update(vec![about("a", "1"), about("b", "1")]);
         assert_eq!((first.new.len(), first.gone.len()), (2, 0));
         assert_eq!(
-            memory.update(vec![about("a", "1"), about("b", "1")]),
+            tracker.update(vec![about("a", "1"), about("b", "1")]),
             DifferenceChanges::default()
         );
-        let other = memory.update(vec![about("b", "2")]);
+        let other = tracker.update(vec![about("b", "2")]);
         assert_eq!(other.new, [about("b", "2")]);
         assert_eq!(other.gone, ["a"]);
-        assert_eq!(memory.count(), 1);
-        assert_eq!(memory.update(Vec::new()).gone, ["b"]);
+        assert_eq!(tracker.count(), 1);
+        assert_eq!(tracker.update(Vec::new()).gone, ["b"]);
     }
 }

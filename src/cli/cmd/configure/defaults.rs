@@ -14,21 +14,21 @@ use super::{define_object, join_statement, overwrite_mode};
 
 /// Sets the names that have a value and deletes the others.
 pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Failure> {
-    let (gone, rest): (Vec<String>, Vec<String>) = words
+    let (to_delete, rest): (Vec<String>, Vec<String>) = words
         .into_iter()
         .partition(|word| name_without_value(word).is_some());
     // A set with a rule is a separate set and is rewritten as a whole.
-    if gone.is_empty() || rest.iter().any(|word| word == "rule") {
-        return define_object(shell, keyword, rest.into_iter().chain(gone).collect());
+    if to_delete.is_empty() || rest.iter().any(|word| word == "rule") {
+        return define_object(shell, keyword, rest.into_iter().chain(to_delete).collect());
     }
     let set = rest.iter().find_map(|word| word.strip_suffix(':'));
     let set = set.map(str::to_owned);
-    let names: Vec<&str> = gone
+    let names: Vec<&str> = to_delete
         .iter()
         .filter_map(|word| name_without_value(word))
         .collect();
-    let sets = rest.iter().any(|word| word.contains('='));
-    let source = sets.then(|| join_statement(keyword, &rest));
+    let has_values = rest.iter().any(|word| word.contains('='));
+    let source = has_values.then(|| join_statement(keyword, &rest));
     let mode = overwrite_mode(shell);
     let mut unknown = Vec::new();
     apply_change(shell, |session| {
@@ -65,11 +65,11 @@ fn delete<'n>(
     let mut configuration = session.document.configuration().clone();
     let mut unknown = names.to_vec();
     if let Some(section) = configuration.child_mut(section) {
-        let meant = |found: &Element| match set {
+        let is_selected = |found: &Element| match set {
             Some(id) => found.id() == Some(id),
             None => found.child("rule").is_none(),
         };
-        for found in section.children_mut().filter(|found| meant(found)) {
+        for found in section.children_mut().filter(|found| is_selected(found)) {
             found.retain_children(|pair| {
                 let name = pair.get("name").filter(|name| names.contains(name));
                 unknown.retain(|it| Some(*it) != name);

@@ -38,9 +38,9 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
         )
         .cure("split it, and load the parts one after the other"));
     }
-    let (text, doubt) = decode::decode_with_warning(file, &bytes)?;
-    if let Some(doubt) = doubt {
-        shell.warn(&doubt);
+    let (text, warning) = decode::decode_with_warning(file, &bytes)?;
+    if let Some(warning) = warning {
+        shell.warn(&warning);
     }
     Ok(text)
 }
@@ -58,14 +58,14 @@ pub(crate) fn apply(shell: &mut Shell, apply: &ApplyArgs) -> Result<(), Failure>
 pub(super) fn load(
     shell: &mut Shell,
     words: &[String],
-    how_committed: &CommitArgs,
+    options: &CommitArgs,
 ) -> Result<(), Failure> {
     let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let said_xml = words.first() == Some(&"xml");
-    if said_xml {
+    let is_xml = words.first() == Some(&"xml");
+    if is_xml {
         words.remove(0);
     }
-    let (how, file) = match words.as_slice() {
+    let (mode, file) = match words.as_slice() {
         ["update", file] | [file] => (LoadMode::Update, *file),
         ["replace" | "push", file] => (LoadMode::Replace, *file),
         _ => {
@@ -77,17 +77,17 @@ pub(super) fn load(
     let text = LoadInput {
         name: file,
         source: &source,
-        language: match said_xml {
+        language: match is_xml {
             true => InputFormat::Xml,
             false => InputFormat::detect(&source),
         },
     };
     let live = shell.access.live();
-    for note in load::load(shell.session()?, &text, how, live)? {
+    for note in load::load(shell.session()?, &text, mode, live)? {
         shell.warn(&note);
     }
     if shell.deferred {
         return Ok(());
     }
-    commit::commit(shell, how_committed, false)
+    commit::commit(shell, options, false)
 }

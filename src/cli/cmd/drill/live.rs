@@ -33,9 +33,9 @@ pub(super) fn run(
     shell: &mut Shell,
     drill: &DrillArgs,
     cib: &Cib,
-    verdicts: &[DrillResult],
+    results: &[DrillResult],
 ) -> Result<(), Failure> {
-    let (Some(_), [verdict]) = (&drill.node, verdicts) else {
+    let (Some(_), [result]) = (&drill.node, results) else {
         return Err(
             Failure::usage("a live drill supports only one node at a time")
                 .cure("crm drill --node NODE --really"),
@@ -47,11 +47,11 @@ pub(super) fn run(
             "a live drill requires a running cluster, not a CIB file",
         ));
     }
-    let node = verdict.failure.nodes[0].clone();
+    let node = result.failure.nodes[0].clone();
     if !drill.json {
-        shell.show(&as_text(verdict))?;
+        shell.show(&as_text(result))?;
     }
-    let lost: Vec<&str> = verdict.lost_resources().collect();
+    let lost: Vec<&str> = result.lost_resources().collect();
     if !lost.is_empty() && !shell.force {
         let text = format!("nothing was done: {} would be lost", lost.join(", "));
         return Err(Failure::new(CrmExit::UNSAFE, text).cure("use --force to proceed anyway"));
@@ -63,8 +63,8 @@ pub(super) fn run(
         );
     }
     if (shell.person || drill.ask) && !drill.yes && !shell.force {
-        let how = if drill.fence { "Fence" } else { "Drain" };
-        if !shell.ask(&format!("{how} {node} now?"))? {
+        let verb = if drill.fence { "Fence" } else { "Drain" };
+        if !shell.ask(&format!("{verb} {node} now?"))? {
             return Err(Failure::new(CrmExit::ERROR, "nothing was done"));
         }
     }
@@ -72,50 +72,50 @@ pub(super) fn run(
         let text = format!("nothing was done: {node} is in standby already");
         return Err(Failure::new(CrmExit::EXISTS, text).cure(format!("crm node online {node}")));
     }
-    let expected = expected_downtime(cib, verdict, &node, drill.fence)?;
-    let began = Mono::now();
+    let expected = expected_downtime(cib, result, &node, drill.fence)?;
+    let start = Mono::now();
     let fencing = drill.fence.then(|| FencingTask::spawn(&node));
-    let lent = !drill.fence && !drill.keep;
-    let borrowed = lent.then(DeferredTermination::begin);
-    let begun = if drill.fence {
+    let restores_node = !drill.fence && !drill.keep;
+    let termination_guard = restores_node.then(DeferredTermination::begin);
+    let injected = if drill.fence {
         Ok(())
     } else {
         standby(shell, &node, true)
     };
-    let seen = begun.and_then(|()| observe_downtime(shell, cib, began, fencing.as_ref()));
+    let observed = injected.and_then(|()| observe_downtime(shell, cib, start, fencing.as_ref()));
     // Always take the node out of standby, even after an error or if the outcome of the write is
     // unknown.
-    let back = if lent {
+    let restored = if restores_node {
         standby(shell, &node, false)
     } else {
         Ok(())
     };
-    drop(borrowed);
-    let seen = seen?;
-    back?;
+    drop(termination_guard);
+    let observed = observed?;
+    restored?;
     let fenced_ms = fencing.map(FencingTask::join).transpose()?;
     if !drill.fence && !drill.keep {
         wait::until_idle(&mut *shell.access, DRILL_TIMEOUT_MS / 1000)?;
     }
-    report(shell, drill, verdict, &expected, &seen, fenced_ms)
+    report(shell, drill, result, &expected, &observed, fenced_ms)
 }
 
 /// Returns the forecast downtime for putting the node in standby or fencing it.
 fn expected_downtime(
     cib: &Cib,
-    verdict: &DrillResult,
+    result: &DrillResult,
     node: &str,
     fence: bool,
 ) -> Result<Vec<Interruption>, Failure> {
     if fence {
-        return Ok(verdict.interruptions.clone());
+        return Ok(result.interruptions.clone());
     }
     let mut root = cib.root().clone();
     put_standby(&mut root, node, true);
     let input = clock::input_at(clock::wall_s());
-    let told = forecast::forecast(cib.root(), std::slice::from_ref(&root), &input)
+    let report = forecast::forecast(cib.root(), std::slice::from_ref(&root), &input)
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
-    Ok(told.interruptions)
+    Ok(report.interruptions)
 }
 
 fn in_standby(cib: &Cib, node: &str) -> bool {
@@ -157,10 +157,10 @@ impl FencingTask {
             timeout_ms: 60_000,
         };
         let thread = std::thread::spawn(move || {
-            let began = Mono::now();
-            let answer = access::daemon().ask(request);
-            answer
-                .map(|_| Mono::now().since(began))
+            let start = Mono::now();
+            let response = access::daemon().ask(request);
+            response
+                .map(|_| Mono::now().since(start))
                 .map_err(|failure| (failure.exit, failure.message))
         });
         FencingTask { thread }
@@ -172,103 +172,103 @@ impl FencingTask {
 
     /// Waits for the request and returns its duration.
     fn join(self) -> Result<u64, Failure> {
-        let broken = || {
+        let aborted = || {
             Err((
                 CrmExit::SOFTWARE,
                 "the fencing request was aborted".to_owned(),
             ))
         };
-        let ended = self.thread.join().unwrap_or_else(|_| broken());
-        ended.map_err(|(exit, message)| Failure::new(exit, message))
+        let result = self.thread.join().unwrap_or_else(|_| aborted());
+        result.map_err(|(exit, message)| Failure::new(exit, message))
     }
 }
 
 fn observe_downtime(
     shell: &mut Shell,
     before: &Cib,
-    began: Mono,
+    start: Mono,
     fencing: Option<&FencingTask>,
 ) -> Result<ObservedDowntime, Failure> {
-    let ran: Vec<String> = forecast::current_placement(&facts_of(before))
+    let running: Vec<String> = forecast::current_placement(&facts_of(before))
         .into_iter()
         .filter(|(_, nodes)| !nodes.is_empty())
         .map(|(rsc, _)| rsc)
         .collect();
-    let mut since: Vec<Option<Mono>> = vec![None; ran.len()];
-    let mut total = vec![0; ran.len()];
-    let mut quiet = 0;
+    let mut down_since: Vec<Option<Mono>> = vec![None; running.len()];
+    let mut total = vec![0; running.len()];
+    let mut idle_polls = 0;
     let mut waiting = InterruptibleWait::begin();
     loop {
         let now = Mono::now();
         // Requests fail briefly during a leader change.
         if let Ok(cib) = shell.access.cib() {
-            let there = forecast::current_placement(&facts_of(&cib));
-            for (at, rsc) in ran.iter().enumerate() {
-                let active = there.get(rsc).is_some_and(|nodes| !nodes.is_empty());
-                match (active, since[at]) {
-                    (false, None) => since[at] = Some(now),
+            let placement = forecast::current_placement(&facts_of(&cib));
+            for (at, rsc) in running.iter().enumerate() {
+                let active = placement.get(rsc).is_some_and(|nodes| !nodes.is_empty());
+                match (active, down_since[at]) {
+                    (false, None) => down_since[at] = Some(now),
                     (true, Some(from)) => {
                         total[at] += now.since(from);
-                        since[at] = None;
+                        down_since[at] = None;
                     }
                     _ => {}
                 }
             }
-            let over = fencing.is_none_or(FencingTask::is_finished);
+            let fencing_done = fencing.is_none_or(FencingTask::is_finished);
             match plan::describe_remaining_actions(&cib) {
-                None if over => quiet += 1,
-                left => {
-                    quiet = 0;
-                    waiting.show_progress(left.as_deref().unwrap_or("the fencing"));
+                None if fencing_done => idle_polls += 1,
+                remaining => {
+                    idle_polls = 0;
+                    waiting.show_progress(remaining.as_deref().unwrap_or("the fencing"));
                 }
             }
         }
-        if quiet >= 10 || now.since(began) > DRILL_TIMEOUT_MS {
+        if idle_polls >= 10 || now.since(start) > DRILL_TIMEOUT_MS {
             break;
         }
         waiting.pause(POLL_INTERVAL)?;
     }
-    let seen = ran.into_iter().zip(total).zip(since);
-    Ok(seen
-        .filter(|((_, total), since)| *total > 0 || since.is_some())
-        .map(|((rsc, total), since)| (rsc, total, since.is_none()))
+    let observed = running.into_iter().zip(total).zip(down_since);
+    Ok(observed
+        .filter(|((_, total), down_since)| *total > 0 || down_since.is_some())
+        .map(|((rsc, total), down_since)| (rsc, total, down_since.is_none()))
         .collect())
 }
 
 fn report(
     shell: &mut Shell,
     drill: &DrillArgs,
-    verdict: &DrillResult,
+    result: &DrillResult,
     expected: &[Interruption],
-    seen: &ObservedDowntime,
+    observed: &ObservedDowntime,
     fenced_ms: Option<u64>,
 ) -> Result<(), Failure> {
-    let node = &verdict.failure.nodes[0];
+    let node = &result.failure.nodes[0];
     let mut names: Vec<&str> = expected.iter().map(|it| it.rsc.as_str()).collect();
-    names.extend(seen.iter().map(|(rsc, ..)| rsc.as_str()));
+    names.extend(observed.iter().map(|(rsc, ..)| rsc.as_str()));
     names.sort_unstable();
     names.dedup();
-    let of = |rsc: &str| {
+    let downtime_of = |rsc: &str| {
         (
             expected.iter().find(|it| it.rsc == rsc),
-            seen.iter().find(|(name, ..)| name == rsc),
+            observed.iter().find(|(name, ..)| name == rsc),
         )
     };
     if drill.json {
         let lines = names.iter().map(|rsc| {
-            let (expected, seen) = of(rsc);
+            let (expected, observed) = downtime_of(rsc);
             json!({
                 "resource": rsc,
                 "expected_ms": expected.and_then(|it| it.ms),
                 "all_times_known": expected.map(|it| it.known),
                 "worst_ms": expected.map(|it| it.worst_ms),
-                "seen_ms": seen.map_or(0, |(_, ms, _)| *ms),
-                "back": seen.is_none_or(|(.., back)| *back),
+                "seen_ms": observed.map_or(0, |(_, ms, _)| *ms),
+                "back": observed.is_none_or(|(.., recovered)| *recovered),
             })
         });
         let value = json!({
             "node": node,
-            "drill": DrillReport::from(verdict),
+            "drill": DrillReport::from(result),
             "fencing_ms": fenced_ms,
             "resources": lines.collect::<Vec<_>>(),
         });
@@ -280,14 +280,14 @@ fn report(
     };
     out.push_str(" Downtime per service:\n");
     // The forecast starts when the node's loss is proven.
-    let plus = if fenced_ms.is_some() {
+    let suffix = if fenced_ms.is_some() {
         " after the fencing"
     } else {
         ""
     };
     let width = names.iter().map(|name| name.len()).max().unwrap_or(0);
     for rsc in &names {
-        let (expected, seen) = of(rsc);
+        let (expected, observed) = downtime_of(rsc);
         let expected = match expected {
             None => "not expected".to_owned(),
             Some(Interruption { ms: None, .. }) => "expected to remain stopped".to_owned(),
@@ -295,15 +295,15 @@ fn report(
                 ms: Some(ms),
                 known: true,
                 ..
-            }) => format!("expected {}{plus}", span::readable(*ms)),
-            Some(it) => format!("expected at most {}{plus}", span::readable(it.worst_ms)),
+            }) => format!("expected {}{suffix}", span::readable(*ms)),
+            Some(it) => format!("expected at most {}{suffix}", span::readable(it.worst_ms)),
         };
-        let seen = match seen {
+        let observed = match observed {
             None => format!("less than {}", span::readable(as_ms(POLL_INTERVAL))),
             Some((_, ms, true)) => span::readable(*ms),
             Some((.., false)) => "IT DID NOT COME BACK".to_owned(),
         };
-        out.push_str(&format!("  {rsc:width$}  {seen} ({expected})\n"));
+        out.push_str(&format!("  {rsc:width$}  {observed} ({expected})\n"));
     }
     if names.is_empty() {
         out.push_str("  none\n");

@@ -19,7 +19,7 @@ pub(crate) enum Source {
     /// The running cluster.
     Live,
     /// An in-memory CIB.
-    Here(Element),
+    InMemory(Element),
 }
 
 /// Output format.
@@ -73,11 +73,11 @@ pub(super) enum UsageError {
     #[error("Missing argument for {0}")]
     NoValue(String),
     #[error("Option {0} takes no argument")]
-    Value(String),
+    UnexpectedValue(String),
     #[error("{value}: not a valid value for {option}")]
-    Bad { option: String, value: String },
+    InvalidValue { option: String, value: String },
     #[error("Unexpected argument {0}: options start with `-`, and the input is named with -x")]
-    Stray(String),
+    UnexpectedArgument(String),
 }
 
 /// Long option names, their short forms, and whether they take a value.
@@ -144,23 +144,25 @@ impl Options {
         while let Some(word) = words.next() {
             let text = word.to_string_lossy();
             if let Some(name) = text.strip_prefix("--") {
-                let (name, glued) = match name.split_once('=') {
+                let (name, attached) = match name.split_once('=') {
                     Some((name, value)) => (name, Some(OsString::from(value))),
                     None => (name, None),
                 };
                 let unknown = || UsageError::Unknown(format!("--{name}"));
-                let (_, letter, takes) = LONG_OPTIONS
+                let (_, letter, takes_value) = LONG_OPTIONS
                     .iter()
                     .find(|(long, ..)| *long == name)
                     .ok_or_else(unknown)?;
-                let value = match (takes, glued) {
+                let value = match (takes_value, attached) {
                     (true, Some(value)) => Some(value),
                     (true, None) => {
-                        let none = || UsageError::NoValue(format!("--{name}"));
-                        Some(words.next().ok_or_else(none)?.clone())
+                        let missing = || UsageError::NoValue(format!("--{name}"));
+                        Some(words.next().ok_or_else(missing)?.clone())
                     }
                     (false, None) => None,
-                    (false, Some(_)) => return Err(UsageError::Value(format!("--{name}"))),
+                    (false, Some(_)) => {
+                        return Err(UsageError::UnexpectedValue(format!("--{name}")));
+                    }
                 };
                 options.set(*letter, value, &text)?;
             } else if let Some(letters) = text.strip_prefix('-').filter(|rest| !rest.is_empty()) {
@@ -169,19 +171,20 @@ impl Options {
                     rest = &rest[letter.len_utf8()..];
                     let name = format!("-{letter}");
                     let known = LONG_OPTIONS.iter().find(|(_, short, _)| *short == letter);
-                    let (.., takes) = known.ok_or_else(|| UsageError::Unknown(name.clone()))?;
-                    let value = match (takes, rest.is_empty()) {
+                    let (.., takes_value) =
+                        known.ok_or_else(|| UsageError::Unknown(name.clone()))?;
+                    let value = match (takes_value, rest.is_empty()) {
                         (false, _) => None,
                         (true, false) => Some(OsString::from(std::mem::take(&mut rest))),
                         (true, true) => {
-                            let none = || UsageError::NoValue(name.clone());
-                            Some(words.next().ok_or_else(none)?.clone())
+                            let missing = || UsageError::NoValue(name.clone());
+                            Some(words.next().ok_or_else(missing)?.clone())
                         }
                     };
                     options.set(letter, value, &name)?;
                 }
             } else {
-                return Err(UsageError::Stray(text.into_owned()));
+                return Err(UsageError::UnexpectedArgument(text.into_owned()));
             }
         }
         Ok(options)
@@ -191,7 +194,7 @@ impl Options {
         let value = value.unwrap_or_default();
         let text = || value.to_string_lossy().into_owned();
         let path = || Some(PathBuf::from(&value));
-        let bad = || UsageError::Bad {
+        let bad = || UsageError::InvalidValue {
             option: name.to_owned(),
             value: text(),
         };
@@ -334,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_words_are_named() {
+    fn usage_errors_name_the_argument() {
         assert_eq!(
             parse("-Z").expect_err("wrong"),
             UsageError::Unknown("-Z".into())

@@ -48,8 +48,8 @@ fn selected_scores(
     scores: bool,
     utilization: bool,
 ) -> impl Iterator<Item = &ScoreLine> {
-    let wanted = move |line: &&ScoreLine| if line.is_score() { scores } else { utilization };
-    outcome.scores.iter().filter(wanted)
+    let is_selected = move |line: &&ScoreLine| if line.is_score() { scores } else { utilization };
+    outcome.scores.iter().filter(is_selected)
 }
 
 /// Returns scores and utilization as XML. (rules/simulation §13)

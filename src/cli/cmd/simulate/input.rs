@@ -71,7 +71,7 @@ pub(super) struct LoadedCib {
 pub(super) fn read(source: &Source) -> Result<LoadedCib, Error> {
     let (name, bytes) = match source {
         Source::File(path) => (path.display().to_string(), read_file(path)),
-        Source::Here(cib) => {
+        Source::InMemory(cib) => {
             let text = xml::write::pretty(cib);
             ("the configuration".to_owned(), Ok(text.into_bytes()))
         }

@@ -78,15 +78,15 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         _ => return None,
     };
     let words: Vec<OsString> = rest.iter().map(OsString::from).collect();
-    let mut left = Vec::new();
+    let mut deferred = Vec::new();
     let exit = run_deferring_drops(
         &words,
         &mut OutputWriter::on(std::io::stdout().lock()),
         &mut OutputWriter::on(std::io::stderr().lock()),
-        &mut left,
+        &mut deferred,
     );
     // The process is about to exit. Freeing a large CIB would add about a fifth to the run time.
-    std::mem::forget(left);
+    std::mem::forget(deferred);
     Some(u8::try_from(exit.0).unwrap_or(1))
 }
 
@@ -108,7 +108,7 @@ pub(crate) enum SimulationOutput {
     /// Placement scores and utilization.
     Scores,
     /// Placement scores only.
-    ScoresAlone,
+    ScoresOnly,
 }
 
 /// Prints the requested simulation output.
@@ -124,32 +124,34 @@ pub(crate) fn show(
         simulate: what == SimulationOutput::Transition,
         scores: matches!(
             what,
-            SimulationOutput::Scores | SimulationOutput::ScoresAlone
+            SimulationOutput::Scores | SimulationOutput::ScoresOnly
         ),
         utilization: what == SimulationOutput::Scores,
-        quiet: what == SimulationOutput::ScoresAlone,
+        quiet: what == SimulationOutput::ScoresOnly,
         ..Options::default()
     };
-    let done = run_with_options(&options, "", out, errors, &mut DeferredDrops::new());
-    report_exit(done, errors)
+    let result = run_with_options(&options, "", out, errors, &mut DeferredDrops::new());
+    report_exit(result, errors)
 }
 
 fn run_deferring_drops(
     words: &[OsString],
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    left: &mut DeferredDrops,
+    deferred: &mut DeferredDrops,
 ) -> CrmExit {
-    let said = words.iter().map(|word| word.to_string_lossy());
-    let request: Vec<_> = std::iter::once("crm_simulate".into()).chain(said).collect();
+    let arguments = words.iter().map(|word| word.to_string_lossy());
+    let request: Vec<_> = std::iter::once("crm_simulate".into())
+        .chain(arguments)
+        .collect();
     let options = Options::parse(words).map_err(SimulateError::from);
-    let done = options
-        .and_then(|options| run_with_options(&options, &request.join(" "), out, errors, left));
-    report_exit(done, errors)
+    let result = options
+        .and_then(|options| run_with_options(&options, &request.join(" "), out, errors, deferred));
+    report_exit(result, errors)
 }
 
-fn report_exit(done: Result<CrmExit, SimulateError>, errors: &mut dyn Write) -> CrmExit {
-    done.unwrap_or_else(|failure| {
+fn report_exit(result: Result<CrmExit, SimulateError>, errors: &mut dyn Write) -> CrmExit {
+    result.unwrap_or_else(|failure| {
         // A failed write to standard error cannot be reported.
         let _ = writeln!(errors, "crm_simulate: {failure}");
         failure.exit_code()
@@ -162,7 +164,7 @@ fn run_with_options(
     request: &str,
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    left: &mut DeferredDrops,
+    deferred: &mut DeferredDrops,
 ) -> Result<CrmExit, SimulateError> {
     let mut report = Report::new(options);
     let mut exit = CrmExit::OK;
@@ -172,10 +174,10 @@ fn run_with_options(
         report
             .page
             .line(concat!("systole ", env!("CARGO_PKG_VERSION")));
-    } else if let Some(folder) = &options.profile {
-        profile::run(folder, options, &mut report)?;
+    } else if let Some(dir) = &options.profile {
+        profile::run(dir, options, &mut report)?;
     } else {
-        exit = match simulate(options, &mut report, left) {
+        exit = match simulate(options, &mut report, deferred) {
             // In XML mode, errors are reported inside the document.
             Err(failure) if options.format == args::Format::Xml => {
                 let exit = failure.exit_code();
@@ -233,7 +235,7 @@ fn effective_time(options: &Options, cib: &Element, wall_s: i64) -> (i64, Option
 fn simulate(
     options: &Options,
     report: &mut Report,
-    left: &mut DeferredDrops,
+    deferred: &mut DeferredDrops,
 ) -> Result<CrmExit, SimulateError> {
     let input::LoadedCib {
         mut cib,
@@ -257,7 +259,7 @@ fn simulate(
             .errors
             .extend(option_warnings::collect_warnings(options, &facts, wall_s));
     }
-    let wanted = DisplayOptions {
+    let display = DisplayOptions {
         inactive: true,
         pending: true,
         technical: true,
@@ -266,14 +268,14 @@ fn simulate(
         failures: options.failcounts,
         ..DisplayOptions::default()
     };
-    report.status_before(&facts, &wanted);
+    report.status_before(&facts, &display);
 
-    let mut draft = WorkingCib::new(&cib, wall_s);
+    let mut working = WorkingCib::new(&cib, wall_s);
     if !options.injections.is_empty() {
-        let (made, complaints) = what_if::inject(&mut draft, &options.injections, &facts)?;
-        report.errors.extend(complaints);
-        report.modifications(&made);
-        cib = draft.cib().clone();
+        let (modifications, warnings) = what_if::inject(&mut working, &options.injections, &facts)?;
+        report.errors.extend(warnings);
+        report.modifications(&modifications);
+        cib = working.cib().clone();
         report.time(time_line.as_deref());
         facts = facts::read(&cib, &policy_input);
     }
@@ -281,7 +283,7 @@ fn simulate(
         save(path, &write::pretty(&cib))?;
     }
     if !options.needs_policy_run() {
-        left.push(Box::new((facts, cib)));
+        deferred.push(Box::new((facts, cib)));
         return Ok(CrmExit::OK);
     }
 
@@ -299,7 +301,7 @@ fn simulate(
     }
     report.summary(&outcome);
     if !options.simulate {
-        left.push(Box::new((outcome, cib)));
+        deferred.push(Box::new((outcome, cib)));
         return Ok(CrmExit::OK);
     }
 
@@ -310,7 +312,7 @@ fn simulate(
         .collect();
     let executed = what_if::execute(
         &outcome.graph,
-        &mut draft,
+        &mut working,
         &KnownResources::of(&outcome.facts),
         &failures,
     )?;
@@ -325,30 +327,30 @@ fn simulate(
     }
     if !options.quiet {
         report.time(time_line.as_deref());
-        let facts = facts::read(draft.cib(), &policy_input);
+        let facts = facts::read(working.cib(), &policy_input);
         report.status_after(
             &facts,
             &DisplayOptions {
                 pending: false,
-                ..wanted
+                ..display
             },
         );
     }
-    let own_file = match (&options.source, options.in_place) {
+    let input_file = match (&options.source, options.in_place) {
         (Source::File(path), true) => Some(path),
         _ => None,
     };
-    for path in options.save_output.iter().chain(own_file) {
-        save(path, &write::pretty(draft.cib()))?;
+    for path in options.save_output.iter().chain(input_file) {
+        save(path, &write::pretty(working.cib()))?;
     }
-    left.push(Box::new((outcome, cib)));
+    deferred.push(Box::new((outcome, cib)));
     Ok(exit)
 }
 
 /// Parses and validates a CIB, and upgrades it to the latest schema.
 pub(crate) fn parse_and_upgrade(name: &str, bytes: &[u8]) -> Result<Element, String> {
-    let taken = input::parse(name, bytes).map_err(|error| error.to_string())?;
-    Ok(taken.cib)
+    let loaded = input::parse(name, bytes).map_err(|error| error.to_string())?;
+    Ok(loaded.cib)
 }
 
 #[cfg(test)]

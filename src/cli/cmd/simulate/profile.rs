@@ -10,18 +10,14 @@ use super::{SimulateError, effective_time, input};
 use crate::policy::{self, Input};
 use crate::show::PageEntry;
 
-pub(super) fn run(
-    folder: &Path,
-    options: &Options,
-    report: &mut Report,
-) -> Result<(), SimulateError> {
+pub(super) fn run(dir: &Path, options: &Options, report: &mut Report) -> Result<(), SimulateError> {
     let unreadable = |error| {
         SimulateError::Input(input::Error::Unreadable {
-            name: folder.display().to_string(),
+            name: dir.display().to_string(),
             error,
         })
     };
-    let entries = std::fs::read_dir(folder).map_err(unreadable)?;
+    let entries = std::fs::read_dir(dir).map_err(unreadable)?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| Some(entry.ok()?.path()))
         .filter(|path| is_input_file(path))

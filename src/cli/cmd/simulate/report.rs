@@ -64,7 +64,7 @@ impl Report {
     }
 
     /// Adds the initial cluster status.
-    pub(super) fn status_before(&mut self, facts: &Facts, wanted: &DisplayOptions) {
+    pub(super) fn status_before(&mut self, facts: &Facts, display: &DisplayOptions) {
         if self.quiet {
             return;
         }
@@ -79,33 +79,33 @@ impl Report {
             self.page.space();
             self.page.line(&line);
         }
-        self.status("Current cluster status", "cluster_status", facts, wanted);
+        self.status("Current cluster status", "cluster_status", facts, display);
     }
 
     /// Adds the cluster status after the simulated transition.
-    pub(super) fn status_after(&mut self, facts: &Facts, wanted: &DisplayOptions) {
+    pub(super) fn status_after(&mut self, facts: &Facts, display: &DisplayOptions) {
         if !self.quiet {
             self.status(
                 "Revised Cluster Status",
                 "revised_cluster_status",
                 facts,
-                wanted,
+                display,
             );
         }
     }
 
-    fn status(&mut self, title: &str, tag: &str, facts: &Facts, wanted: &DisplayOptions) {
+    fn status(&mut self, title: &str, tag: &str, facts: &Facts, display: &DisplayOptions) {
         if self.is_xml() {
-            let mut element = Element::new(tag).with_child(xml::nodes(facts, wanted));
-            let attributes = wanted
+            let mut element = Element::new(tag).with_child(xml::nodes(facts, display));
+            let attributes = display
                 .attributes
-                .then(|| xml::node_attributes(facts, wanted))
+                .then(|| xml::node_attributes(facts, display))
                 .flatten();
-            let failures = wanted
+            let failures = display
                 .failures
-                .then(|| xml::failures(facts, wanted))
+                .then(|| xml::failures(facts, display))
                 .flatten();
-            let sections = [xml::resources(facts, wanted), attributes, failures];
+            let sections = [xml::resources(facts, display), attributes, failures];
             for section in sections.into_iter().flatten() {
                 element.push(section);
             }
@@ -114,7 +114,7 @@ impl Report {
         }
         self.page.space();
         self.page.line(&format!("{title}:"));
-        for (at, entry) in show::status(facts, wanted).iter().enumerate() {
+        for (at, entry) in show::status(facts, display).iter().enumerate() {
             if at > 0 {
                 self.page.space();
             }
@@ -123,15 +123,15 @@ impl Report {
     }
 
     /// Adds the injected modifications.
-    pub(super) fn modifications(&mut self, made: &[Modification]) {
+    pub(super) fn modifications(&mut self, applied: &[Modification]) {
         if self.quiet {
             return;
         }
         if self.is_xml() {
-            self.elements.extend(modification_elements(made));
+            self.elements.extend(modification_elements(applied));
             return;
         }
-        self.section("Performing Requested Modifications", &items(made));
+        self.section("Performing Requested Modifications", &items(applied));
         self.page.space();
     }
 
@@ -212,22 +212,22 @@ fn items<T: ToString>(of: &[T]) -> Vec<PageEntry> {
 }
 
 /// Returns the `modifications` element followed by one element per modification.
-fn modification_elements(made: &[Modification]) -> Vec<Element> {
-    let mut whole = Element::new("modifications");
+fn modification_elements(applied: &[Modification]) -> Vec<Element> {
+    let mut summary = Element::new("modifications");
     let mut elements = Vec::new();
     let node = |action: &str, node: &str| {
         Element::new("modify_node")
             .with("action", action)
             .with("node", node)
     };
-    for one in made {
+    for one in applied {
         elements.push(match one {
             Modification::Quorum(value) => {
-                whole.set("quorum", value);
+                summary.set("quorum", value);
                 continue;
             }
             Modification::Watchdog(value) => {
-                whole.set("watchdog", value);
+                summary.set("watchdog", value);
                 continue;
             }
             Modification::Online(name) => node("Online", name),
@@ -244,7 +244,7 @@ fn modification_elements(made: &[Modification]) -> Vec<Element> {
                 .with("cib_node", node),
         });
     }
-    elements.insert(0, whole);
+    elements.insert(0, summary);
     elements
 }
 

@@ -8,14 +8,14 @@ const CIB: &str = r#"<cib validate-with="pacemaker-4.0" have-quorum="1" dc-uuid=
 
 /// Runs the command and returns its exit status, output and errors. In the arguments, `CIB` stands
 /// for the input file and `OUT` for an output file.
-fn called(cib: &str, words: &str, folder: &Path) -> (CrmExit, String, String) {
-    let (file, written) = (folder.join("cib.xml"), folder.join("out"));
+fn run_command(cib: &str, words: &str, dir: &Path) -> (CrmExit, String, String) {
+    let (file, written) = (dir.join("cib.xml"), dir.join("out"));
     std::fs::write(&file, cib).expect("a file is written");
-    let place = |word: &str| {
+    let substitute = |word: &str| {
         let word = word.replace("CIB", &file.display().to_string());
         OsString::from(word.replace("OUT", &written.display().to_string()))
     };
-    let words: Vec<OsString> = words.split(' ').map(place).collect();
+    let words: Vec<OsString> = words.split(' ').map(substitute).collect();
     let (mut out, mut errors) = (Vec::new(), Vec::new());
     let exit = run(&words, &mut out, &mut errors);
     let text = |bytes| String::from_utf8(bytes).expect("text");
@@ -23,25 +23,25 @@ fn called(cib: &str, words: &str, folder: &Path) -> (CrmExit, String, String) {
 }
 
 fn written(words: &str) -> String {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (exit, _, errors) = called(CIB, words, folder.path());
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let (exit, _, errors) = run_command(CIB, words, dir.path());
     assert_eq!(exit, CrmExit::OK, "{errors}");
-    std::fs::read_to_string(folder.path().join("out")).expect("it was written")
+    std::fs::read_to_string(dir.path().join("out")).expect("it was written")
 }
 
 #[test]
 fn invalid_cib_is_not_scheduled() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let wrong = CIB.replace(
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let invalid = CIB.replace(
         "<constraints/>",
         "<constraints><rsc_odd id=\"x\"/></constraints>",
     );
-    let (exit, out, errors) = called(&wrong, "-S -x CIB", folder.path());
+    let (exit, out, errors) = run_command(&invalid, "-S -x CIB", dir.path());
     assert_eq!((exit, out.as_str()), (CrmExit::CONFIG, ""));
     assert!(errors.contains("<rsc_odd id=\"x\">"), "{errors}");
     let with = |schema: &str| {
-        let unchecked = wrong.replace("validate-with=\"pacemaker-4.0\" ", schema);
-        called(&unchecked, "-S -x CIB", folder.path()).0
+        let unchecked = invalid.replace("validate-with=\"pacemaker-4.0\" ", schema);
+        run_command(&unchecked, "-S -x CIB", dir.path()).0
     };
     // `none` disables validation on purpose; a missing schema name does not.
     assert_eq!(with("validate-with=\"none\" "), CrmExit::OK);
@@ -50,11 +50,11 @@ fn invalid_cib_is_not_scheduled() {
 
 #[test]
 fn falls_back_to_newer_schema_that_validates() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
     let tags = "<constraints/><tags><tag id=\"t\"><obj_ref id=\"a\"/></tag></tags>";
     let newer = CIB.replace("<constraints/>", tags);
     let newer = newer.replace("pacemaker-4.0", "pacemaker-1.0");
-    let (exit, out, errors) = called(&newer, "-S -x CIB", folder.path());
+    let (exit, out, errors) = run_command(&newer, "-S -x CIB", dir.path());
     assert_eq!(exit, CrmExit::OK, "{errors}");
     assert!(
         errors.contains("is not valid for the schema pacemaker-1.0"),
@@ -73,20 +73,20 @@ fn verbose_adds_action_numbers_to_graphs() {
         numbered.contains("\"a_monitor_0 h1 (1)\" -> \"a_start_0 h1 (2)\""),
         "{numbered}"
     );
-    let picture = written("-x CIB --save-svg=OUT");
+    let svg = written("-x CIB --save-svg=OUT");
     assert!(
-        picture.contains(">probe</text>") && picture.contains(">start</text>"),
-        "{picture}"
+        svg.contains(">probe</text>") && svg.contains(">start</text>"),
+        "{svg}"
     );
 }
 
 #[test]
 fn warns_about_unknown_names_and_invalid_values() {
-    let told = |options: &str| {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        called(CIB, options, folder.path()).2
+    let warnings_for = |options: &str| {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        run_command(CIB, options, dir.path()).2
     };
-    for (options, about) in [
+    for (options, expected) in [
         (
             "-x CIB -S -d nobody",
             "--node-down nobody: there is no such node",
@@ -99,10 +99,10 @@ fn warns_about_unknown_names_and_invalid_values() {
         ),
         ("-x CIB -S -F b_start_0@h1=1", "there is no resource b"),
     ] {
-        let errors = told(options);
-        assert!(errors.contains(about), "{options}: {errors}");
+        let errors = warnings_for(options);
+        assert!(errors.contains(expected), "{options}: {errors}");
     }
-    assert_eq!(told("-x CIB -S -F a_start_0@h1=0"), "");
+    assert_eq!(warnings_for("-x CIB -S -F a_start_0@h1=0"), "");
 }
 
 #[test]

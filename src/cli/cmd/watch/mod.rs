@@ -43,24 +43,24 @@ pub fn run(shell: &mut Shell, watch: &args::WatchArgs) -> Result<(), Failure> {
     let mut watcher = Watcher {
         peer: PacemakerSimulator::find(watch.peer.as_deref(), watch.no_peer)?,
         reader: SnapshotReader::new(watch)?,
-        memory: DifferenceTracker::default(),
-        seen: PlacementObserver::default(),
+        tracker: DifferenceTracker::default(),
+        observer: PlacementObserver::default(),
         scores: watch.scores,
         json: watch.json,
         unexplained: 0,
         explained: 0,
-        unread: 0,
+        failed: 0,
     };
-    let mut complained = String::new();
+    let mut last_error = String::new();
     loop {
         match watcher.process_pending(shell, watch.once) {
-            Ok(()) => complained.clear(),
+            Ok(()) => last_error.clear(),
             Err(failure) if watch.once => return Err(failure),
             // The source may recover; report the same error only once.
-            Err(failure) if failure.message == complained => {}
+            Err(failure) if failure.message == last_error => {}
             Err(failure) => {
                 shell.fail(&failure);
-                complained = failure.message;
+                last_error = failure.message;
             }
         }
         if watch.once {
@@ -73,21 +73,21 @@ pub fn run(shell: &mut Shell, watch: &args::WatchArgs) -> Result<(), Failure> {
 struct Watcher {
     peer: Option<PacemakerSimulator>,
     reader: SnapshotReader,
-    memory: DifferenceTracker,
-    seen: PlacementObserver,
+    tracker: DifferenceTracker,
+    observer: PlacementObserver,
     scores: bool,
     json: bool,
     /// Number of CIBs with unexplained differences.
     unexplained: u64,
     explained: u64,
     /// Number of CIBs that could not be compared.
-    unread: u64,
+    failed: u64,
 }
 
 /// Result of the comparison for one CIB.
 struct SchedulerComparison {
     /// Systole's planned actions.
-    deeds: Vec<String>,
+    actions: Vec<String>,
     differences: Vec<Difference>,
     /// Reason for the differences, if known.
     why: Option<String>,
@@ -96,13 +96,13 @@ struct SchedulerComparison {
 impl Watcher {
     /// Processes all CIBs that have not been processed yet.
     fn process_pending(&mut self, shell: &mut Shell, once: bool) -> Result<(), Failure> {
-        while let Some(look) = self.reader.next()? {
-            match self.process_snapshot(shell, &look) {
+        while let Some(snapshot) = self.reader.next()? {
+            match self.process_snapshot(shell, &snapshot) {
                 Ok(()) => {}
                 // One unreadable CIB among many does not end the run.
                 Err(failure) if !once || self.reader.is_directory() => {
                     shell.fail(&failure);
-                    self.unread += 1;
+                    self.failed += 1;
                 }
                 Err(failure) => return Err(failure),
             }
@@ -113,50 +113,54 @@ impl Watcher {
         Ok(())
     }
 
-    fn process_snapshot(&mut self, shell: &mut Shell, look: &CibSnapshot) -> Result<(), Failure> {
-        let cib = match super::simulate::parse_and_upgrade(&look.name, &look.text) {
+    fn process_snapshot(
+        &mut self,
+        shell: &mut Shell,
+        snapshot: &CibSnapshot,
+    ) -> Result<(), Failure> {
+        let cib = match super::simulate::parse_and_upgrade(&snapshot.name, &snapshot.text) {
             Ok(cib) => cib,
             Err(why) => {
                 return Err(Failure::new(
                     CrmExit::DATA,
-                    format!("failed to read {}: {why}", look.name),
+                    format!("failed to read {}: {why}", snapshot.name),
                 )
                 .cure("crm_verify -V lists all its errors"));
             }
         };
         let input = policy_input(&cib);
-        let verdict = match &self.peer {
-            Some(peer) => compare_with_pacemaker(peer, look, &cib, &input, self.scores)?,
+        let comparison = match &self.peer {
+            Some(peer) => compare_with_pacemaker(peer, snapshot, &cib, &input, self.scores)?,
             None => self.compare_with_cluster(&cib, &input)?,
         };
-        match (&verdict.why, verdict.differences.is_empty()) {
+        match (&comparison.why, comparison.differences.is_empty()) {
             (_, true) => {}
             (Some(_), false) => self.explained += 1,
             (None, false) => self.unexplained += 1,
         }
-        let news = self.memory.update(verdict.differences);
-        let (deeds, why) = (verdict.deeds, verdict.why);
+        let changes = self.tracker.update(comparison.differences);
+        let (actions, why) = (comparison.actions, comparison.why);
         let version = Version::of(&cib).to_string();
         if self.json {
             let line = as_json(
-                look,
+                snapshot,
                 &version,
-                &deeds,
+                &actions,
                 why.as_deref(),
-                &news,
-                self.memory.count(),
+                &changes,
+                self.tracker.count(),
             );
             return print_and_flush(shell, &line.to_string());
         }
         print_and_flush(
             shell,
             as_text(
-                look,
+                snapshot,
                 &version,
-                &deeds,
+                &actions,
                 why.as_deref(),
-                &news,
-                self.memory.count(),
+                &changes,
+                self.tracker.count(),
             )
             .trim_end(),
         )
@@ -168,24 +172,24 @@ impl Watcher {
         cib: &Element,
         input: &Input,
     ) -> Result<SchedulerComparison, Failure> {
-        let played = forecast::simulate_until_stable(cib, input)
+        let simulation = forecast::simulate_until_stable(cib, input)
             .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
-        let deeds = played
+        let actions = simulation
             .rounds
             .first()
             .map(forecast::SimulatedTransition::summary_lines)
             .unwrap_or_default();
         Ok(SchedulerComparison {
-            deeds,
-            differences: self.seen.observe(played.standing, played.ends),
+            actions,
+            differences: self.observer.observe(simulation.standing, simulation.ends),
             why: None,
         })
     }
 
     fn exit_result(&self) -> Result<(), Failure> {
         match (self.unexplained, self.explained) {
-            (0, 0) if self.unread > 0 => {
-                let text = format!("{} could not be compared", self.unread);
+            (0, 0) if self.failed > 0 => {
+                let text = format!("{} could not be compared", self.failed);
                 Err(Failure::new(CrmExit::DATA, text))
             }
             (0, 0) => Ok(()),
@@ -213,12 +217,12 @@ fn policy_input(cib: &Element) -> Input {
 /// explain a difference.
 fn compare_with_pacemaker(
     peer: &PacemakerSimulator,
-    look: &CibSnapshot,
+    snapshot: &CibSnapshot,
     cib: &Element,
     input: &Input,
     wants_scores: bool,
 ) -> Result<SchedulerComparison, Failure> {
-    let copy = peer.write_cib_copy(&look.text)?;
+    let copy = peer.write_cib_copy(&snapshot.text)?;
     let scores = || -> Result<_, Failure> {
         let theirs = peer.simulate(&copy, RequestedOutput::Scores)?;
         Ok((
@@ -232,22 +236,22 @@ fn compare_with_pacemaker(
         (theirs.scores, ours.scores) = scores()?;
     }
     let differences = theirs.diff(&ours);
-    let deeds = ours.summary.iter();
-    let deeds = deeds
+    let actions = ours.summary.iter();
+    let actions = actions
         .map(|line| line.trim_start_matches("* ").to_owned())
         .collect();
     let mut why = None;
-    if !differences.is_empty() && peer.is_older() {
+    if !differences.is_empty() && peer.is_version_2() {
         if !wants_scores {
             (theirs.scores, ours.scores) = scores()?;
         }
-        why = match check_legacy_option_names(peer, look, &theirs)? {
+        why = match check_legacy_option_names(peer, snapshot, &theirs)? {
             Some(why) => Some(why),
             None => ComparisonCase::new(cib, input, theirs, ours).explained(),
         };
     }
     Ok(SchedulerComparison {
-        deeds,
+        actions,
         differences,
         why,
     })
@@ -256,19 +260,19 @@ fn compare_with_pacemaker(
 /// Checks whether Pacemaker agrees once options are given their legacy names.
 fn check_legacy_option_names(
     peer: &PacemakerSimulator,
-    look: &CibSnapshot,
+    snapshot: &CibSnapshot,
     before: &SchedulerResult,
 ) -> Result<Option<String>, Failure> {
-    let parsed = xml::parse(&look.text, &Limits::STORED).ok();
-    let Some(older) = parsed.as_ref().and_then(in_older_words) else {
+    let parsed = xml::parse(&snapshot.text, &Limits::STORED).ok();
+    let Some(renamed) = parsed.as_ref().and_then(in_older_words) else {
         return Ok(None);
     };
-    let copy = peer.write_cib_copy(write::pretty(&older).as_bytes())?;
+    let copy = peer.write_cib_copy(write::pretty(&renamed).as_bytes())?;
     let theirs = peer.simulate(&copy, RequestedOutput::Summary)?;
     let same =
         theirs.summary == peer::simulate_with_systole(&copy, RequestedOutput::Summary).summary;
-    let helps = same && theirs.summary != before.summary;
-    Ok(helps.then(|| {
+    let explains = same && theirs.summary != before.summary;
+    Ok(explains.then(|| {
         "options have names that 2.1 does not know and ignores (rules/input §33)".to_owned()
     }))
 }
@@ -280,14 +284,14 @@ fn print_and_flush(shell: &mut Shell, text: &str) -> Result<(), Failure> {
 }
 
 fn as_text(
-    look: &CibSnapshot,
+    snapshot: &CibSnapshot,
     version: &str,
-    deeds: &[String],
+    actions: &[String],
     why: Option<&str>,
-    news: &DifferenceChanges,
+    changes: &DifferenceChanges,
     count: usize,
 ) -> String {
-    let todo = match deeds.len() {
+    let todo = match actions.len() {
         0 => "nothing to do".to_owned(),
         1 => "one action".to_owned(),
         n => format!("{n} actions"),
@@ -297,48 +301,48 @@ fn as_text(
         1 => "one difference".to_owned(),
         n => format!("{n} differences"),
     };
-    let mut out = format!("{} ({version}): {state}, {todo}\n", look.name);
-    for it in &news.new {
+    let mut out = format!("{} ({version}): {state}, {todo}\n", snapshot.name);
+    for it in &changes.new {
         out.push_str(&format!("  {}\n", it.about));
-        for (who, lines) in [("Pacemaker", &it.theirs), ("Systole", &it.ours)] {
+        for (scheduler, lines) in [("Pacemaker", &it.theirs), ("Systole", &it.ours)] {
             if lines.is_empty() {
-                out.push_str(&format!("    {who:<9}  has no other action for it\n"));
+                out.push_str(&format!("    {scheduler:<9}  has no other action for it\n"));
             }
             for line in lines {
                 out.push_str(&format!(
-                    "    {who:<9}  {}\n",
+                    "    {scheduler:<9}  {}\n",
                     line.trim_start_matches("* ")
                 ));
             }
         }
     }
-    if let Some(why) = why.filter(|_| !news.new.is_empty()) {
+    if let Some(why) = why.filter(|_| !changes.new.is_empty()) {
         out.push_str(&format!("    known change between 2.1 and 3.0: {why}\n"));
     }
-    for name in &news.gone {
+    for name in &changes.gone {
         out.push_str(&format!("  {name}: no difference any more\n"));
     }
     out
 }
 
 fn as_json(
-    look: &CibSnapshot,
+    snapshot: &CibSnapshot,
     version: &str,
-    deeds: &[String],
+    actions: &[String],
     why: Option<&str>,
-    news: &DifferenceChanges,
+    changes: &DifferenceChanges,
     count: usize,
 ) -> Value {
     let difference =
         |it: &Difference| json!({"about": it.about, "pacemaker": it.theirs, "systole": it.ours});
     json!({
-        "source": look.name,
+        "source": snapshot.name,
         "version": version,
         "same": count == 0,
         "differences": count,
-        "new": news.new.iter().map(difference).collect::<Vec<_>>(),
-        "gone": news.gone,
+        "new": changes.new.iter().map(difference).collect::<Vec<_>>(),
+        "gone": changes.gone,
         "known_change": why,
-        "systole": deeds,
+        "systole": actions,
     })
 }

@@ -27,9 +27,9 @@ pub(super) enum RequestedOutput {
 pub(super) struct PacemakerSimulator {
     program: PathBuf,
     /// Whether it is Pacemaker 2, whose semantics differ from the current ones.
-    older: bool,
+    is_version_2: bool,
     /// Private directory, removed on drop.
-    folder: ScratchDir,
+    dir: ScratchDir,
 }
 
 struct ScratchDir(PathBuf);
@@ -44,13 +44,13 @@ impl Drop for ScratchDir {
 /// Rejects a program that is a link to this binary, since comparing with it is meaningless.
 pub(super) fn reject_own_binary(program: &Path) -> Result<(), Failure> {
     let same = |a: PathBuf, b: PathBuf| a == b;
-    let (Ok(it), Ok(us)) = (
+    let (Ok(target), Ok(current)) = (
         program.canonicalize(),
-        std::env::current_exe().and_then(|us| us.canonicalize()),
+        std::env::current_exe().and_then(|current| current.canonicalize()),
     ) else {
         return Ok(());
     };
-    if same(it, us) {
+    if same(target, current) {
         return Err(
             Failure::usage(format!("{} is a link to this program", program.display()))
                 .cure("name Pacemaker's own program"),
@@ -61,17 +61,19 @@ pub(super) fn reject_own_binary(program: &Path) -> Result<(), Failure> {
 
 impl PacemakerSimulator {
     /// Finds the named program, or the default one if it exists and is not a link to this binary.
-    pub(super) fn find(named: Option<&Path>, none: bool) -> Result<Option<Self>, Failure> {
-        if none {
+    pub(super) fn find(named: Option<&Path>, disabled: bool) -> Result<Option<Self>, Failure> {
+        if disabled {
             return Ok(None);
         }
-        let usual = Path::new(DEFAULT_CRM_SIMULATE_PATH);
+        let default_path = Path::new(DEFAULT_CRM_SIMULATE_PATH);
         let program = match named {
             Some(program) => {
                 reject_own_binary(program)?;
                 program
             }
-            None if usual.exists() && reject_own_binary(usual).is_ok() => usual,
+            None if default_path.exists() && reject_own_binary(default_path).is_ok() => {
+                default_path
+            }
             None => return Ok(None),
         };
         let words = [program.display().to_string(), "--version".to_owned()];
@@ -88,22 +90,22 @@ impl PacemakerSimulator {
             )
             .cure("name it with --peer, or compare with what the cluster does next: --no-peer"));
         }
-        let folder = std::env::temp_dir().join(format!("systole-watch-{}", uuid::Uuid::new_v4()));
-        std::fs::create_dir(&folder)?;
+        let dir = std::env::temp_dir().join(format!("systole-watch-{}", uuid::Uuid::new_v4()));
+        std::fs::create_dir(&dir)?;
         Ok(Some(PacemakerSimulator {
             program: program.to_owned(),
-            older: version.starts_with("2."),
-            folder: ScratchDir(folder),
+            is_version_2: version.starts_with("2."),
+            dir: ScratchDir(dir),
         }))
     }
 
-    pub(super) fn is_older(&self) -> bool {
-        self.older
+    pub(super) fn is_version_2(&self) -> bool {
+        self.is_version_2
     }
 
     /// Writes a copy of the CIB for both schedulers to read.
     pub(super) fn write_cib_copy(&self, text: &[u8]) -> Result<PathBuf, Failure> {
-        let path = self.folder.0.join("cib.xml");
+        let path = self.dir.0.join("cib.xml");
         let text = String::from_utf8_lossy(text);
         access::store_atomically(&path, &text)?;
         Ok(path)
@@ -129,7 +131,7 @@ impl PacemakerSimulator {
         // Make sure that it can access only the copy.
         let env = [
             ("CIB_file", copy.display().to_string()),
-            ("CIB_shadow_dir", self.folder.0.display().to_string()),
+            ("CIB_shadow_dir", self.dir.0.display().to_string()),
         ];
         let (code, text) = run(&words, &env)?;
         if code != 0 {
@@ -151,7 +153,7 @@ impl PacemakerSimulator {
 pub(super) fn simulate_with_systole(copy: &Path, what: RequestedOutput) -> SchedulerResult {
     let shown = match what {
         RequestedOutput::Summary => SimulationOutput::Plan,
-        RequestedOutput::Scores => SimulationOutput::ScoresAlone,
+        RequestedOutput::Scores => SimulationOutput::ScoresOnly,
     };
     let (mut out, mut errors) = (Vec::new(), Vec::new());
     simulate::show(Source::File(copy.into()), shown, &mut out, &mut errors);

@@ -43,22 +43,22 @@ pub(super) struct SnapshotReader {
     last: Option<u64>,
     /// Last file read from a directory.
     after: Option<(SystemTime, PathBuf)>,
-    waiting: Vec<(SystemTime, PathBuf)>,
-    looked: bool,
+    queue: Vec<(SystemTime, PathBuf)>,
+    reported_empty: bool,
 }
 
 enum Source {
     Command(Vec<String>),
     File(PathBuf),
-    Folder(PathBuf),
+    Directory(PathBuf),
 }
 
 impl SnapshotReader {
     pub(super) fn new(watch: &args::WatchArgs) -> Result<Self, Failure> {
         let source = if let Some(file) = &watch.file {
             Source::File(file.clone())
-        } else if let Some(folder) = &watch.folder {
-            Source::Folder(folder.clone())
+        } else if let Some(dir) = &watch.folder {
+            Source::Directory(dir.clone())
         } else {
             Source::Command(parse_command(&watch.command)?)
         };
@@ -66,58 +66,58 @@ impl SnapshotReader {
             source,
             last: None,
             after: None,
-            waiting: Vec::new(),
-            looked: false,
+            queue: Vec::new(),
+            reported_empty: false,
         })
     }
 
     /// Returns the next unseen CIB, if one is available.
     pub(super) fn next(&mut self) -> Result<Option<CibSnapshot>, Failure> {
-        let look = match &self.source {
+        let snapshot = match &self.source {
             Source::Command(words) => CibSnapshot {
                 name: words.join(" "),
                 text: command_output(words)?,
             },
             Source::File(path) => read(path)?,
-            Source::Folder(folder) => {
-                if self.waiting.is_empty() {
-                    self.waiting = list_new_files(folder, self.after.as_ref())?;
+            Source::Directory(dir) => {
+                if self.queue.is_empty() {
+                    self.queue = list_new_files(dir, self.after.as_ref())?;
                 }
-                if self.waiting.is_empty() {
-                    return match self.after.is_none() && !self.looked {
+                if self.queue.is_empty() {
+                    return match self.after.is_none() && !self.reported_empty {
                         true => {
-                            self.looked = true;
-                            empty_directory_error(folder)
+                            self.reported_empty = true;
+                            empty_directory_error(dir)
                         }
                         false => Ok(None),
                     };
                 }
-                let next = self.waiting.remove(0);
-                let look = read(&next.1)?;
+                let next = self.queue.remove(0);
+                let snapshot = read(&next.1)?;
                 self.after = Some(next);
-                return Ok(Some(look));
+                return Ok(Some(snapshot));
             }
         };
-        let mark = hash_cib(&look.text);
-        if self.last == Some(mark) {
+        let hash = hash_cib(&snapshot.text);
+        if self.last == Some(hash) {
             return Ok(None);
         }
-        self.last = Some(mark);
-        Ok(Some(look))
+        self.last = Some(hash);
+        Ok(Some(snapshot))
     }
 
     pub(super) fn is_directory(&self) -> bool {
-        matches!(self.source, Source::Folder(_))
+        matches!(self.source, Source::Directory(_))
     }
 
     /// Whether more files are queued.
     pub(super) fn has_more(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.queue.is_empty()
     }
 }
 
-fn empty_directory_error(folder: &Path) -> Result<Option<CibSnapshot>, Failure> {
-    Err(Failure::new(CrmExit::NO_INPUT, format!("there is no CIB in {}", folder.display()))
+fn empty_directory_error(dir: &Path) -> Result<Option<CibSnapshot>, Failure> {
+    Err(Failure::new(CrmExit::NO_INPUT, format!("there is no CIB in {}", dir.display()))
         .cure("name the folder with pe-input-N.bz2, usually /var/lib/pacemaker/pengine, or wait for one without --once"))
 }
 
@@ -145,18 +145,18 @@ fn read(path: &Path) -> Result<CibSnapshot, Failure> {
 /// Lists the files newer than `after`, oldest first. Files with the same time are ordered by
 /// number.
 fn list_new_files(
-    folder: &Path,
+    dir: &Path,
     after: Option<&(SystemTime, PathBuf)>,
 ) -> Result<Vec<(SystemTime, PathBuf)>, Failure> {
     let failed = |error: std::io::Error| {
         let failure = Failure::from(error);
         Failure::new(
             failure.exit,
-            format!("failed to read {}: {failure}", folder.display()),
+            format!("failed to read {}: {failure}", dir.display()),
         )
     };
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(failed)? {
+    for entry in std::fs::read_dir(dir).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         let is_cib = path
             .extension()
@@ -165,7 +165,7 @@ fn list_new_files(
         let Ok(data) = path.metadata() else { continue };
         if is_cib && data.is_file() {
             let at = (data.modified().map_err(failed)?, path);
-            if after.is_none_or(|seen| sort_key(&at) > sort_key(seen)) {
+            if after.is_none_or(|last| sort_key(&at) > sort_key(last)) {
                 found.push(at);
             }
         }
@@ -224,8 +224,8 @@ fn parse_command(line: &str) -> Result<Vec<String>, Failure> {
 }
 
 fn command_output(words: &[String]) -> Result<Vec<u8>, Failure> {
-    let ended = run(words, &[])?;
-    match ended {
+    let output = run(words, &[])?;
+    match output {
         (0, out) => Ok(out.into_bytes()),
         (code, out) => Err(Failure::new(
             CrmExit::DISCONNECTED,
@@ -255,18 +255,18 @@ pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, Stri
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let ended = runtime.block_on(process::run(spec, std::future::pending()));
+    let output = runtime.block_on(process::run(spec, std::future::pending()));
     let failed = |why: String| {
         Failure::new(
             CrmExit::OS,
             format!("failed to run {}: {why}", words.join(" ")),
         )
     };
-    match ended.how {
-        ProcessExit::Exited(0) => Ok((0, ended.stdout.text())),
+    match output.how {
+        ProcessExit::Exited(0) => Ok((0, output.stdout.text())),
         ProcessExit::Exited(code) => Ok((
             code,
-            format!("{}{}", ended.stderr.text(), ended.stdout.text()),
+            format!("{}{}", output.stderr.text(), output.stdout.text()),
         )),
         ProcessExit::Signaled(signal) => Err(failed(format!("killed by signal {signal}"))),
         ProcessExit::TimedOut | ProcessExit::Stopped => Err(failed(format!(
@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn directory_files_are_read_in_order_and_once() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a folder");
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000);
         for (name, later) in [
             ("pe-input-10.xml", 0),
@@ -311,7 +311,7 @@ mod tests {
             ("pe-input-1.xml", 5),
             ("x.txt", 0),
         ] {
-            let path = folder.path().join(name);
+            let path = dir.path().join(name);
             std::fs::write(&path, "<cib/>").expect("writable");
             let file = std::fs::File::options()
                 .write(true)
@@ -321,16 +321,16 @@ mod tests {
                 .expect("writable");
         }
         let names = |after: Option<&(SystemTime, PathBuf)>| -> Vec<String> {
-            let found = list_new_files(folder.path(), after).expect("readable");
+            let found = list_new_files(dir.path(), after).expect("readable");
             found
                 .iter()
                 .filter_map(|(_, path)| Some(path.file_stem()?.to_string_lossy().into_owned()))
                 .collect()
         };
         assert_eq!(names(None), ["pe-input-9", "pe-input-10", "pe-input-1"]);
-        let seen = list_new_files(folder.path(), None)
+        let last = list_new_files(dir.path(), None)
             .expect("readable")
             .swap_remove(1);
-        assert_eq!(names(Some(&seen)), ["pe-input-1"]);
+        assert_eq!(names(Some(&last)), ["pe-input-1"]);
     }
 }

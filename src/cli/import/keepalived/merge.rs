@@ -14,7 +14,7 @@ use super::model::{HostConfig, Instance, SyncGroup};
 /// A virtual router with its instance definition on each host.
 #[derive(Debug)]
 pub(super) struct Router<'m> {
-    pub(super) sides: Vec<(&'m HostConfig, &'m Instance)>,
+    pub(super) per_host: Vec<(&'m HostConfig, &'m Instance)>,
 }
 
 /// A sync group: routers that always run on the same host.
@@ -22,17 +22,17 @@ pub(super) struct Router<'m> {
 pub(super) struct MergedSyncGroup<'m> {
     /// Indexes into the list of routers.
     pub(super) members: Vec<usize>,
-    pub(super) sides: Vec<(&'m HostConfig, &'m SyncGroup)>,
+    pub(super) per_host: Vec<(&'m HostConfig, &'m SyncGroup)>,
 }
 
 impl<'m> Router<'m> {
     /// Returns the definition from the first host that has one.
     pub(super) fn first(&self) -> &'m Instance {
-        self.sides[0].1
+        self.per_host[0].1
     }
 
     pub(super) fn instance_on(&self, host: &str) -> Option<&'m Instance> {
-        let side = self.sides.iter().find(|(known, _)| known.name == host);
+        let side = self.per_host.iter().find(|(known, _)| known.name == host);
         side.map(|(_, instance)| *instance)
     }
 }
@@ -45,20 +45,23 @@ pub(super) fn merge_routers(hosts: &[HostConfig]) -> Vec<Router<'_>> {
         // Match by name first, regardless of position; then match the rest by router id.
         for same in [matches_by_name, matches_by_router_id] {
             rest.retain(|instance| {
-                let fits = |router: &&mut Router<'_>| {
+                let is_match = |router: &&mut Router<'_>| {
                     router.instance_on(&host.name).is_none()
-                        && router.sides.iter().any(|(_, known)| same(known, instance))
+                        && router
+                            .per_host
+                            .iter()
+                            .any(|(_, known)| same(known, instance))
                 };
-                let found = routers.iter_mut().find(fits);
+                let found = routers.iter_mut().find(is_match);
                 let is_new = found.is_none();
                 if let Some(router) = found {
-                    router.sides.push((host, instance));
+                    router.per_host.push((host, instance));
                 }
                 is_new
             });
         }
         let new = rest.into_iter().map(|instance| Router {
-            sides: vec![(host, instance)],
+            per_host: vec![(host, instance)],
         });
         routers.extend(new);
     }
@@ -88,8 +91,9 @@ fn is_ipv6(instance: &Instance) -> bool {
 }
 
 fn share_address(a: &Instance, b: &Instance) -> bool {
-    let of = |it: &Instance| -> BTreeSet<IpAddr> { it.addresses.iter().map(|a| a.ip).collect() };
-    !of(a).is_disjoint(&of(b))
+    let addresses_of =
+        |it: &Instance| -> BTreeSet<IpAddr> { it.addresses.iter().map(|a| a.ip).collect() };
+    !addresses_of(a).is_disjoint(&addresses_of(b))
 }
 
 /// Merges the sync groups of all hosts that have the same name or a common member.
@@ -100,29 +104,29 @@ pub(super) fn merge_sync_groups<'m>(
     let mut found: Vec<MergedSyncGroup<'m>> = Vec::new();
     for host in hosts {
         for group in &host.groups {
-            let place = |name: &String| {
-                let is_it = |router: &Router<'_>| {
+            let router_index = |name: &String| {
+                let is_match = |router: &Router<'_>| {
                     let instance = router.instance_on(&host.name);
                     instance.is_some_and(|it| it.name == *name)
                 };
-                routers.iter().position(is_it)
+                routers.iter().position(is_match)
             };
-            let members: Vec<usize> = group.members.iter().filter_map(place).collect();
+            let members: Vec<usize> = group.members.iter().filter_map(router_index).collect();
             let same = found.iter().position(|known| {
                 known.members.iter().any(|at| members.contains(at))
-                    || known.sides.iter().any(|(_, it)| it.name == group.name)
+                    || known.per_host.iter().any(|(_, it)| it.name == group.name)
             });
             let at = same.unwrap_or_else(|| {
                 found.push(MergedSyncGroup {
                     members: Vec::new(),
-                    sides: Vec::new(),
+                    per_host: Vec::new(),
                 });
                 found.len() - 1
             });
             let taken = |member: &usize| found.iter().any(|known| known.members.contains(member));
             let new: Vec<usize> = members.into_iter().filter(|it| !taken(it)).collect();
             found[at].members.extend(new);
-            found[at].sides.push((host, group));
+            found[at].per_host.push((host, group));
         }
     }
     found.retain(|group| !group.members.is_empty());

@@ -21,17 +21,17 @@ use crate::blocks;
 /// Imports all keepalived files.
 pub(super) fn read(
     sources: &[&Source],
-    around: &ImportContext<'_>,
-    draft: &mut ImportBuilder,
+    context: &ImportContext<'_>,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     if sources.is_empty() {
         return Ok(());
     }
     let mut hosts = Vec::new();
-    let mut spoken: Vec<(String, &str)> = Vec::new();
+    let mut assigned: Vec<(String, &str)> = Vec::new();
     for source in sources {
-        for host in hosts_for_source(source, around)? {
-            if let Some((_, other)) = spoken.iter().find(|(known, _)| *known == host.name) {
+        for host in hosts_for_source(source, context)? {
+            if let Some((_, other)) = assigned.iter().find(|(known, _)| *known == host.name) {
                 let text = format!("both {other} and this file apply to node {}", host.name);
                 return Err(
                     BlockSyntaxError::new(&source.file, host.line, text).cure(format!(
@@ -40,9 +40,14 @@ pub(super) fn read(
                     )),
                 );
             }
-            let tree = blocks::read(&source.file, &source.text, Some(&host.name), around.include)?;
+            let tree = blocks::read(
+                &source.file,
+                &source.text,
+                Some(&host.name),
+                context.include,
+            )?;
             let at = SourceLocation::new(&source.file, host.line);
-            draft.note_converted(
+            builder.note_converted(
                 &at,
                 host.what,
                 format!("the priorities apply to node {}", host.name),
@@ -50,22 +55,22 @@ pub(super) fn read(
             for (at, pattern) in &tree.missing {
                 let text = "no matching file was found, so its content is missing: copy the included \
                      directory too, and import again";
-                draft.note_no_equivalent(at, format!("include {pattern}"), text);
+                builder.note_no_equivalent(at, format!("include {pattern}"), text);
             }
             for at in &tree.guessed {
-                draft.note_guessed_encoding(at);
+                builder.note_guessed_encoding(at);
             }
-            for (at, folder) in &tree.folders {
-                let new = format!("{folder}: the files referenced there must exist on every node");
-                draft.note_converted(at, "${_PWD}", new);
+            for (at, dir) in &tree.folders {
+                let new = format!("{dir}: the files referenced there must exist on every node");
+                builder.note_converted(at, "${_PWD}", new);
             }
-            let mut read = read::read(&tree.items, &host.name, around.is_mixed, draft)?;
-            read.is_here = host.name == around.here;
+            let mut read = read::read(&tree.items, &host.name, context.is_mixed, builder)?;
+            read.is_local = host.name == context.local_host;
             hosts.push(read);
-            spoken.push((host.name, &source.file));
+            assigned.push((host.name, &source.file));
         }
     }
-    write::write(&hosts, around.alerts, draft)
+    write::write(&hosts, context.alerts, builder)
 }
 
 /// A node that a file applies to, and how that was determined.
@@ -86,7 +91,7 @@ const SAMPLE_ROUTER_IDS: &[&str] = &[
 
 fn hosts_for_source(
     source: &Source,
-    around: &ImportContext<'_>,
+    context: &ImportContext<'_>,
 ) -> Result<Vec<SourceHost>, BlockSyntaxError> {
     let host = |name: &str, line, what| SourceHost {
         name: name.to_owned(),
@@ -96,7 +101,7 @@ fn hosts_for_source(
     if let Some(node) = &source.node {
         return Ok(vec![host(node, 1, "node given on the command line")]);
     }
-    let tree = blocks::read(&source.file, &source.text, None, around.include)?;
+    let tree = blocks::read(&source.file, &source.text, None, context.include)?;
     if !tree.hosts.is_empty() {
         let named = tree.hosts.iter();
         return Ok(named
@@ -111,7 +116,11 @@ fn hosts_for_source(
     let usable = |name: &str| crate::language::is_id(name) && !SAMPLE_ROUTER_IDS.contains(&name);
     Ok(match named.filter(|(name, _)| usable(name)) {
         Some((name, line)) => vec![host(name, line, "router_id")],
-        None => vec![host(around.here, 1, "no node specified; using this host")],
+        None => vec![host(
+            context.local_host,
+            1,
+            "no node specified; using this host",
+        )],
     })
 }
 

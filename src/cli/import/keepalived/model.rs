@@ -16,7 +16,7 @@ pub(super) struct HostConfig {
     /// Whether VRRP is used because another host still runs keepalived.
     pub(super) is_mixed: bool,
     /// Whether this is the host running the import.
-    pub(super) is_here: bool,
+    pub(super) is_local: bool,
     pub(super) globals: Globals,
     pub(super) instances: Vec<Instance>,
     pub(super) groups: Vec<SyncGroup>,
@@ -27,10 +27,10 @@ pub(super) struct HostConfig {
 impl HostConfig {
     /// Finds the definition of a check. A tracked file is matched by name, regardless of its
     /// factor.
-    pub(super) fn script(&self, test: &TrackedCheck) -> Option<&Script> {
+    pub(super) fn script(&self, check: &TrackedCheck) -> Option<&Script> {
         self.scripts
             .iter()
-            .find(|script| script.test.is_same_check(test))
+            .find(|script| script.check.is_same_check(check))
     }
 }
 
@@ -44,9 +44,9 @@ pub(super) struct Globals {
     pub(super) nic: Option<String>,
     /// The network namespace of the addresses.
     pub(super) namespace: Option<String>,
-    pub(super) announcing: GarpOptions,
+    pub(super) garp: GarpOptions,
     /// Default parameters for VRRP speakers; instances can override them.
-    pub(super) spoken: NamedParams,
+    pub(super) vrrp_params: NamedParams,
     /// The default user for scripts.
     pub(super) user: Option<String>,
     /// The FIFO that receives all state changes.
@@ -54,7 +54,7 @@ pub(super) struct Globals {
     /// The script that reads `fifo`.
     pub(super) fifo_reader: Option<(SourceLocation, String)>,
     /// Parameters common to all virtual servers.
-    pub(super) balancing: NamedParams,
+    pub(super) lvs_params: NamedParams,
     /// The instance whose state determines whether IPVS connections are synced to peers.
     pub(super) sync_instance: Option<String>,
     /// The FIFO that receives only virtual server changes.
@@ -66,7 +66,7 @@ pub(super) struct Globals {
 /// Gratuitous ARP settings; unset values use the agent's defaults.
 #[derive(Debug, Default, Clone)]
 pub(super) struct GarpOptions {
-    pub(super) again_s: Option<u32>,
+    pub(super) repeat_delay_s: Option<u32>,
     pub(super) count: Option<u32>,
     pub(super) refresh_s: Option<u32>,
 }
@@ -79,7 +79,7 @@ pub(super) struct Instance {
     pub(super) router_id: Option<u32>,
     pub(super) nic: Option<String>,
     pub(super) addresses: Vec<Address>,
-    pub(super) paths: Vec<RouteOrRule>,
+    pub(super) routes: Vec<RouteOrRule>,
     pub(super) priority: (SourceLocation, i32),
     /// Location of the `state` line, and whether it is MASTER.
     pub(super) state: Option<(SourceLocation, bool)>,
@@ -90,9 +90,9 @@ pub(super) struct Instance {
     pub(super) dont_track_primary: bool,
     pub(super) tracks: Vec<Track>,
     pub(super) notify: Notify,
-    pub(super) announcing: GarpOptions,
+    pub(super) garp: GarpOptions,
     /// Parameters for its VRRP speaker.
-    pub(super) spoken: NamedParams,
+    pub(super) vrrp_params: NamedParams,
 }
 
 /// One line of `virtual_ipaddress`.
@@ -170,7 +170,7 @@ impl TrackedCheck {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Track {
     pub(super) at: SourceLocation,
-    pub(super) test: TrackedCheck,
+    pub(super) check: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
 }
@@ -179,7 +179,7 @@ pub(super) struct Track {
 #[derive(Debug)]
 pub(super) struct Script {
     pub(super) at: SourceLocation,
-    pub(super) test: TrackedCheck,
+    pub(super) check: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
     pub(super) run: ScriptRunSettings,
@@ -246,7 +246,7 @@ pub(super) struct VirtualServerBlock {
     /// The resource name, derived from its address, firewall mark or group name.
     pub(super) name: String,
     /// Each entry is `ADDRESS PORT` or `fwmark N`.
-    pub(super) fronts: Vec<String>,
+    pub(super) frontends: Vec<String>,
     /// The IP addresses in `fronts`.
     pub(super) addresses: BTreeSet<IpAddr>,
     /// The content of its block.
@@ -263,7 +263,7 @@ impl Instance {
             router_id: None,
             nic: None,
             addresses: Vec::new(),
-            paths: Vec::new(),
+            routes: Vec::new(),
             priority: (at.clone(), 100),
             state: None,
             nopreempt: None,
@@ -271,8 +271,8 @@ impl Instance {
             dont_track_primary: false,
             tracks: Vec::new(),
             notify: Notify::default(),
-            announcing: GarpOptions::default(),
-            spoken: NamedParams::new(),
+            garp: GarpOptions::default(),
+            vrrp_params: NamedParams::new(),
         }
     }
 

@@ -20,7 +20,7 @@ pub(super) fn read(
     items: &[Item],
     name: &str,
     is_mixed: bool,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<HostConfig, BlockSyntaxError> {
     let mut host = HostConfig {
         name: name.to_owned(),
@@ -30,7 +30,7 @@ pub(super) fn read(
     // Read referenced definitions first, regardless of their position.
     let all = |word: &'static str| items.iter().filter(move |item| item.is(word));
     for item in all("global_defs") {
-        global::read(block(item)?, &mut host, draft)?;
+        global::read(block(item)?, &mut host, builder)?;
     }
     for item in items {
         match keyword_of(item) {
@@ -40,42 +40,42 @@ pub(super) fn read(
                 let new = format!(
                     "params network_namespace={namespace} of addresses and virtual servers"
                 );
-                draft.note_converted(&item.at, item.text(), new);
+                builder.note_converted(&item.at, item.text(), new);
             }
             "net_namespace_ipvs" => {
                 let namespace = value(item)?.to_owned();
                 let new = format!("params network_namespace={namespace} of virtual servers");
-                draft.note_converted(&item.at, item.text(), new);
+                builder.note_converted(&item.at, item.text(), new);
                 host.globals
-                    .balancing
+                    .lvs_params
                     .insert("network_namespace", namespace);
             }
-            "vrrp_script" => track::read_script(item, &mut host, draft)?,
-            "vrrp_track_process" => track::read_track_process(item, &mut host, draft)?,
-            "track_file" | "vrrp_track_file" => track::read_track_file(item, &mut host, draft)?,
-            "SSL" => common::read_ssl(item, &mut host.globals, draft)?,
+            "vrrp_script" => track::read_script(item, &mut host, builder)?,
+            "vrrp_track_process" => track::read_track_process(item, &mut host, builder)?,
+            "track_file" | "vrrp_track_file" => track::read_track_file(item, &mut host, builder)?,
+            "SSL" => common::read_ssl(item, &mut host.globals, builder)?,
             "vrrp_instance" => common::read_sync_daemon_interface(item, &mut host.globals),
             _ => {}
         }
     }
     for item in all("vrrp_instance") {
-        instance::read_instance(item, &mut host, draft)?;
+        instance::read_instance(item, &mut host, builder)?;
     }
     common::set_default_sync_id(&mut host);
     for item in all("vrrp_sync_group") {
-        instance::read_sync_group(item, &mut host, draft)?;
+        instance::read_sync_group(item, &mut host, builder)?;
     }
     for item in all("virtual_server") {
-        server::read_virtual_server(item, items, &mut host, draft)?;
+        server::read_virtual_server(item, items, &mut host, builder)?;
     }
     for item in items {
-        note_other_block(item, &host, draft);
+        note_other_block(item, &host, builder);
     }
     Ok(host)
 }
 
 /// Adds notes for top-level blocks that produce no configuration; skips those already read.
-fn note_other_block(item: &Item, host: &HostConfig, draft: &mut ImportBuilder) {
+fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder) {
     let (at, text) = (&item.at, item.text());
     match keyword_of(item) {
         "global_defs" | "vrrp_instance" | "vrrp_sync_group" | "vrrp_script"
@@ -88,44 +88,44 @@ fn note_other_block(item: &Item, host: &HostConfig, draft: &mut ImportBuilder) {
                 .iter()
                 .any(|server| server.name == server::group_name(name));
             match is_used {
-                true => draft.note_converted(
+                true => builder.note_converted(
                     at,
                     text,
                     "addresses of the virtual server that references it",
                 ),
-                false => draft.note_not_needed(at, text, "no virtual_server references it"),
+                false => builder.note_not_needed(at, text, "no virtual_server references it"),
             }
         }
         "static_ipaddress" | "static_routes" | "static_rules" | "track_group"
-        | "static_track_group" => draft.note_no_equivalent(
+        | "static_track_group" => builder.note_no_equivalent(
             at,
             text,
             "static addresses, routes and rules belong in each host's network configuration",
         ),
-        "bfd_instance" => draft.note_no_equivalent(at, text, track::BFD_ALTERNATIVE),
-        "garp_group" => draft.note_not_needed(
+        "bfd_instance" => builder.note_no_equivalent(at, text, track::BFD_ALTERNATIVE),
+        "garp_group" => builder.note_not_needed(
             at,
             text,
             "each address is announced only a few times; adjust that with arp_count and \
              arp_interval of IPaddr2",
         ),
         "linkbeat_interfaces" | "linkbeat_use_polling" => {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 at,
                 text,
                 "link state is monitored through kernel notifications",
             );
         }
-        "interface_up_down_delays" => draft.note_not_needed(
+        "interface_up_down_delays" => builder.note_not_needed(
             at,
             text,
             "ocf:heartbeat:ethmonitor checks several times before reporting a link as down \
              (params repeat_count)",
         ),
         "instance" | "use_pid_dir" | "child_wait_time" | "namespace_with_ipsets" => {
-            draft.note_not_needed(at, text, KEEPALIVED_ONLY_REASON);
+            builder.note_not_needed(at, text, KEEPALIVED_ONLY_REASON);
         }
-        _ => note_unknown(item, draft),
+        _ => note_unknown(item, builder),
     }
 }
 
@@ -137,8 +137,8 @@ fn keyword_of(item: &Item) -> &str {
     item.words.first().map_or("", String::as_str)
 }
 
-fn note_unknown(item: &Item, draft: &mut ImportBuilder) {
-    draft.note_no_equivalent(
+fn note_unknown(item: &Item, builder: &mut ImportBuilder) {
+    builder.note_no_equivalent(
         &item.at,
         item.text(),
         "this keyword is not known to the importer or to keepalived, which ignores it; remove it",
@@ -176,59 +176,63 @@ fn is_on(item: &Item) -> bool {
 
 /// Parses the number after the keyword. Like keepalived, reports an invalid one and continues
 /// without it.
-fn parse_number(item: &Item, range: (i32, i32), draft: &mut ImportBuilder) -> Option<u32> {
+fn parse_number(item: &Item, range: (i32, i32), builder: &mut ImportBuilder) -> Option<u32> {
     let text = item.words.get(1).map_or("", String::as_str);
-    parse_number_from(item, text, range, draft).map(i32::unsigned_abs)
+    parse_number_from(item, text, range, builder).map(i32::unsigned_abs)
 }
 
 fn parse_number_from(
     item: &Item,
     text: &str,
     (from, to): (i32, i32),
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Option<i32> {
     let number = text.parse().ok();
-    let good = number.filter(|number| (from..=to).contains(number));
-    if good.is_none() {
+    let valid = number.filter(|number| (from..=to).contains(number));
+    if valid.is_none() {
         note_ignored(
             item,
             &format!("{text:?} is not a number from {from} to {to}"),
-            draft,
+            builder,
         );
     }
-    good
+    valid
 }
 
 /// Parses a duration in seconds, which may be fractional.
-fn parse_seconds(item: &Item, draft: &mut ImportBuilder) -> Option<String> {
+fn parse_seconds(item: &Item, builder: &mut ImportBuilder) -> Option<String> {
     let text = item.words.get(1).map_or("", String::as_str);
-    let good = text
+    let valid = text
         .parse::<f64>()
         .is_ok_and(|s| s.is_finite() && (0.0..=1e6).contains(&s));
-    if !good {
-        note_ignored(item, &format!("{text:?} is not a number of seconds"), draft);
+    if !valid {
+        note_ignored(
+            item,
+            &format!("{text:?} is not a number of seconds"),
+            builder,
+        );
     }
-    good.then(|| text.to_owned())
+    valid.then(|| text.to_owned())
 }
 
 /// Reports a line that keepalived warns about and ignores.
-fn note_ignored(item: &Item, why: &str, draft: &mut ImportBuilder) {
+fn note_ignored(item: &Item, why: &str, builder: &mut ImportBuilder) {
     let text = format!("{why}; keepalived also ignores it, so it is left out");
-    draft.note_no_equivalent(&item.at, item.text(), text);
+    builder.note_no_equivalent(&item.at, item.text(), text);
 }
 
 const COUNT_RANGE: (i32, i32) = (0, 1_000_000);
 
 /// Handles gratuitous ARP keywords. Returns whether the line was one.
-fn read_garp_keyword(item: &Item, from: &mut GarpOptions, draft: &mut ImportBuilder) -> bool {
+fn read_garp_keyword(item: &Item, garp: &mut GarpOptions, builder: &mut ImportBuilder) -> bool {
     let word = keyword_of(item);
-    let (to, new) = match word.strip_prefix("vrrp_").unwrap_or(word) {
+    let (field, new) = match word.strip_prefix("vrrp_").unwrap_or(word) {
         "garp_master_delay" => (
-            &mut from.again_s,
+            &mut garp.repeat_delay_s,
             "params arp_again of the addresses, in milliseconds",
         ),
-        "garp_master_repeat" => (&mut from.count, "params arp_count of the addresses"),
-        "garp_master_refresh" => (&mut from.refresh_s, "params arp_refresh of the addresses"),
+        "garp_master_repeat" => (&mut garp.count, "params arp_count of the addresses"),
+        "garp_master_refresh" => (&mut garp.refresh_s, "params arp_refresh of the addresses"),
         "garp_master_refresh_repeat"
         | "garp_lower_prio_delay"
         | "garp_lower_prio_repeat"
@@ -237,7 +241,7 @@ fn read_garp_keyword(item: &Item, from: &mut GarpOptions, draft: &mut ImportBuil
         | "min_garp"
         | "garp_extra_if"
         | "garp_lower_prio_rep" => {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 &item.at,
                 item.text(),
                 "addresses are announced immediately, again after a delay, and when a link comes \
@@ -247,9 +251,9 @@ fn read_garp_keyword(item: &Item, from: &mut GarpOptions, draft: &mut ImportBuil
         }
         _ => return false,
     };
-    if let Some(count) = parse_number(item, COUNT_RANGE, draft) {
-        *to = Some(count);
-        draft.note_converted(&item.at, item.text(), new);
+    if let Some(count) = parse_number(item, COUNT_RANGE, builder) {
+        *field = Some(count);
+        builder.note_converted(&item.at, item.text(), new);
     }
     true
 }

@@ -3,10 +3,10 @@ mod mixed;
 mod servers;
 mod tracks;
 
-use crate::import::tests::{around, broken, imported, source, text, told};
+use crate::import::tests::{default_context, import_error, imported, source, text, verdicts};
 use crate::import::{ImportContext, ImportFormat, Source, import};
 
-fn of(node: Option<&str>, file: &str, text: &str) -> Source {
+fn keepalived_source(node: Option<&str>, file: &str, text: &str) -> Source {
     Source {
         kind: Some(ImportFormat::Keepalived),
         node: node.map(str::to_owned),
@@ -74,7 +74,7 @@ virtual_server 192.0.2.100 80 {
 
 #[test]
 fn imports_one_file_for_two_hosts() {
-    let read = imported(&[of(None, "k.conf", BOTH)]);
+    let read = imported(&[keepalived_source(None, "k.conf", BOTH)]);
     let text = text(&read);
     for line in [
         "location VI_1-on-lb1 VI_1 150: lb1",
@@ -106,15 +106,15 @@ fn imports_one_file_for_two_hosts() {
             "{line} is not in\n{text}"
         );
     }
-    assert_eq!(told(&read, "virtual_server"), ["51 became"]);
-    assert_eq!(told(&read, "protocol"), ["51 became"]);
-    assert_eq!(told(&read, "198.51.100.0/24"), ["38 became"]);
-    assert_eq!(told(&read, "authentication"), ["29 not needed"]);
-    assert_eq!(told(&read, "priority"), ["26 became", "27 became"]);
-    assert_eq!(told(&read, "notify_master"), ["47 became"]);
-    assert_eq!(told(&read, "smtp_server"), ["8 became"]);
+    assert_eq!(verdicts(&read, "virtual_server"), ["51 became"]);
+    assert_eq!(verdicts(&read, "protocol"), ["51 became"]);
+    assert_eq!(verdicts(&read, "198.51.100.0/24"), ["38 became"]);
+    assert_eq!(verdicts(&read, "authentication"), ["29 not needed"]);
+    assert_eq!(verdicts(&read, "priority"), ["26 became", "27 became"]);
+    assert_eq!(verdicts(&read, "notify_master"), ["47 became"]);
+    assert_eq!(verdicts(&read, "smtp_server"), ["8 became"]);
     // Each line is reported once, however many hosts the file applies to.
-    assert_eq!(told(&read, "interface"), ["24 became"]);
+    assert_eq!(verdicts(&read, "interface"), ["24 became"]);
 }
 
 #[test]
@@ -126,8 +126,8 @@ fn merges_one_file_per_host() {
         )
     };
     let read = imported(&[
-        of(None, "a.conf", &one("lb1", 200, "eth0", "nopreempt")),
-        of(
+        keepalived_source(None, "a.conf", &one("lb1", 200, "eth0", "nopreempt")),
+        keepalived_source(
             Some("two"),
             "b.conf",
             &one("lb2", 90, "ens3", "preempt_delay 30"),
@@ -142,8 +142,8 @@ fn merges_one_file_per_host() {
     assert!(text.contains("rule #uname eq lb1 nic=eth0"), "{text}");
     assert!(text.contains("rule #uname eq two nic=ens3"), "{text}");
     assert_eq!(text.matches("primitive").count(), 1, "{text}");
-    assert_eq!(told(&read, "preempt_delay"), ["8 not needed"]);
-    assert_eq!(told(&read, "vrrp_instance VI_lb2"), ["4 became"]);
+    assert_eq!(verdicts(&read, "preempt_delay"), ["8 not needed"]);
+    assert_eq!(verdicts(&read, "vrrp_instance VI_lb2"), ["4 became"]);
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn sync_group_becomes_one_group() {
     let conf = "vrrp_sync_group both {\n group {\n  in\n  out\n }\n notify /bin/told\n}\n\
                 vrrp_instance in {\n interface eth0\n virtual_router_id 1\n priority 150\n virtual_ipaddress {\n 10.0.0.1/8\n }\n}\n\
                 vrrp_instance out\n{\n interface eth1\n virtual_router_id 2\n priority 120\n virtual_ipaddress { 10.1.0.1/16 }\n notify_fault /bin/x\n}\n";
-    let read = imported(&[of(Some("n"), "k.conf", conf)]);
+    let read = imported(&[keepalived_source(Some("n"), "k.conf", conf)]);
     let text = text(&read);
     assert!(
         text.contains("group both both-in-ip-1 both-out-ip-1"),
@@ -163,8 +163,8 @@ fn sync_group_becomes_one_group() {
         text.contains("resources=\"both-in-ip-1 both-out-ip-1\""),
         "{text}"
     );
-    assert_eq!(told(&read, "on_fault"), ["22 no equivalent"]);
-    assert_eq!(told(&read, "vrrp_instance out"), ["16 became"]);
+    assert_eq!(verdicts(&read, "on_fault"), ["22 no equivalent"]);
+    assert_eq!(verdicts(&read, "vrrp_instance out"), ["16 became"]);
 }
 
 #[test]
@@ -179,12 +179,12 @@ fn files_are_included() {
             guessed_from_line: None,
         }])
     };
-    let around = ImportContext {
+    let context = ImportContext {
         include: &include,
-        ..around()
+        ..default_context()
     };
-    let source = of(None, "k.conf", "include conf.d/*.conf\n");
-    let read = import(&[source], &around).expect("it is read");
+    let source = keepalived_source(None, "k.conf", "include conf.d/*.conf\n");
+    let read = import(&[source], &context).expect("it is read");
     let text = text(&read);
     assert!(text.contains("location A-on-here A 100: here"), "{text}");
     let note = read
@@ -197,7 +197,7 @@ fn files_are_included() {
 
 #[test]
 fn instance_without_addresses_becomes_dummy_resource() {
-    let read = imported(&[of(
+    let read = imported(&[keepalived_source(
         Some("n"),
         "k.conf",
         "vrrp_instance A {\n notify_backup /bin/b\n}\n",
@@ -213,7 +213,7 @@ fn weights_match_keepalived_semantics() {
         let conf = format!(
             "vrrp_script s {{\n script /bin/true\n {script}\n}}\nvrrp_instance A {{\n track_script {{\n s {track}\n }}\n}}\n"
         );
-        let text = text(&imported(&[of(Some("n"), "k.conf", &conf)]));
+        let text = text(&imported(&[keepalived_source(Some("n"), "k.conf", &conf)]));
         let at = text.find("rule ").expect("there is a rule");
         text[at..].lines().next().expect("a line").to_owned()
     };
@@ -228,7 +228,7 @@ fn weights_match_keepalived_semantics() {
 
 #[test]
 fn errors_report_line_numbers() {
-    for (text, says) in [
+    for (text, expected) in [
         (
             "vrrp_instance A {\n priority 300\n}\n",
             "f:2: \"300\" is not a number from 0 to 255",
@@ -244,17 +244,17 @@ fn errors_report_line_numbers() {
         ("{\n}\n", "f:1: { without a block name"),
         ("vrrp_instance A {\n}\n~SEQ(A, 2, 1, 1) $A\n", "f:3: ~SEQ("),
     ] {
-        let told = broken(text, ImportFormat::Keepalived);
-        assert!(told.starts_with(says), "{told}");
+        let message = import_error(text, ImportFormat::Keepalived);
+        assert!(message.starts_with(expected), "{message}");
     }
     let both = [
-        of(Some("n"), "a", "vrrp_instance A {\n}\n"),
-        of(Some("n"), "b", "vrrp_instance A {\n}\n"),
+        keepalived_source(Some("n"), "a", "vrrp_instance A {\n}\n"),
+        keepalived_source(Some("n"), "b", "vrrp_instance A {\n}\n"),
     ];
-    let told = import(&both, &around())
+    let message = import(&both, &default_context())
         .expect_err("one node has one file")
         .to_string();
-    assert!(told.contains("both a and this file"), "{told}");
+    assert!(message.contains("both a and this file"), "{message}");
 }
 
 /// Covers lines that keepalived warns about and ignores.
@@ -263,7 +263,7 @@ fn omits_lines_that_keepalived_ignores() {
     let conf = "vrrp_script empty {\n interval 2\n}\nvrrp_script s {\n script /bin/true\n weight 999\n rise 0\n}\n\
                 vrrp_instance A {\n virtual_ipaddress {\n 10.0.0.300\n 10.0.0.3/33\n }\n track_script {\n nix\n empty\n s\n }\n}\n\
                 vrrp_sync_group G {\n group {\n gone\n A\n }\n}\nvrrp_sync_group H {\n group {\n gone\n }\n}\n";
-    let read = imported(&[of(Some("n"), "k.conf", conf)]);
+    let read = imported(&[keepalived_source(Some("n"), "k.conf", conf)]);
     let text = text(&read);
     assert!(text.contains("ip=10.0.0.3 cidr_netmask=32"), "{text}");
     assert!(
@@ -281,27 +281,28 @@ fn omits_lines_that_keepalived_ignores() {
         ("gone", 22),
         ("vrrp_sync_group H", 26),
     ] {
-        let told = told(&read, what);
+        let verdicts = verdicts(&read, what);
         assert!(
-            told.contains(&format!("{line} no equivalent")),
-            "{what}: {told:?}"
+            verdicts.contains(&format!("{line} no equivalent")),
+            "{what}: {verdicts:?}"
         );
     }
 }
 
 /// Imports one file for two hosts: `@a` lines apply to the first, `@b` lines to the second.
-fn two(lines: &str) -> (String, crate::import::ImportResult) {
+fn two_hosts(lines: &str) -> (String, crate::import::ImportResult) {
     let conf = format!(
         "vrrp_instance V {{\n@a priority 100\n@b priority 90\n virtual_ipaddress {{\n 10.0.0.1/8\n }}\n{lines}}}\n"
     );
-    let read = imported(&[of(None, "k.conf", &conf)]);
+    let read = imported(&[keepalived_source(None, "k.conf", &conf)]);
     (text(&read), read)
 }
 
 #[test]
 fn each_host_has_its_own_interface() {
-    let (text, _) =
-        two("@a interface eth0\n@b interface ens3\n track_interface {\n@a eth0\n@b ens3\n }\n");
+    let (text, _) = two_hosts(
+        "@a interface eth0\n@b interface ens3\n track_interface {\n@a eth0\n@b ens3\n }\n",
+    );
     for line in [
         "params ip=10.0.0.1 cidr_netmask=8",
         "rule #uname eq a nic=eth0",
@@ -319,7 +320,7 @@ fn check_applies_only_to_hosts_that_track_it() {
     let script = "vrrp_script s {\n@a script \"/bin/check a\"\n@b script \"/bin/check b\"\n@a weight 7\n@b weight 8\n}\n";
     let conf = |tracks: &str| {
         let conf = format!("{script}vrrp_instance V {{\n track_script {{\n{tracks} s\n }}\n}}\n");
-        text(&imported(&[of(None, "k.conf", &conf)]))
+        text(&imported(&[keepalived_source(None, "k.conf", &conf)]))
     };
     let both = conf("");
     for line in [
@@ -341,24 +342,25 @@ fn check_applies_only_to_hosts_that_track_it() {
 
 #[test]
 fn each_host_has_its_own_notify_scripts() {
-    let (text, _) = two("@a notify_master /bin/a\n@b notify_master /bin/b\n");
+    let (text, _) = two_hosts("@a notify_master /bin/a\n@b notify_master /bin/b\n");
     assert!(text.contains("hosts=a on_master=\"/bin/a\""), "{text}");
     assert!(text.contains("hosts=b on_master=\"/bin/b\""), "{text}");
-    let (text, _) = two("notify_master /bin/a\n");
+    let (text, _) = two_hosts("notify_master /bin/a\n");
     assert!(!text.contains("hosts="), "{text}");
 }
 
 #[test]
 fn preemption_maps_to_stickiness() {
     let stickiness = |lines: &str| {
-        let (text, read) = two(lines);
+        let (text, read) = two_hosts(lines);
         let at = text.find("resource-stickiness=").expect("it is said");
         let value = text[at..].split(['=', '\n', ' ']).nth(1).expect("a value");
-        (value.to_owned(), told(&read, "nopreempt"))
+        (value.to_owned(), verdicts(&read, "nopreempt"))
     };
-    let lines = |told: &[&str]| {
-        told.iter()
-            .map(|told| (*told).to_owned())
+    let lines = |verdicts: &[&str]| {
+        verdicts
+            .iter()
+            .map(|verdicts| (*verdicts).to_owned())
             .collect::<Vec<_>>()
     };
     assert_eq!(stickiness(""), ("0".into(), lines(&[])));
@@ -381,7 +383,7 @@ fn preemption_maps_to_stickiness() {
 #[test]
 fn master_state_breaks_priority_tie() {
     let conf = "vrrp_instance V {\n@a state BACKUP\n@b state MASTER\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n";
-    let read = imported(&[of(None, "k.conf", conf)]);
+    let read = imported(&[keepalived_source(None, "k.conf", conf)]);
     let text_of = text(&read);
     assert!(
         text_of.contains("V 100: a") && text_of.contains("V 101: b"),
@@ -392,7 +394,11 @@ fn master_state_breaks_priority_tie() {
             .iter()
             .any(|note| note.verdict.text().contains("are equal"))
     );
-    let read = imported(&[of(None, "k.conf", &conf.replace("MASTER", "BACKUP"))]);
+    let read = imported(&[keepalived_source(
+        None,
+        "k.conf",
+        &conf.replace("MASTER", "BACKUP"),
+    )]);
     assert!(text(&read).contains("resource-stickiness=1"));
 }
 
@@ -404,7 +410,10 @@ fn instances_match_by_name_then_router_id() {
         )
     };
     let merged = |a: String, b: String| {
-        let text = text(&imported(&[of(Some("a"), "a", &a), of(Some("b"), "b", &b)]));
+        let text = text(&imported(&[
+            keepalived_source(Some("a"), "a", &a),
+            keepalived_source(Some("b"), "b", &b),
+        ]));
         let found = text.lines().filter(|line| line.starts_with("location"));
         found.map(str::to_owned).collect::<Vec<_>>()
     };
@@ -436,8 +445,8 @@ fn instances_match_by_name_then_router_id() {
 fn address_is_banned_from_hosts_without_the_instance() {
     let a = "vrrp_instance V {\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n";
     let text = text(&imported(&[
-        of(Some("a"), "a", a),
-        of(Some("b"), "b", "global_defs {\n}\n"),
+        keepalived_source(Some("a"), "a", a),
+        keepalived_source(Some("b"), "b", "global_defs {\n}\n"),
     ]));
     assert!(text.contains("location V-on-b V -inf: b"), "{text}");
 }
@@ -446,7 +455,7 @@ fn address_is_banned_from_hosts_without_the_instance() {
 fn comments_begin_anywhere_and_end_with_their_line() {
     let conf = "vrrp_instance V {\n interface eth0#outside\n # priority 90 \\\n priority 150!higher \\\n\
                 virtual_ipaddress {\n 10.0.0.1\n }\n notify_master \"/bin/a #1\"\n}\n";
-    let text = text(&imported(&[of(Some("n"), "k.conf", conf)]));
+    let text = text(&imported(&[keepalived_source(Some("n"), "k.conf", conf)]));
     assert!(
         text.contains("nic=eth0 ") || text.contains("nic=eth0\n"),
         "{text}"
@@ -460,25 +469,28 @@ fn comments_begin_anywhere_and_end_with_their_line() {
 #[test]
 fn accepts_cr_line_endings() {
     let conf = "vrrp_instance V {\r priority 150\r virtual_ipaddress {\r 10.0.0.1\r }\r}\r";
-    assert!(text(&imported(&[of(Some("n"), "k.conf", conf)])).contains("V 150: n"));
+    assert!(text(&imported(&[keepalived_source(Some("n"), "k.conf", conf)])).contains("V 150: n"));
 }
 
 #[test]
 fn reports_include_without_matches() {
-    let nothing = |_: &str, _: &str| Ok(Vec::new());
-    let around = ImportContext {
-        include: &nothing,
-        ..around()
+    let no_includes = |_: &str, _: &str| Ok(Vec::new());
+    let context = ImportContext {
+        include: &no_includes,
+        ..default_context()
     };
-    let source = of(Some("n"), "k.conf", "include conf.d/*.conf\n");
-    let read = import(&[source], &around).expect("it is read");
-    assert_eq!(told(&read, "include conf.d/*.conf"), ["1 no equivalent"]);
+    let source = keepalived_source(Some("n"), "k.conf", "include conf.d/*.conf\n");
+    let read = import(&[source], &context).expect("it is read");
+    assert_eq!(
+        verdicts(&read, "include conf.d/*.conf"),
+        ["1 no equivalent"]
+    );
 }
 
 #[test]
 fn default_interface_applies_to_instances_without_one() {
     let conf = "vrrp_instance V {\n virtual_ipaddress {\n 10.0.0.1\n }\n}\nglobal_defs {\n default_interface eth1\n}\n";
-    let read = imported(&[of(Some("n"), "k.conf", conf)]);
+    let read = imported(&[keepalived_source(Some("n"), "k.conf", conf)]);
     assert!(text(&read).contains("nic=eth1"));
-    assert_eq!(told(&read, "default_interface"), ["7 became"]);
+    assert_eq!(verdicts(&read, "default_interface"), ["7 became"]);
 }

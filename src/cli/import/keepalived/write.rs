@@ -32,50 +32,50 @@ use check::Checks;
 pub(super) fn write(
     hosts: &[HostConfig],
     alerts: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let routers = merge::merge_routers(hosts);
     for router in &routers {
         let first = router.first();
-        for (_, instance) in &router.sides {
+        for (_, instance) in &router.per_host {
             let new = match instance.name == first.name {
                 true => "its addresses, which move together".to_owned(),
                 false => format!("the same as {} in {}", first.name, first.at),
             };
             let what = format!("vrrp_instance {}", instance.name);
-            draft.note_converted(&instance.at, what, new);
+            builder.note_converted(&instance.at, what, new);
         }
     }
     let groups = merge::merge_sync_groups(hosts, &routers);
-    let targets = failover_units(&routers, &groups);
+    let units = failover_units(&routers, &groups);
     let is_mixed = hosts.iter().any(|host| host.is_mixed);
     let mut written = BTreeSet::new();
     let mut checks = Checks::default();
-    let mut told = alert::MailSubjects::default();
+    let mut subjects = alert::MailSubjects::default();
     let mut placed = Vec::new();
-    for target in &targets {
+    for unit in &units {
         let (name, ids) = match is_mixed {
-            true => speaker::write_speakers(target, &mut written, draft)?,
-            false => vip::write_vip_resources(target, &mut written, draft)?,
+            true => speaker::write_speakers(unit, &mut written, builder)?,
+            false => vip::write_vip_resources(unit, &mut written, builder)?,
         };
-        placement::write_priorities(target, &name, hosts, draft)?;
-        checks.write_location_rules(target, &name, draft)?;
+        placement::write_priorities(unit, &name, hosts, builder)?;
+        checks.write_location_rules(unit, &name, builder)?;
         if !is_mixed {
-            alert::write_notify_alerts(target, &name, &ids, alerts, draft)?;
+            alert::write_notify_alerts(unit, &name, &ids, alerts, builder)?;
         }
-        told.add_target(target, &ids);
-        placed.push((target, name));
+        subjects.add_unit(unit, &ids);
+        placed.push((unit, name));
     }
-    checks.write(hosts, draft)?;
-    placement::write_uptime_checks(&targets, hosts, draft)?;
-    let clones = server::write(hosts, &placed, &mut told, draft)?;
-    fifo_reader::write(hosts, &placed, &clones, alerts, draft)?;
-    alert::write_mail_alert(hosts, &told, alerts, draft)?;
-    if let Some(at) = targets.first().map(|target| target.at) {
-        disable_fencing_without_device(at, hosts, draft)?;
+    checks.write(hosts, builder)?;
+    placement::write_uptime_checks(&units, hosts, builder)?;
+    let clones = server::write(hosts, &placed, &mut subjects, builder)?;
+    fifo_reader::write(hosts, &placed, &clones, alerts, builder)?;
+    alert::write_mail_alert(hosts, &subjects, alerts, builder)?;
+    if let Some(at) = units.first().map(|unit| unit.at) {
+        disable_fencing_without_device(at, hosts, builder)?;
     }
-    if is_mixed && let Some(target) = targets.first() {
-        speaker::warn_mixed_mode(target.at, draft);
+    if is_mixed && let Some(unit) = units.first() {
+        speaker::warn_mixed_mode(unit.at, builder);
     }
     Ok(())
 }
@@ -85,15 +85,15 @@ fn failover_units<'m>(
     routers: &'m [Router<'m>],
     groups: &'m [MergedSyncGroup<'m>],
 ) -> Vec<FailoverUnit<'m>> {
-    let mut targets = Vec::new();
+    let mut units = Vec::new();
     for group in groups {
-        let (_, first) = group.sides[0];
-        let sides = group.sides.iter();
-        targets.push(FailoverUnit {
+        let (_, first) = group.per_host[0];
+        let per_host = group.per_host.iter();
+        units.push(FailoverUnit {
             at: &first.at,
             name: &first.name,
             kind: "GROUP",
-            sides: sides
+            per_host: per_host
                 .map(|(host, it)| (*host, it.tracks.as_slice(), &it.notify))
                 .collect(),
             routers: group.members.iter().map(|at| &routers[*at]).collect(),
@@ -103,19 +103,19 @@ fn failover_units<'m>(
         if groups.iter().any(|group| group.members.contains(&at)) {
             continue;
         }
-        let mut sides: Vec<(&HostConfig, &[Track], &Notify)> = Vec::new();
-        for (host, it) in &router.sides {
-            sides.push((host, &[], &it.notify));
+        let mut per_host: Vec<(&HostConfig, &[Track], &Notify)> = Vec::new();
+        for (host, it) in &router.per_host {
+            per_host.push((host, &[], &it.notify));
         }
-        targets.push(FailoverUnit {
+        units.push(FailoverUnit {
             at: &router.first().at,
             name: &router.first().name,
             kind: "INSTANCE",
-            sides,
+            per_host,
             routers: vec![router],
         });
     }
-    targets
+    units
 }
 
 /// A unit of failover: a sync group or a single instance.
@@ -125,7 +125,7 @@ struct FailoverUnit<'m> {
     /// The type passed to notification scripts.
     kind: &'static str,
     /// Each host's settings for the target as a whole.
-    sides: Vec<(&'m HostConfig, &'m [Track], &'m Notify)>,
+    per_host: Vec<(&'m HostConfig, &'m [Track], &'m Notify)>,
     routers: Vec<&'m Router<'m>>,
 }
 
@@ -134,7 +134,7 @@ impl<'m> FailoverUnit<'m> {
     fn instances(&self) -> impl Iterator<Item = (&'m HostConfig, &'m Instance)> {
         self.routers
             .iter()
-            .flat_map(|router| router.sides.iter().copied())
+            .flat_map(|router| router.per_host.iter().copied())
     }
 
     /// Returns the hosts that can run it, in file order.
@@ -150,34 +150,34 @@ impl<'m> FailoverUnit<'m> {
 }
 
 fn sanitize_name(name: &str) -> String {
-    let plain = |c: char| match c.is_ascii_alphanumeric() || "-_.".contains(c) {
+    let sanitize = |c: char| match c.is_ascii_alphanumeric() || "-_.".contains(c) {
         true => c,
         false => '-',
     };
-    name.chars().map(plain).collect()
+    name.chars().map(sanitize).collect()
 }
 
 /// Returns the start and stop operations, plus a monitor if there is an interval.
 fn operations(interval_s: Option<u32>) -> String {
-    let usual = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
+    let start_stop = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
     match interval_s {
-        Some(s) => format!("{usual} op monitor interval={s}s timeout=20s"),
-        None => usual.to_owned(),
+        Some(s) => format!("{start_stop} op monitor interval={s}s timeout=20s"),
+        None => start_stop.to_owned(),
     }
 }
 
 /// Derives a valid, unused id from a name.
-fn unique_id(name: &str, draft: &ImportBuilder) -> String {
+fn unique_id(name: &str, builder: &ImportBuilder) -> String {
     let mut id = sanitize_name(name);
     if !is_id(&id) {
         id.insert_str(0, "vrrp-");
     }
-    let free = |id: &String| !draft.is_taken(id);
-    if free(&id) {
+    let is_unused = |id: &String| !builder.is_taken(id);
+    if is_unused(&id) {
         return id;
     }
     let numbered = (2..).map(|number: u32| format!("{id}-{number}"));
-    numbered.into_iter().find(free).unwrap_or(id)
+    numbered.into_iter().find(is_unused).unwrap_or(id)
 }
 
 /// Disables fencing if there is no fence device: keepalived does not fence, and with our default
@@ -185,14 +185,14 @@ fn unique_id(name: &str, draft: &ImportBuilder) -> String {
 fn disable_fencing_without_device(
     at: &SourceLocation,
     hosts: &[HostConfig],
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    if draft.has_fence_device() {
+    if builder.has_fence_device() {
         return Ok(());
     }
     if hosts.len() == 2 {
         let names = format!("{} and {}", hosts[0].name, hosts[1].name);
-        draft.note_no_equivalent(
+        builder.note_no_equivalent(
             at,
             "two machines",
             format!(
@@ -202,20 +202,20 @@ fn disable_fencing_without_device(
                  cluster two-node on"
             ),
         );
-        draft.prepend_step(
+        builder.prepend_step(
             "systole token --role witness --short   # two hosts without fence devices need a \
              third vote: run systole join on the witness",
         );
     }
-    if draft.has_option(&["stonith-enabled", "fencing-enabled"]) {
+    if builder.has_option(&["stonith-enabled", "fencing-enabled"]) {
         return Ok(());
     }
-    draft.note_no_equivalent(
+    builder.note_no_equivalent(
         at,
         "fencing",
         "keepalived has no fencing, so it is disabled: a failed host's addresses move after its \
          lease has expired and it has released them. With a fence device they move sooner: crm \
          configure primitive ... stonith:..., then crm configure property stonith-enabled=true",
     );
-    draft.add_statement(at, "property stonith-enabled=false")
+    builder.add_statement(at, "property stonith-enabled=false")
 }

@@ -15,8 +15,12 @@ pub(super) fn list_options(tool: &mut Tool, kind: &str, all: bool) -> Result<(),
         return Err(Failure::usage(message));
     }
     let title = "Cluster options, also called properties";
-    let theirs = |option: &&ClusterOption| option.audience != Audience::Systole;
-    let options: Vec<ClusterOption> = OPTIONS.iter().filter(theirs).copied().collect();
+    let is_pacemaker_option = |option: &&ClusterOption| option.audience != Audience::Systole;
+    let options: Vec<ClusterOption> = OPTIONS
+        .iter()
+        .filter(is_pacemaker_option)
+        .copied()
+        .collect();
     tool.element(agent_element("cluster-options", title, &options));
     print_options(tool, title, &options, all)
 }
@@ -104,7 +108,7 @@ fn agent_element(name: &str, title: &str, options: &[ClusterOption]) -> Element 
         .with_child(parameters)
 }
 
-fn parameter_element(name: &str, option: &ClusterOption, instead: Option<&str>) -> Element {
+fn parameter_element(name: &str, option: &ClusterOption, replacement: Option<&str>) -> Element {
     let flag = |audience| {
         if option.audience == audience {
             "1"
@@ -116,8 +120,8 @@ fn parameter_element(name: &str, option: &ClusterOption, instead: Option<&str>) 
         .with("name", name)
         .with("advanced", flag(Audience::Advanced))
         .with("generated", flag(Audience::Cluster));
-    if option.audience == Audience::Deprecated || instead.is_some() {
-        let new = instead.map(|new| Element::new("replaced-with").with("name", new));
+    if option.audience == Audience::Deprecated || replacement.is_some() {
+        let new = replacement.map(|new| Element::new("replaced-with").with("name", new));
         element.push(Element::new("deprecated").with_children(new));
     }
     let mut content = Element::new("content")

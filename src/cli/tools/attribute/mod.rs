@@ -85,14 +85,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     run_with_presets(AttributeArgs::default(), tool, args)
 }
 
-/// Applies the command line on top of the presets in `asked`, then runs the request.
+/// Applies the command line on top of the presets in `options`, then runs the request.
 fn run_with_presets(
-    mut asked: AttributeArgs,
+    mut options: AttributeArgs,
     tool: &mut Tool,
     args: &[String],
 ) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args).with_optional(&["promotion"]);
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, args).with_optional(&["promotion"]);
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 return help(
@@ -103,62 +103,62 @@ fn run_with_presets(
                 );
             }
             "version" => return version(tool),
-            "quiet" => asked.quiet = true,
-            "name" | "attr-name" => asked.name = Some(value),
-            "node" | "uname" => asked.node = Some(value),
-            "update" | "attr-value" => asked.value = Some(value),
-            "query" | "get-value" => asked.query = true,
-            "delete" | "delete-attr" => asked.delete = true,
-            "type" => asked.kind = Some(value),
-            "lifetime" => asked.lifetime = Some(value),
-            "default" => asked.default = Some(value),
+            "quiet" => options.quiet = true,
+            "name" | "attr-name" => options.name = Some(value),
+            "node" | "uname" => options.node = Some(value),
+            "update" | "attr-value" => options.value = Some(value),
+            "query" | "get-value" => options.query = true,
+            "delete" | "delete-attr" => options.delete = true,
+            "type" => options.kind = Some(value),
+            "lifetime" => options.lifetime = Some(value),
+            "default" => options.default = Some(value),
             "promotion" => {
-                asked.promotion = true;
-                asked.resource = options.take_optional().or(asked.resource);
+                options.promotion = true;
+                options.resource = parser.take_optional().or(options.resource);
             }
-            "resource" => asked.resource = Some(value),
-            "set-name" => asked.set = Some(value),
-            "id" => asked.id = Some(value),
-            "pattern" => asked.pattern = Some(value),
-            "utilization" => asked.utilization = true,
-            "list-options" => asked.list = Some(value),
-            "all" => asked.all = true,
+            "resource" => options.resource = Some(value),
+            "set-name" => options.set = Some(value),
+            "id" => options.id = Some(value),
+            "pattern" => options.pattern = Some(value),
+            "utilization" => options.utilization = true,
+            "list-options" => options.list = Some(value),
+            "all" => options.all = true,
             "output-as" => tool.set_output_format(&value)?,
             _ => {}
         }
     }
-    if let Some(word) = options.free.first() {
+    if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
     }
-    match asked.list.take() {
-        Some(kind) => list::list_options(tool, &kind, asked.all),
-        None => execute_request(tool, &asked),
+    match options.list.take() {
+        Some(kind) => list::list_options(tool, &kind, options.all),
+        None => execute_request(tool, &options),
     }
 }
 
 /// `crm_master`: the promotion score of the calling agent's resource.
 pub fn master(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     // Quirk: the attribute is permanent unless `-l reboot` is given, as agents do.
-    let asked = AttributeArgs {
+    let options = AttributeArgs {
         promotion: true,
         lifetime: Some("forever".to_owned()),
         ..AttributeArgs::default()
     };
-    run_with_presets(asked, tool, args)
+    run_with_presets(options, tool, args)
 }
 
 /// Selects attributes by name.
 enum NameSelector {
     /// An exact name.
-    One(String),
+    Exact(String),
     /// A name pattern.
-    Like(Regex),
+    Pattern(Regex),
 }
 
 impl NameSelector {
-    fn from_args(asked: &AttributeArgs) -> Result<NameSelector, Failure> {
-        if asked.promotion {
-            let instance = asked.resource.clone().filter(|name| !name.is_empty());
+    fn from_args(options: &AttributeArgs) -> Result<NameSelector, Failure> {
+        if options.promotion {
+            let instance = options.resource.clone().filter(|name| !name.is_empty());
             let instance = instance
                 .or_else(|| std::env::var("OCF_RESOURCE_INSTANCE").ok())
                 .filter(|name| !name.is_empty())
@@ -166,20 +166,20 @@ impl NameSelector {
                     Failure::usage("no resource specified, and OCF_RESOURCE_INSTANCE is not set")
                         .cure("say --promotion=RESOURCE")
                 })?;
-            return Ok(NameSelector::One(format!("master-{instance}")));
+            return Ok(NameSelector::Exact(format!("master-{instance}")));
         }
-        match (&asked.pattern, &asked.name) {
+        match (&options.pattern, &options.name) {
             (Some(pattern), _) => Regex::new(pattern)
-                .map(NameSelector::Like)
+                .map(NameSelector::Pattern)
                 .map_err(|error| {
                     Failure::usage(format!(
                         "{pattern:?} is not a valid regular expression: {error}"
                     ))
                 }),
-            (None, Some(name)) => Ok(NameSelector::One(name.clone())),
+            (None, Some(name)) => Ok(NameSelector::Exact(name.clone())),
             // A query without a name lists all attributes.
-            (None, None) if asked.query || (asked.value.is_none() && !asked.delete) => Ok(
-                NameSelector::Like(Regex::new("").expect("it matches everything")),
+            (None, None) if options.query || (options.value.is_none() && !options.delete) => Ok(
+                NameSelector::Pattern(Regex::new("").expect("it matches everything")),
             ),
             (None, None) => Err(Failure::usage("no attribute specified").cure("specify -n NAME")),
         }
@@ -187,35 +187,35 @@ impl NameSelector {
 
     fn matches(&self, name: &str) -> bool {
         match self {
-            NameSelector::One(own) => own == name,
-            NameSelector::Like(pattern) => pattern.is_match(name),
+            NameSelector::Exact(own) => own == name,
+            NameSelector::Pattern(pattern) => pattern.is_match(name),
         }
     }
 }
 
 /// Returns the selected section, under the name shown in the output.
-fn section(asked: &AttributeArgs) -> &str {
-    let lifetime = match asked.lifetime.as_deref() {
-        None if asked.promotion => Some("reboot"),
+fn section(options: &AttributeArgs) -> &str {
+    let lifetime = match options.lifetime.as_deref() {
+        None if options.promotion => Some("reboot"),
         other => other,
     };
-    match (lifetime, asked.kind.as_deref()) {
+    match (lifetime, options.kind.as_deref()) {
         (Some("reboot" | "status" | "transient"), _) | (_, Some("reboot" | "status")) => "status",
         (Some("forever" | "nodes" | "permanent"), _) | (_, Some("forever")) => "nodes",
         (_, Some(kind)) => kind,
-        (_, None) if asked.node.is_some() || asked.utilization => "nodes",
+        (_, None) if options.node.is_some() || options.utilization => "nodes",
         _ => "crm_config",
     }
 }
 
 /// Runs the query, update or deletion.
-pub(super) fn execute_request(tool: &mut Tool, asked: &AttributeArgs) -> Result<(), Failure> {
-    let names = NameSelector::from_args(asked)?;
-    let section = section(asked);
+pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Result<(), Failure> {
+    let names = NameSelector::from_args(options)?;
+    let section = section(options);
     let root = tool.access.cib()?.into_root();
     let owner = match section {
         "nodes" | "status" => {
-            let name = match &asked.node {
+            let name = match &options.node {
                 Some(name) if !matches!(name.as_str(), "auto" | "localhost" | "") => name.clone(),
                 _ => attribute_node(&mut *tool.access)?,
             };
@@ -223,12 +223,12 @@ pub(super) fn execute_request(tool: &mut Tool, asked: &AttributeArgs) -> Result<
         }
         _ => None,
     };
-    let set = if asked.utilization {
+    let set = if options.utilization {
         AttributeSetKind::Utilization
     } else {
         AttributeSetKind::Params
     };
-    let transient_of = owner
+    let transient_node = owner
         .as_ref()
         .filter(|_| section == "status")
         .map(|(uname, _)| uname.clone());
@@ -236,23 +236,28 @@ pub(super) fn execute_request(tool: &mut Tool, asked: &AttributeArgs) -> Result<
     let has_entry =
         |(uname, _): &(String, String)| object::find_node_element(&root, uname).is_some();
     let new_remote = !owner.as_ref().is_none_or(has_entry);
-    let place =
-        AttributeLocation::new(section, owner, set, asked.set.clone())?.with_remote(new_remote);
-    let mut found = place.find(&root);
+    let location =
+        AttributeLocation::new(section, owner, set, options.set.clone())?.with_remote(new_remote);
+    let mut found = location.find(&root);
     found.retain(|pair| {
-        names.matches(&pair.name) && asked.id.as_ref().is_none_or(|id| *id == pair.id)
+        names.matches(&pair.name) && options.id.as_ref().is_none_or(|id| *id == pair.id)
     });
-    if let (Some(uname), NameSelector::One(name)) = (&transient_of, &names)
-        && try_attribute_manager(tool, asked, uname, name, &found)?
+    if let (Some(uname), NameSelector::Exact(name)) = (&transient_node, &names)
+        && try_attribute_manager(tool, options, uname, name, &found)?
     {
         return Ok(());
     }
-    match (&asked.value, asked.delete) {
-        (_, true) => delete(tool, asked.quiet, &place, &names, &found),
-        (Some(value), false) if !asked.query => {
-            update(tool, &place, &names, &found, asked.id.as_deref(), value)
-        }
-        _ => query(tool, section, &names, &found, asked),
+    match (&options.value, options.delete) {
+        (_, true) => delete(tool, options.quiet, &location, &names, &found),
+        (Some(value), false) if !options.query => update(
+            tool,
+            &location,
+            &names,
+            &found,
+            options.id.as_deref(),
+            value,
+        ),
+        _ => query(tool, section, &names, &found, options),
     }
 }
 
@@ -261,20 +266,20 @@ pub(super) fn execute_request(tool: &mut Tool, asked: &AttributeArgs) -> Result<
 /// in the CIB.
 fn try_attribute_manager(
     tool: &mut Tool,
-    asked: &AttributeArgs,
+    options: &AttributeArgs,
     uname: &str,
     name: &str,
     found: &[AttributeMatch],
 ) -> Result<bool, Failure> {
-    let set = asked.set.as_deref();
-    match (&asked.value, asked.delete) {
+    let set = options.set.as_deref();
+    match (&options.value, options.delete) {
         (_, true) => attribute_manager::set(&mut *tool.access, uname, name, None, set),
-        (Some(value), false) if !asked.query => {
+        (Some(value), false) if !options.query => {
             attribute_manager::set(&mut *tool.access, uname, name, Some(value), set)
         }
         _ if found.is_empty() => match attribute_manager::get(&mut *tool.access, uname, name) {
             Some(value) => {
-                print_value(tool, "status", name, &value, asked)?;
+                print_value(tool, "status", name, &value, options)?;
                 Ok(true)
             }
             None => Ok(false),
@@ -288,22 +293,22 @@ fn query(
     section: &str,
     names: &NameSelector,
     found: &[AttributeMatch],
-    asked: &AttributeArgs,
+    options: &AttributeArgs,
 ) -> Result<(), Failure> {
     let mut shown: Vec<(&str, &str)> = found
         .iter()
         .map(|pair| (pair.name.as_str(), pair.value.as_str()))
         .collect();
-    if let (true, NameSelector::One(name), Some(default)) =
-        (shown.is_empty(), names, &asked.default)
+    if let (true, NameSelector::Exact(name), Some(default)) =
+        (shown.is_empty(), names, &options.default)
     {
         shown.push((name, default));
     }
     if shown.is_empty() {
-        return Err(missing_attribute_error(asked, names));
+        return Err(missing_attribute_error(options, names));
     }
     for (name, value) in shown {
-        print_value(tool, section, name, value, asked)?;
+        print_value(tool, section, name, value, options)?;
     }
     Ok(())
 }
@@ -313,7 +318,7 @@ fn print_value(
     section: &str,
     name: &str,
     value: &str,
-    asked: &AttributeArgs,
+    options: &AttributeArgs,
 ) -> Result<(), Failure> {
     tool.element(
         Element::new("attribute")
@@ -321,17 +326,17 @@ fn print_value(
             .with("value", value)
             .with("scope", section),
     );
-    if asked.quiet {
+    if options.quiet {
         tool.line(value)
     } else {
         tool.line(&format!("scope={section}  name={name} value={value}"))
     }
 }
 
-fn missing_attribute_error(asked: &AttributeArgs, names: &NameSelector) -> Failure {
+fn missing_attribute_error(options: &AttributeArgs, names: &NameSelector) -> Failure {
     let name = match names {
-        NameSelector::One(name) => name,
-        NameSelector::Like(_) => asked.pattern.as_deref().unwrap_or_default(),
+        NameSelector::Exact(name) => name,
+        NameSelector::Pattern(_) => options.pattern.as_deref().unwrap_or_default(),
     };
     Failure::new(
         CrmExit::NO_SUCH,
@@ -352,51 +357,51 @@ fn print_ambiguous_matches(
 
 fn update(
     tool: &mut Tool,
-    place: &AttributeLocation,
+    location: &AttributeLocation,
     names: &NameSelector,
     found: &[AttributeMatch],
     id: Option<&str>,
     value: &str,
 ) -> Result<(), Failure> {
-    let NameSelector::One(name) = names else {
+    let NameSelector::Exact(name) = names else {
         for pair in found {
-            tool.access.write(place.update_command(pair, value))?;
+            tool.access.write(location.update_command(pair, value))?;
         }
         return Ok(());
     };
     print_ambiguous_matches(tool, name, found)?;
-    attribute::set(&mut *tool.access, place, found, name, id, value)
+    attribute::set(&mut *tool.access, location, found, name, id, value)
 }
 
 fn delete(
     tool: &mut Tool,
     quiet: bool,
-    place: &AttributeLocation,
+    location: &AttributeLocation,
     names: &NameSelector,
     found: &[AttributeMatch],
 ) -> Result<(), Failure> {
-    let gone: Vec<&AttributeMatch> = match names {
-        NameSelector::One(name) => {
+    let to_delete: Vec<&AttributeMatch> = match names {
+        NameSelector::Exact(name) => {
             print_ambiguous_matches(tool, name, found)?;
             attribute::single_match(name, found)?.into_iter().collect()
         }
-        NameSelector::Like(_) => found.iter().collect(),
+        NameSelector::Pattern(_) => found.iter().collect(),
     };
-    for pair in gone {
-        tool.access.write(place.delete_command(pair))?;
+    for pair in to_delete {
+        tool.access.write(location.delete_command(pair))?;
         if quiet {
             continue;
         }
         tool.line(&format!(
             "Deleted {} {}: id={}{} name={}",
-            place.section(),
-            if place.is_node_location() {
+            location.section(),
+            if location.is_node_location() {
                 "attribute"
             } else {
                 "option"
             },
             pair.id,
-            place
+            location
                 .named_set()
                 .map(|set| format!(" set={set}"))
                 .unwrap_or_default(),

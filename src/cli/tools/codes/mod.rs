@@ -39,9 +39,9 @@ enum CodeScheme {
 
 /// Runs `crm_error`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let (mut names, mut list, mut numbering) = (false, false, CodeScheme::Legacy);
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 let what = "show name and meaning of a code";
@@ -56,7 +56,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
-    if list || options.free.is_empty() {
+    if list || parser.free.is_empty() {
         for code in numbering.codes() {
             let (name, text) = numbering.describe(code);
             show(tool, code, names.then_some(name), &text);
@@ -68,7 +68,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    for word in &options.free {
+    for word in &parser.free {
         let code: i32 = word.parse().map_err(|_| {
             Failure::usage(format!("{word:?} is not a valid code"))
                 .cure("codes are numbers; see --list")

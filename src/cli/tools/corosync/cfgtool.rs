@@ -28,9 +28,9 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `corosync-cfgtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let (mut command, mut only, mut brief) = (None, None, false);
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 return help(
@@ -70,22 +70,26 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn peers(ring: &MembershipView) -> impl Iterator<Item = &Member> {
-    ring.members()
+fn peers(membership: &MembershipView) -> impl Iterator<Item = &Member> {
+    membership
+        .members()
         .iter()
-        .filter(|member| !ring.is_local(member))
+        .filter(|member| !membership.is_local(member))
 }
 
 /// `-s`: a link is faulty if a reachable node does not respond over it, or if all peers are lost. A
 /// single node that is down does not make it faulty.
 fn print_links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure> {
-    let ring = MembershipView::fetch(&mut *tool.access)?;
-    let all = peers(&ring).count();
-    let reached = peers(&ring)
-        .filter(|peer| ring.is_in_partition(peer))
+    let membership = MembershipView::fetch(&mut *tool.access)?;
+    let all = peers(&membership).count();
+    let reached = peers(&membership)
+        .filter(|peer| membership.is_in_partition(peer))
         .count();
-    tool.line(&format!("Local node ID {}, transport tls", ring.status.me))?;
-    let own = ring
+    tool.line(&format!(
+        "Local node ID {}, transport tls",
+        membership.status.me
+    ))?;
+    let own = membership
         .local_member()
         .map(|me| me.addresses.clone())
         .unwrap_or_default();
@@ -95,15 +99,15 @@ fn print_links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), F
         if only.is_some_and(|only| only != ip && only != number.to_string()) {
             continue;
         }
-        let lost =
-            peers(&ring).filter(|it| ring.is_in_partition(it) && !ring.is_linked(it, number));
+        let lost = peers(&membership)
+            .filter(|it| membership.is_in_partition(it) && !membership.is_linked(it, number));
         let lost: Vec<String> = lost.map(|peer| peer.id.to_string()).collect();
         faulty |= !lost.is_empty();
         let status = match (brief, reached) {
             (true, _) => {
-                let digits = ring.members().iter();
+                let digits = membership.members().iter();
                 digits
-                    .map(|it| link_status_char(&ring, it, number))
+                    .map(|it| link_status_char(&membership, it, number))
                     .collect()
             }
             (false, 0) if all > 0 => format!("FAULTY: none of {all} nodes can be reached"),
@@ -123,8 +127,11 @@ fn print_links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), F
 }
 
 /// Returns the brief status character: local node, connected or disconnected.
-fn link_status_char(ring: &MembershipView, member: &Member, number: usize) -> char {
-    match (ring.is_local(member), ring.is_linked(member, number)) {
+fn link_status_char(membership: &MembershipView, member: &Member, number: usize) -> char {
+    match (
+        membership.is_local(member),
+        membership.is_linked(member, number),
+    ) {
         (true, _) => 'n',
         (false, true) => '3',
         (false, false) => '1',
@@ -133,20 +140,23 @@ fn link_status_char(ring: &MembershipView, member: &Member, number: usize) -> ch
 
 /// `-n`: lists the reachable nodes and their links.
 fn print_nodes(tool: &mut Tool) -> Result<(), Failure> {
-    let ring = MembershipView::fetch(&mut *tool.access)?;
-    tool.line(&format!("Local node ID {}, transport tls", ring.status.me))?;
-    let own = ring
+    let membership = MembershipView::fetch(&mut *tool.access)?;
+    tool.line(&format!(
+        "Local node ID {}, transport tls",
+        membership.status.me
+    ))?;
+    let own = membership
         .local_member()
         .map(|me| me.addresses.clone())
         .unwrap_or_default();
-    for peer in peers(&ring).filter(|peer| ring.is_in_partition(peer)) {
+    for peer in peers(&membership).filter(|peer| membership.is_in_partition(peer)) {
         tool.line(&format!("nodeid: {} reachable", peer.id))?;
         for (number, address) in peer.addresses.iter().enumerate() {
-            let link = ring.link(peer, number);
+            let link = membership.link(peer, number);
             let from = link.and_then(|link| link.local);
             let from = from.or_else(|| own.get(number).or(own.first()).copied());
             let from = from.map_or_else(|| "?".to_owned(), |own| own.ip().to_string());
-            let state = match ring.is_linked(peer, number) {
+            let state = match membership.is_linked(peer, number) {
                 true => "connected",
                 false => "disconnected",
             };
@@ -160,9 +170,12 @@ fn print_nodes(tool: &mut Tool) -> Result<(), Failure> {
 }
 
 fn print_addresses(tool: &mut Tool, given: &str) -> Result<(), Failure> {
-    let ring = MembershipView::fetch(&mut *tool.access)?;
+    let membership = MembershipView::fetch(&mut *tool.access)?;
     let id = given.parse().ok().map(NodeId);
-    let member = ring.members().iter().find(|member| Some(member.id) == id);
+    let member = membership
+        .members()
+        .iter()
+        .find(|member| Some(member.id) == id);
     let member = member.ok_or_else(|| {
         Failure::new(
             CrmExit::ERROR,

@@ -31,9 +31,9 @@ type CmapEntry = (String, &'static str, String);
 
 /// Runs `corosync-cmapctl`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let (mut get, mut quiet, mut stats) = (false, false, false);
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 return help(tool, "corosync-cmapctl", "show keys and values", OPTIONS);
@@ -49,12 +49,17 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
         }
     }
-    let ring = MembershipView::fetch(&mut *tool.access)?;
-    let entries = if stats { Vec::new() } else { entries(&ring) };
-    let words = std::mem::take(&mut options.free);
+    let membership = MembershipView::fetch(&mut *tool.access)?;
+    let entries = if stats {
+        Vec::new()
+    } else {
+        entries(&membership)
+    };
+    let words = std::mem::take(&mut parser.free);
     if !get {
-        let wanted = |name: &str| words.is_empty() || words.iter().any(|it| name.starts_with(it));
-        for (name, kind, value) in entries.iter().filter(|(name, ..)| wanted(name)) {
+        let is_selected =
+            |name: &str| words.is_empty() || words.iter().any(|it| name.starts_with(it));
+        for (name, kind, value) in entries.iter().filter(|(name, ..)| is_selected(name)) {
             tool.line(&format!("{name} ({kind}) = {value}"))?;
         }
         return Ok(());
@@ -76,15 +81,15 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-fn entries(ring: &MembershipView) -> Vec<CmapEntry> {
-    let status = &ring.status;
+fn entries(membership: &MembershipView) -> Vec<CmapEntry> {
+    let status = &membership.status;
     let mut all: Vec<CmapEntry> = Vec::new();
     let mut add = |name: String, kind, value: String| all.push((name, kind, value));
     // fence_scsi derives a node's reservation key from its index, which therefore must not shift
     // when another node is removed. Node ids start at 1 and are never reused.
     let index = |member: &Member| member.id.0.saturating_sub(1);
-    let me = ring.local_member().map(index);
-    for member in ring.members() {
+    let me = membership.local_member().map(index);
+    for member in membership.members() {
         let node = format!("nodelist.node.{}", index(member));
         add(format!("{node}.name"), "str", member.name.to_string());
         add(format!("{node}.nodeid"), "u32", member.id.to_string());
@@ -96,17 +101,17 @@ fn entries(ring: &MembershipView) -> Vec<CmapEntry> {
         let ips = member.addresses.iter().enumerate();
         let ips = ips.map(|(number, address)| format!("r({number}) ip({}) ", address.ip()));
         add(format!("{runtime}.ip"), "str", ips.collect());
-        let here = if ring.is_in_partition(member) {
+        let state = if membership.is_in_partition(member) {
             "joined"
         } else {
             "left"
         };
-        add(format!("{runtime}.status"), "str", here.to_owned());
+        add(format!("{runtime}.status"), "str", state.to_owned());
     }
     if let Some(at) = me {
         add("nodelist.local_node_pos".into(), "u32", at.to_string());
     }
-    let (expected, _) = ring.votes();
+    let (expected, _) = membership.votes();
     add("quorum.expected_votes".into(), "u32", expected.to_string());
     add("quorum.provider".into(), "str", "systole_raft".into());
     let this = status.me.to_string();

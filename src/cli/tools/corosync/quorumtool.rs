@@ -33,10 +33,10 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// Runs `corosync-quorumtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
+    let mut parser = OptionParser::new(OPTIONS, args);
     let mut style = MemberListStyle::default();
     let mut command = "";
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" => {
                 return help(
@@ -68,15 +68,15 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     match command {
         "list" => {
-            let ring = MembershipView::fetch(&mut *tool.access)?;
-            tool.line(&quorum::members(&ring, &style))
+            let membership = MembershipView::fetch(&mut *tool.access)?;
+            tool.line(&quorum::members(&membership, &style))
         }
         "monitor" => monitor(tool, &style),
-        asked => {
-            let ring = MembershipView::fetch(&mut *tool.access)?;
-            tool.line(&quorum::status(&ring, &style))?;
-            match asked {
-                "status" => quorum::result(&ring),
+        other => {
+            let membership = MembershipView::fetch(&mut *tool.access)?;
+            tool.line(&quorum::status(&membership, &style))?;
+            match other {
+                "status" => quorum::result(&membership),
                 _ => Ok(()),
             }
         }
@@ -93,13 +93,13 @@ fn votes_read_only_error() -> Failure {
 
 /// Prints the status whenever the membership changes.
 fn monitor(tool: &mut Tool, style: &MemberListStyle) -> Result<(), Failure> {
-    let mut seen = None;
+    let mut last_members = None;
     loop {
-        let ring = MembershipView::fetch(&mut *tool.access)?;
-        if seen.as_ref() != Some(&quorum::members(&ring, style)) {
-            tool.line(&quorum::status(&ring, style))?;
+        let membership = MembershipView::fetch(&mut *tool.access)?;
+        if last_members.as_ref() != Some(&quorum::members(&membership, style)) {
+            tool.line(&quorum::status(&membership, style))?;
             tool.out.flush()?;
-            seen = Some(quorum::members(&ring, style));
+            last_members = Some(quorum::members(&membership, style));
         }
         std::thread::sleep(std::time::Duration::from_secs(1));
     }

@@ -49,47 +49,48 @@ impl ExternalNotifier {
         cib: &Cib,
         fencing: &FencingHistoryView,
     ) -> std::io::Result<Vec<String>> {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         if self.fencing_only {
             for record in self.new_fencing_records(fencing) {
-                wrong.extend(self.call_for_fencing(&record)?);
+                errors.extend(self.call_for_fencing(&record)?);
             }
-            return Ok(wrong);
+            return Ok(errors);
         }
         for (node, entry) in self.new_operations(cib) {
-            wrong.extend(self.call_for_operation(&node, &entry)?);
+            errors.extend(self.call_for_operation(&node, &entry)?);
         }
-        Ok(wrong)
+        Ok(errors)
     }
 
     /// Returns the fencing operations completed since the last poll.
     fn new_fencing_records(&mut self, fencing: &FencingHistoryView) -> Vec<Record> {
-        let (mut now, mut news) = (BTreeSet::new(), Vec::new());
-        let ended = fencing.records().iter();
-        for record in ended.filter(|record| matches!(record.state, State::Done | State::Failed)) {
-            let mark = format!("{:?} {:?}", record.op, record.state);
-            let known = self.seen.as_ref().is_none_or(|seen| seen.contains(&mark));
-            if now.insert(mark) && !known {
-                news.push(record.clone());
+        let (mut current, mut events) = (BTreeSet::new(), Vec::new());
+        let finished = fencing.records().iter();
+        for record in finished.filter(|record| matches!(record.state, State::Done | State::Failed))
+        {
+            let key = format!("{:?} {:?}", record.op, record.state);
+            let is_old = self.seen.as_ref().is_none_or(|seen| seen.contains(&key));
+            if current.insert(key) && !is_old {
+                events.push(record.clone());
             }
         }
-        self.seen = Some(now);
+        self.seen = Some(current);
         // The history is ordered newest first.
-        news.reverse();
-        news
+        events.reverse();
+        events
     }
 
     fn call_for_fencing(&self, record: &Record) -> std::io::Result<Option<String>> {
         let done = record.state == State::Done;
         let by = record.delegate.as_deref().unwrap_or("nobody");
-        let how = match &record.reason {
+        let result = match &record.reason {
             Some(reason) if !done => reason.as_str(),
             _ if done => CrmExit::OK.text(),
             _ => CrmExit::ERROR.text(),
         };
         let (action, target) = (record.action, &record.target);
         let desc = format!(
-            "Operation {action} of {target} by {by} for {}@{}: {how}",
+            "Operation {action} of {target} by {by} for {}@{}: {result}",
             record.client, record.origin
         );
         let rc = if done { CrmExit::OK } else { CrmExit::ERROR };
@@ -104,7 +105,7 @@ impl ExternalNotifier {
 
     /// Returns the resource operations completed since the last poll.
     fn new_operations(&mut self, cib: &Cib) -> Vec<(String, Entry)> {
-        let (mut now, mut news) = (BTreeSet::new(), Vec::new());
+        let (mut current, mut events) = (BTreeSet::new(), Vec::new());
         let states = cib.status().into_iter().flat_map(|s| s.children());
         for state in states.filter(|state| state.is("node_state")) {
             let id = state.id().unwrap_or_default();
@@ -113,20 +114,20 @@ impl ExternalNotifier {
                 if entry.status == PENDING_STATUS {
                     continue;
                 }
-                let mark = format!(
+                let key = format!(
                     "{id} {} {} {} {} {:?}",
                     entry.op, entry.call_id, entry.rc, entry.status, entry.last_rc_change_s
                 );
                 // The last failure is recorded twice until a newer operation replaces the last
                 // entry.
-                let known = self.seen.as_ref().is_none_or(|seen| seen.contains(&mark));
-                if now.insert(mark) && !known {
-                    news.push((node.to_owned(), entry));
+                let is_old = self.seen.as_ref().is_none_or(|seen| seen.contains(&key));
+                if current.insert(key) && !is_old {
+                    events.push((node.to_owned(), entry));
                 }
             }
         }
-        self.seen = Some(now);
-        news
+        self.seen = Some(current);
+        events
     }
 
     fn call_for_operation(&self, node: &str, entry: &Entry) -> std::io::Result<Option<String>> {
@@ -164,9 +165,9 @@ impl ExternalNotifier {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        let ended = runtime.block_on(process::run(spec, std::future::pending()));
+        let finished = runtime.block_on(process::run(spec, std::future::pending()));
         let program = &self.program;
-        Ok(match ended.how {
+        Ok(match finished.how {
             ProcessExit::Exited(0) => None,
             ProcessExit::Exited(code) => Some(format!("{program} exited with status {code}")),
             ProcessExit::CannotExec(_, why) => Some(format!("failed to run {program}: {why}")),
@@ -198,51 +199,54 @@ mod tests {
 
     #[test]
     fn reports_each_completed_operation_once() {
-        let mut watch = ExternalNotifier::new("/bin/true", "me", false);
+        let mut notifier = ExternalNotifier::new("/bin/true", "me", false);
         let start = op("d_last_0", "start", 3, 0, 0);
         assert!(
-            watch.new_operations(&cib(&start)).is_empty(),
+            notifier.new_operations(&cib(&start)).is_empty(),
             "it was there before"
         );
         assert!(
-            watch
+            notifier
                 .new_operations(&cib(&op("d_last_0", "stop", -1, 193, -1)))
                 .is_empty()
         );
         let failed = op("d_last_0", "stop", 4, 1, 0) + &op("d_last_failure_0", "stop", 4, 1, 0);
-        let news = watch.new_operations(&cib(&failed));
-        assert_eq!(news.len(), 1);
+        let events = notifier.new_operations(&cib(&failed));
+        assert_eq!(events.len(), 1);
         assert_eq!(
-            (news[0].0.as_str(), news[0].1.op.to_string().as_str()),
+            (events[0].0.as_str(), events[0].1.op.to_string().as_str()),
             ("n1", "d_stop_0")
         );
-        assert!(watch.new_operations(&cib(&failed)).is_empty());
+        assert!(notifier.new_operations(&cib(&failed)).is_empty());
     }
 
     #[test]
     fn passes_operation_details_to_the_program() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a folder");
-        let (program, told) = (folder.path().join("agent"), folder.path().join("told"));
+        let dir = tempfile::tempdir().expect("a folder");
+        let (program, env_dump) = (dir.path().join("agent"), dir.path().join("told"));
         let text = format!(
             "#!/bin/sh\nenv | grep ^CRM_notify | sort > {}\n",
-            told.display()
+            env_dump.display()
         );
         std::fs::write(&program, text).expect("a file");
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
-        let mut watch = ExternalNotifier::new(&program.display().to_string(), "me", false);
+        let mut notifier = ExternalNotifier::new(&program.display().to_string(), "me", false);
         let fencing = FencingHistoryView::default();
-        watch.poll(&cib(""), &fencing).expect("nothing is new");
-        let wrong = watch.poll(&cib(&op("d_last_0", "start", 3, 1, 0)), &fencing);
-        assert_eq!(wrong.expect("it can be run"), Vec::<String>::new());
-        let told = std::fs::read_to_string(told).expect("it was called");
+        notifier.poll(&cib(""), &fencing).expect("nothing is new");
+        let errors = notifier.poll(&cib(&op("d_last_0", "start", 3, 1, 0)), &fencing);
+        assert_eq!(errors.expect("it can be run"), Vec::<String>::new());
+        let env_dump = std::fs::read_to_string(env_dump).expect("it was called");
         for line in [
             "CRM_notify_node=n1",
             "CRM_notify_rc=1",
             "CRM_notify_rsc=d",
             "CRM_notify_task=start",
         ] {
-            assert!(told.lines().any(|have| have == line), "{line}: {told}");
+            assert!(
+                env_dump.lines().any(|have| have == line),
+                "{line}: {env_dump}"
+            );
         }
     }
 
@@ -263,20 +267,20 @@ mod tests {
             state,
             reason: None,
         };
-        let mut watch = ExternalNotifier::new("/bin/true", "me", true);
+        let mut notifier = ExternalNotifier::new("/bin/true", "me", true);
         let old = vec![record(1, State::Done)];
         assert!(
-            watch
+            notifier
                 .new_fencing_records(&FencingHistoryView::new(old.clone()))
                 .is_empty()
         );
-        let mut now = old;
-        now.extend([record(2, State::Executing), record(3, State::Failed)]);
-        let news = watch.new_fencing_records(&FencingHistoryView::new(now.clone()));
-        assert_eq!(news, [record(3, State::Failed)]);
-        now[1].state = State::Done;
+        let mut current = old;
+        current.extend([record(2, State::Executing), record(3, State::Failed)]);
+        let events = notifier.new_fencing_records(&FencingHistoryView::new(current.clone()));
+        assert_eq!(events, [record(3, State::Failed)]);
+        current[1].state = State::Done;
         assert_eq!(
-            watch.new_fencing_records(&FencingHistoryView::new(now)),
+            notifier.new_fencing_records(&FencingHistoryView::new(current)),
             [record(2, State::Done)]
         );
     }

@@ -53,20 +53,20 @@ impl KeyAction {
 /// Toggles a part of the display.
 pub(super) fn toggle(
     key: char,
-    wanted: &mut DisplayOptions,
+    display: &mut DisplayOptions,
     changes: &mut Vec<SectionChange>,
 ) -> Result<(), Failure> {
     let (section, name) = match key {
-        'n' => return flip(&mut wanted.by_node),
-        'r' => return flip(&mut wanted.inactive),
-        'b' => return flip(&mut wanted.brief),
+        'n' => return flip(&mut display.by_node),
+        'r' => return flip(&mut display.inactive),
+        'b' => return flip(&mut display.brief),
         'R' => {
-            wanted.technical = !wanted.detail;
-            return flip(&mut wanted.detail);
+            display.technical = !display.detail;
+            return flip(&mut display.detail);
         }
         't' => {
-            wanted.timing = !wanted.timing;
-            if wanted.timing {
+            display.timing = !display.timing;
+            if display.timing {
                 changes.push(SectionChange::Add(Sections::OPERATIONS));
             }
             return Ok(());
@@ -109,16 +109,16 @@ mod tests {
     #[test]
     fn a_key_pressed_twice_changes_nothing() {
         for (key, _) in KEYS {
-            let (mut wanted, mut changes) = (DisplayOptions::default(), Vec::new());
+            let (mut display, mut changes) = (DisplayOptions::default(), Vec::new());
             let before = Selection::new(false, &changes).expect("sections that exist");
-            toggle(*key, &mut wanted, &mut changes).expect("it is a key");
+            toggle(*key, &mut display, &mut changes).expect("it is a key");
             let between = Selection::new(false, &changes).expect("sections that exist");
             let moved = before != between
-                || format!("{wanted:?}") != format!("{:?}", DisplayOptions::default());
+                || format!("{display:?}") != format!("{:?}", DisplayOptions::default());
             assert!(moved, "{key}");
-            toggle(*key, &mut wanted, &mut changes).expect("it is a key");
+            toggle(*key, &mut display, &mut changes).expect("it is a key");
             assert_eq!(
-                format!("{wanted:?}"),
+                format!("{display:?}"),
                 format!("{:?}", DisplayOptions::default()),
                 "{key}"
             );

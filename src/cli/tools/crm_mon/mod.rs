@@ -89,7 +89,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     reason = "independent switches of a command line"
 )]
 struct CrmMonArgs {
-    look: MonitorOptions,
+    view: MonitorOptions,
     output_to: Option<PathBuf>,
     interval: Option<Duration>,
     once: bool,
@@ -105,10 +105,10 @@ struct CrmMonArgs {
 
 /// Runs `crm_mon`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut asked = CrmMonArgs::default();
+    let mut options = CrmMonArgs::default();
     let words = insert_empty_values(args);
-    let mut options = OptionParser::new(OPTIONS, &words);
-    while let Some((name, value)) = options.next()? {
+    let mut parser = OptionParser::new(OPTIONS, &words);
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" | "help-all" => {
                 return help(tool, "crm_mon", "show the state of the cluster", OPTIONS);
@@ -116,39 +116,42 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "version" => return version(tool),
             "xml-file" => {
                 tool.access = Box::new(access::FileAccess::new(value));
-                asked.once = true;
+                options.once = true;
             }
-            name => asked.apply_option(name, value)?,
+            name => options.apply_option(name, value)?,
         }
     }
-    if let Some(word) = options.free.first() {
+    if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("unexpected argument `{word}`")).cure("see --help"));
     }
-    match asked.look.form {
+    match options.view.form {
         MonitorFormat::Xml => tool.set_output_format("xml")?,
         MonitorFormat::Nothing => tool.set_output_format("none")?,
         _ => {}
     }
-    if asked.daemonize {
+    if options.daemonize {
         // The document goes to the file, so print none to the caller.
         tool.set_output_format("text")?;
     }
-    if asked.daemonize && !asked.foreground {
-        return detach(tool, &asked, args);
+    if options.daemonize && !options.foreground {
+        return detach(tool, &options, args);
     }
-    let xml = matches!(asked.look.form, MonitorFormat::Xml | MonitorFormat::OldXml);
-    let again = asked.daemonize && asked.look.form == MonitorFormat::Xml;
-    let once = asked.once || asked.look.simple || (xml && !again) || !tool.access.live();
-    if let Some(path) = asked.output_to.clone().filter(|_| once) {
+    let xml = matches!(
+        options.view.form,
+        MonitorFormat::Xml | MonitorFormat::OldXml
+    );
+    let repeats = options.daemonize && options.view.form == MonitorFormat::Xml;
+    let once = options.once || options.view.simple || (xml && !repeats) || !tool.access.live();
+    if let Some(path) = options.output_to.clone().filter(|_| once) {
         tool.out = OutputWriter::to(std::fs::File::create(&path).map_err(|error| {
             let text = format!("failed to write {}: {error}", path.display());
             Failure::new(CrmExit::CANNOT_CREATE, text)
         })?);
     }
     if once {
-        return print_once(tool, &asked);
+        return print_once(tool, &options);
     }
-    refresh_loop(tool, &mut asked)
+    refresh_loop(tool, &mut options)
 }
 
 /// Inserts an empty value after `-m`, `-L` and their long forms if none follows, since the option
@@ -182,11 +185,11 @@ fn is_switch(flag: char) -> bool {
 
 impl CrmMonArgs {
     fn apply_option(&mut self, name: &str, value: String) -> Result<(), Failure> {
-        let wanted = &mut self.look.wanted;
+        let display = &mut self.view.wanted;
         let add = SectionChange::Add;
         match name {
             "output-as" => {
-                self.look.form = match value.as_str() {
+                self.view.form = match value.as_str() {
                     "console" => MonitorFormat::Console,
                     "text" => MonitorFormat::Text,
                     "html" => MonitorFormat::Html,
@@ -203,49 +206,49 @@ impl CrmMonArgs {
                 self.output_to = (value != "-").then(|| PathBuf::from(value));
             }
             "as-html" => {
-                self.look.form = MonitorFormat::Html;
+                self.view.form = MonitorFormat::Html;
                 self.output_to = Some(PathBuf::from(value));
             }
-            "as-xml" => self.look.form = MonitorFormat::OldXml,
-            "disable-ncurses" => self.look.form = MonitorFormat::Text,
+            "as-xml" => self.view.form = MonitorFormat::OldXml,
+            "disable-ncurses" => self.view.form = MonitorFormat::Text,
             "web-cgi" => {
-                self.look.form = MonitorFormat::Html;
-                self.look.head.cgi = true;
+                self.view.form = MonitorFormat::Html;
+                self.view.head.cgi = true;
                 self.once = true;
             }
-            "html-cgi" => self.look.head.cgi = true,
-            "html-stylesheet" => self.look.head.stylesheet = Some(value),
-            "html-title" => self.look.head.title = Some(value),
-            "include" => self.look.changes.push(SectionChange::Include(value)),
-            "exclude" => self.look.changes.push(SectionChange::Exclude(value)),
-            "node" => self.look.node = Some(value),
-            "resource" => self.look.rsc = Some(value),
-            "group-by-node" => wanted.by_node = true,
-            "inactive" => wanted.inactive = true,
-            "brief" => wanted.brief = true,
-            "show-detail" => self.look.detail(),
-            "show-description" => wanted.descriptions = true,
-            "failcounts" => self.look.changes.push(add(Sections::FAILCOUNTS)),
-            "operations" => self.look.operations(),
-            "timing-details" => self.look.timing(),
-            "tickets" => self.look.changes.push(add(Sections::TICKETS)),
+            "html-cgi" => self.view.head.cgi = true,
+            "html-stylesheet" => self.view.head.stylesheet = Some(value),
+            "html-title" => self.view.head.title = Some(value),
+            "include" => self.view.changes.push(SectionChange::Include(value)),
+            "exclude" => self.view.changes.push(SectionChange::Exclude(value)),
+            "node" => self.view.node = Some(value),
+            "resource" => self.view.rsc = Some(value),
+            "group-by-node" => display.by_node = true,
+            "inactive" => display.inactive = true,
+            "brief" => display.brief = true,
+            "show-detail" => self.view.detail(),
+            "show-description" => display.descriptions = true,
+            "failcounts" => self.view.changes.push(add(Sections::FAILCOUNTS)),
+            "operations" => self.view.operations(),
+            "timing-details" => self.view.timing(),
+            "tickets" => self.view.changes.push(add(Sections::TICKETS)),
             "neg-locations" => {
-                self.look.ban_prefix = value;
-                self.look.changes.push(add(Sections::BANS));
+                self.view.ban_prefix = value;
+                self.view.changes.push(add(Sections::BANS));
             }
-            "show-node-attributes" => self.look.changes.push(add(Sections::ATTRIBUTES)),
+            "show-node-attributes" => self.view.changes.push(add(Sections::ATTRIBUTES)),
             "hide-headers" | "hide-summary" => {
-                self.look
+                self.view
                     .changes
                     .push(SectionChange::Exclude("summary".into()));
             }
             "quiet" => self
-                .look
+                .view
                 .changes
                 .push(SectionChange::Exclude("times".into())),
             "fence-history" => self.set_fence_history(&value)?,
             "one-shot" => self.once = true,
-            "simple-status" => self.look.simple = true,
+            "simple-status" => self.view.simple = true,
             "interval" => {
                 let ms = span::parse_ms(&value).map_err(|_| {
                     Failure::usage(format!("`{value}` is not a valid interval"))
@@ -266,8 +269,8 @@ impl CrmMonArgs {
     }
 
     fn set_fence_history(&mut self, level: &str) -> Result<(), Failure> {
-        self.look.all_fencing = level == "3";
-        self.look.changes.push(match level {
+        self.view.all_fencing = level == "3";
+        self.view.changes.push(match level {
             "0" => SectionChange::Exclude("fencing".into()),
             "1" => SectionChange::Add(Sections::FENCING_FAILED | Sections::FENCING_PENDING),
             "" | "2" | "3" => SectionChange::Include("fencing".into()),
@@ -281,9 +284,12 @@ impl CrmMonArgs {
 }
 
 /// Fetches and prints the status once.
-fn print_once(tool: &mut Tool, asked: &CrmMonArgs) -> Result<(), Failure> {
+fn print_once(tool: &mut Tool, options: &CrmMonArgs) -> Result<(), Failure> {
     let (cib, cluster) = tool.access.whole()?;
-    match asked.look.page(&cib, cluster.as_ref(), &asked.look.head)? {
+    match options
+        .view
+        .page(&cib, cluster.as_ref(), &options.view.head)?
+    {
         RenderedStatus::Text(text) => write!(tool.out, "{text}")?,
         RenderedStatus::Elements(elements) => elements.into_iter().for_each(|it| tool.element(it)),
     }
@@ -298,42 +304,41 @@ const DEFAULT_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const AGENT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Refreshes the status periodically, redrawing the terminal or replacing the output file.
-fn refresh_loop(tool: &mut Tool, asked: &mut CrmMonArgs) -> Result<(), Failure> {
-    let pause = match asked.agent {
+fn refresh_loop(tool: &mut Tool, options: &mut CrmMonArgs) -> Result<(), Failure> {
+    let pause = match options.agent {
         Some(_) => AGENT_INTERVAL,
-        None => asked.interval.unwrap_or(DEFAULT_REFRESH_INTERVAL),
+        None => options.interval.unwrap_or(DEFAULT_REFRESH_INTERVAL),
     };
-    let mut watch = asked
-        .agent
-        .as_ref()
-        .map(|agent| external::ExternalNotifier::new(agent, &asked.recipient, asked.watch_fencing));
-    let terminal = asked.look.form == MonitorFormat::Console
-        && asked.output_to.is_none()
+    let mut notifier = options.agent.as_ref().map(|agent| {
+        external::ExternalNotifier::new(agent, &options.recipient, options.watch_fencing)
+    });
+    let terminal = options.view.form == MonitorFormat::Console
+        && options.output_to.is_none()
         && std::io::stdout().is_terminal();
-    if let Some(path) = &asked.pid_file {
+    if let Some(path) = &options.pid_file {
         access::store_atomically(path, &format!("{}\n", std::process::id()))?;
     }
     let mut head = HtmlHead {
-        refresh_s: asked.output_to.as_ref().map(|_| pause.as_secs().max(1)),
-        title: asked.look.head.title.clone(),
-        stylesheet: asked.look.head.stylesheet.clone(),
-        cgi: asked.look.head.cgi,
+        refresh_s: options.output_to.as_ref().map(|_| pause.as_secs().max(1)),
+        title: options.view.head.title.clone(),
+        stylesheet: options.view.head.stylesheet.clone(),
+        cgi: options.view.head.cgi,
     };
-    let mut known = false;
+    let mut has_rendered = false;
     let keyboard = terminal.then(Keyboard::open);
     loop {
-        let text = match render_once(tool, asked, &head, &mut watch) {
+        let text = match render_once(tool, options, &head, &mut notifier) {
             Ok(text) => text,
             // A failure on the first poll is an error; after that, the cluster may come back.
-            Err(failure) if !known => return Err(failure),
-            Err(failure) if asked.look.form == MonitorFormat::Xml => {
+            Err(failure) if !has_rendered => return Err(failure),
+            Err(failure) if options.view.form == MonitorFormat::Xml => {
                 wrap_in_envelope(tool, Vec::new(), failure.exit, &[failure.message])
             }
             Err(failure) => format!("Not connected to CIB: {failure}\n"),
         };
-        known = true;
+        has_rendered = true;
         head.cgi = false;
-        match &asked.output_to {
+        match &options.output_to {
             Some(path) => store_page(path, &text)?,
             None if terminal => {
                 tool.out.write_styled(&terminal::redraw_sequence(&text))?;
@@ -357,7 +362,7 @@ fn refresh_loop(tool: &mut Tool, asked: &mut CrmMonArgs) -> Result<(), Failure> 
         match pressed {
             Some(KeyAction::Quit) => return Ok(()),
             Some(KeyAction::Toggle(key)) => {
-                keys::toggle(key, &mut asked.look.wanted, &mut asked.look.changes)?;
+                keys::toggle(key, &mut options.view.wanted, &mut options.view.changes)?;
             }
             _ => {}
         }
@@ -374,16 +379,19 @@ fn store_page(path: &Path, text: &str) -> Result<(), Failure> {
 
 fn render_once(
     tool: &mut Tool,
-    asked: &CrmMonArgs,
+    options: &CrmMonArgs,
     head: &HtmlHead,
-    watch: &mut Option<external::ExternalNotifier>,
+    notifier: &mut Option<external::ExternalNotifier>,
 ) -> Result<String, Failure> {
     let (cib, cluster) = tool.access.whole()?;
     let fencing = FencingHistoryView::of(cluster.as_ref());
-    for wrong in watch.iter_mut().map(|watch| watch.poll(&cib, &fencing)) {
-        wrong?.iter().for_each(|wrong| tool.error(wrong));
+    for errors in notifier
+        .iter_mut()
+        .map(|notifier| notifier.poll(&cib, &fencing))
+    {
+        errors?.iter().for_each(|errors| tool.error(errors));
     }
-    Ok(match asked.look.page(&cib, cluster.as_ref(), head)? {
+    Ok(match options.view.page(&cib, cluster.as_ref(), head)? {
         RenderedStatus::Text(text) => text,
         RenderedStatus::Elements(elements) => wrap_in_envelope(tool, elements, CrmExit::OK, &[]),
     })
@@ -396,19 +404,19 @@ fn wrap_in_envelope(
     exit: CrmExit,
     errors: &[String],
 ) -> String {
-    let document = show::xml::envelope(&tool.answer.request, elements, exit, errors);
+    let document = show::xml::envelope(&tool.output.request, elements, exit, errors);
     write::pretty(&crate::api_version::adapt_to_local_clients(document))
 }
 
 /// Continues in a background process. Startup errors are reported first, and the output and pid
 /// files exist when this returns.
-fn detach(tool: &mut Tool, asked: &CrmMonArgs, args: &[String]) -> Result<(), Failure> {
-    if asked.output_to.is_none() && asked.agent.is_none() {
+fn detach(tool: &mut Tool, options: &CrmMonArgs, args: &[String]) -> Result<(), Failure> {
+    if options.output_to.is_none() && options.agent.is_none() {
         let text = "--daemonize requires an output file";
         return Err(Failure::usage(text).cure("add --output-to=FILE"));
     }
-    let text = render_once(tool, asked, &asked.look.head, &mut None)?;
-    if let Some(path) = &asked.output_to {
+    let text = render_once(tool, options, &options.view.head, &mut None)?;
+    if let Some(path) = &options.output_to {
         store_page(path, &text)?;
     }
     let program = std::env::current_exe()?;
@@ -417,7 +425,7 @@ fn detach(tool: &mut Tool, asked: &CrmMonArgs, args: &[String]) -> Result<(), Fa
         .chain(["--foreground"]);
     let words: Vec<&std::ffi::OsStr> = words.map(std::ffi::OsStr::new).collect();
     let child = process::detach_silent(&program, &words)?;
-    match &asked.pid_file {
+    match &options.pid_file {
         Some(path) => access::store_atomically(path, &format!("{child}\n")),
         None => Ok(()),
     }
@@ -429,8 +437,8 @@ mod tests {
 
     #[test]
     fn status_page_has_the_mode_of_an_ordinary_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let [page, other] = ["page", "other"].map(|name| folder.path().join(name));
+        let dir = tempfile::tempdir().unwrap();
+        let [page, other] = ["page", "other"].map(|name| dir.path().join(name));
         let mode = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         fs::write(&other, "").unwrap();
         super::store_page(&page, "first").unwrap();

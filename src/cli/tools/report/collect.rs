@@ -84,7 +84,7 @@ pub(super) fn own_name(tool: &mut Tool, paths: &Paths) -> String {
 /// Collects the local node's files.
 pub(super) fn collect_local(
     node: &str,
-    asked: &ReportArgs,
+    options: &ReportArgs,
     period: &Period,
     masks: &ReportMasker,
     paths: &Paths,
@@ -115,8 +115,8 @@ pub(super) fn collect_local(
         report.add_file(name, &paths.data.join(name));
     }
     report.add_scheduler_inputs(&paths.data);
-    let logs = report.add_logs(asked, &runtime);
-    report.add_analysis(asked, &logs)?;
+    let logs = report.add_logs(options, &runtime);
+    report.add_analysis(options, &logs)?;
     report.add_summary();
     let files = report.files;
     Ok(CollectedFiles { files })
@@ -138,9 +138,9 @@ async fn command_output(program: &Path, words: &[&str]) -> Result<String, String
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .timeout(COMMAND_TIMEOUT);
     spec.output_limit = MAX_OUTPUT_BYTES;
-    let ended = process::run(spec, std::future::pending()).await;
-    let (out, err) = (ended.stdout.text(), ended.stderr.text());
-    match ended.how {
+    let output = process::run(spec, std::future::pending()).await;
+    let (out, err) = (output.stdout.text(), output.stderr.text());
+    match output.how {
         ProcessExit::Exited(0) => Ok(out),
         ProcessExit::Exited(code) if !out.is_empty() => {
             Ok(format!("{out}\n{err}(exited with status {code})\n"))
@@ -231,11 +231,11 @@ impl ReportBuilder<'_> {
     /// Adds the daemon's journal and the requested log files.
     fn add_logs(
         &mut self,
-        asked: &ReportArgs,
+        options: &ReportArgs,
         runtime: &tokio::runtime::Runtime,
     ) -> Vec<(String, String)> {
         let mut logs = Vec::new();
-        if asked.search {
+        if options.search {
             let since = format!("--since=@{}", self.period.from_s);
             let until = format!("--until=@{}", self.period.to_s);
             let words = [
@@ -251,7 +251,7 @@ impl ReportBuilder<'_> {
                 Err(why) => self.missing.push(format!("the journal: {why}")),
             }
         }
-        for path in &asked.logs {
+        for path in &options.logs {
             let name = log_name(path);
             match std::fs::read(path) {
                 Ok(bytes) => {
@@ -270,11 +270,11 @@ impl ReportBuilder<'_> {
     /// Extracts the log lines that indicate errors.
     fn add_analysis(
         &mut self,
-        asked: &ReportArgs,
+        options: &ReportArgs,
         logs: &[(String, String)],
     ) -> Result<(), Failure> {
         let mut words = vec!["CRIT".to_owned(), "ERROR".to_owned()];
-        words.extend(asked.patterns.iter().cloned());
+        words.extend(options.patterns.iter().cloned());
         let pattern =
             Regex::new(&words.join("|")).map_err(|error| Failure::usage(format!("-L: {error}")))?;
         let mut text = String::new();

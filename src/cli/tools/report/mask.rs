@@ -110,8 +110,8 @@ mod tests {
         let mut element = parse(text, &Limits::CIB).expect("XML");
         assert_eq!(masks.mask_element(&mut element), 3);
         let text = write::compact(&element);
-        for (word, there) in [("x1", false), ("x2", true), ("x3", false), ("x4", false)] {
-            assert_eq!(text.contains(word), there, "{word}: {text}");
+        for (word, is_visible) in [("x1", false), ("x2", true), ("x3", false), ("x4", false)] {
+            assert_eq!(text.contains(word), is_visible, "{word}: {text}");
         }
         let of = |text: &str| masks.mask_text(text);
         let line = of("fence: login=root passwd=hunter2 pincode: 4711, ip=1.2.3.4");

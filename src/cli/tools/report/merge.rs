@@ -12,24 +12,24 @@ const ANALYSIS_FILE: &str = "analysis.txt";
 pub(super) fn merge_parts(
     own: Option<CollectedFiles>,
     parts: &[(String, NodeFiles)],
-    here: &str,
+    local_node: &str,
     period: &Period,
 ) -> CollectedFiles {
     let mut files = Vec::new();
     for (name, content) in own.into_iter().flat_map(|own| own.files) {
         match name.as_str() {
-            SUMMARY_FILE | ANALYSIS_FILE => files.push((format!("{here}/{name}"), content)),
+            SUMMARY_FILE | ANALYSIS_FILE => files.push((format!("{local_node}/{name}"), content)),
             _ => files.push((name, content)),
         }
     }
-    let (mut there, mut missing) = (Vec::new(), Vec::new());
+    let (mut included, mut missing) = (Vec::new(), Vec::new());
     if !files.is_empty() {
-        there.push(here);
+        included.push(local_node);
     }
     for (node, part) in parts {
         match part {
             Ok(part) => {
-                there.push(node);
+                included.push(node);
                 files.extend(part.iter().cloned());
             }
             Err(why) => missing.push(format!("{node}: {why}")),
@@ -47,8 +47,8 @@ pub(super) fn merge_parts(
         })
         .collect::<String>();
     let mut summary = format!(
-        "Report of {}, assembled on {here} by systole {}\n{}",
-        there.join(", "),
+        "Report of {}, assembled on {local_node} by systole {}\n{}",
+        included.join(", "),
         env!("CARGO_PKG_VERSION"),
         period.text(),
     );
@@ -85,9 +85,9 @@ mod tests {
             ("n3".to_owned(), Err("no answer".to_owned())),
         ];
         let period = Period { from_s: 0, to_s: 1 };
-        let whole = merge_parts(Some(own), &parts, "n1", &period);
+        let merged = merge_parts(Some(own), &parts, "n1", &period);
         let text = |name: &str| {
-            let found = whole.files.iter().find(|(known, _)| known == name);
+            let found = merged.files.iter().find(|(known, _)| known == name);
             String::from_utf8_lossy(&found.expect("it is there").1).into_owned()
         };
         assert_eq!(text("n1/cib.xml"), "<cib/>");

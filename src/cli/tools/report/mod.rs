@@ -76,33 +76,33 @@ struct ReportArgs {
 
 /// Runs `crm_report`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let mut options = OptionParser::new(OPTIONS, args);
-    let mut asked = ReportArgs {
+    let mut parser = OptionParser::new(OPTIONS, args);
+    let mut options = ReportArgs {
         search: true,
         ..ReportArgs::default()
     };
-    while let Some((name, value)) = options.next()? {
+    while let Some((name, value)) = parser.next()? {
         match name {
             "help" | "usage" => {
                 let what = "collect diagnostic data in DEST.tar.bz2";
                 return help(tool, "crm_report", what, OPTIONS);
             }
             "version" | "features" => return version(tool),
-            "from" => asked.from = Some(value),
-            "to" => asked.to = Some(value),
-            "nodes" => asked
+            "from" => options.from = Some(value),
+            "to" => options.to = Some(value),
+            "nodes" => options
                 .nodes
                 .extend(value.split_whitespace().map(str::to_owned)),
-            "single-node" | "sos-mode" => asked.single = true,
-            "no-search" => asked.search = false,
-            "logfile" => asked.logs.push(value.into()),
-            "mask" => asked.masks.push(value),
-            "pattern" => asked.patterns.push(value),
-            "as-directory" => asked.directory = true,
-            "dest" => asked.dest = Some(value),
-            "stdout" => asked.stdout = true,
-            "user" => asked.user = Some(value),
-            "rsh" => asked.rsh = Some(value),
+            "single-node" | "sos-mode" => options.single = true,
+            "no-search" => options.search = false,
+            "logfile" => options.logs.push(value.into()),
+            "mask" => options.masks.push(value),
+            "pattern" => options.patterns.push(value),
+            "as-directory" => options.directory = true,
+            "dest" => options.dest = Some(value),
+            "stdout" => options.stdout = true,
+            "user" => options.user = Some(value),
+            "rsh" => options.rsh = Some(value),
             "cts" | "cts-log" => {
                 return Err(Failure::usage(format!(
                     "--{name}: CTS tests are not supported"
@@ -111,33 +111,33 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
-    match (options.free.as_slice(), &asked.dest) {
+    match (parser.free.as_slice(), &options.dest) {
         ([], _) => {}
-        ([dest], None) => asked.dest = Some(dest.clone()),
+        ([dest], None) => options.dest = Some(dest.clone()),
         (words, _) => {
             let text = format!("unexpected arguments: {}", words.join(" "));
             return Err(Failure::usage(text).cure("specify only one DEST, and quote the times"));
         }
     }
-    report(tool, &asked)
+    report(tool, &options)
 }
 
-fn report(tool: &mut Tool, asked: &ReportArgs) -> Result<(), Failure> {
+fn report(tool: &mut Tool, options: &ReportArgs) -> Result<(), Failure> {
     let now_s = clock::wall_s();
-    let Some(from) = &asked.from else {
+    let Some(from) = &options.from else {
         return Err(Failure::usage("no start time specified")
             .cure("use --from \"YYYY-M-D H:M:S\" with a time before the problem began"));
     };
     let period = Period {
         from_s: period::parse_local_time(from, now_s)?,
-        to_s: match &asked.to {
+        to_s: match &options.to {
             Some(to) => period::parse_local_time(to, now_s)?,
             None => now_s,
         },
     };
-    let masks = ReportMasker::new(&asked.masks)?;
+    let masks = ReportMasker::new(&options.masks)?;
     let paths = Paths::from_env();
-    let named = !asked.nodes.is_empty() || asked.single;
+    let named = !options.nodes.is_empty() || options.single;
     if !paths.config().exists() && !named && tool.access.live() {
         // Clients match on this text.
         return Err(Failure::new(
@@ -149,18 +149,18 @@ fn report(tool: &mut Tool, asked: &ReportArgs) -> Result<(), Failure> {
             paths.config().display()
         )));
     }
-    let (target, top) = destination(asked, now_s)?;
-    let collected = collect_all_nodes(tool, asked, &period, &masks, &paths)?;
+    let (target, top) = destination(options, now_s)?;
+    let collected = collect_all_nodes(tool, options, &period, &masks, &paths)?;
     let failed = |error: std::io::Error| {
         let text = format!("failed to write {}: {error}", target.display());
         Failure::new(Failure::from(error).exit, text)
     };
-    if asked.stdout {
+    if options.stdout {
         let mut bytes = Vec::new();
         write_archive(&mut bytes, &top, &collected, now_s).map_err(failed)?;
         return Ok(tool.out.write_all(&bytes)?);
     }
-    match asked.directory {
+    match options.directory {
         true => write_directory(&target, &collected),
         false => create_private_file(&target).and_then(|mut file| {
             write_archive(&mut file, &top, &collected, now_s)?;
@@ -175,17 +175,17 @@ fn report(tool: &mut Tool, asked: &ReportArgs) -> Result<(), Failure> {
 }
 
 /// Returns the output path and the name of the report's top directory.
-fn destination(asked: &ReportArgs, now_s: i64) -> Result<(PathBuf, String), Failure> {
-    let dest = asked.dest.clone().unwrap_or_else(|| {
+fn destination(options: &ReportArgs, now_s: i64) -> Result<(PathBuf, String), Failure> {
+    let dest = options.dest.clone().unwrap_or_else(|| {
         let now = crate::terms::DateTime::from_epoch(now_s).to_string();
         format!("pcmk-{}", now.replace([' ', ':'], "-"))
     });
     let dest = dest.trim_end_matches('/');
-    let target = match asked.directory {
+    let target = match options.directory {
         true => PathBuf::from(dest),
         false => PathBuf::from(format!("{}.tar.bz2", dest.trim_end_matches(".tar.bz2"))),
     };
-    if target.exists() && !asked.stdout {
+    if target.exists() && !options.stdout {
         let text = format!("{} already exists", target.display());
         return Err(Failure::new(CrmExit::CANNOT_CREATE, text).cure("specify another DEST"));
     }
@@ -197,28 +197,35 @@ fn destination(asked: &ReportArgs, now_s: i64) -> Result<(PathBuf, String), Fail
 /// Collects the local part while the other nodes collect theirs, then merges them.
 fn collect_all_nodes(
     tool: &mut Tool,
-    asked: &ReportArgs,
+    options: &ReportArgs,
     period: &Period,
     masks: &ReportMasker,
     paths: &Paths,
 ) -> Result<CollectedFiles, Failure> {
-    let own = collect::own_name(tool, paths);
+    let local_node = collect::own_name(tool, paths);
     let text = |path: &PathBuf| path.display().to_string();
-    let wanted = ReportPartSpec {
+    let part_spec = ReportPartSpec {
         from_s: period.from_s,
         to_s: period.to_s,
-        search: asked.search,
-        logs: asked.logs.iter().map(text).collect(),
-        masks: asked.masks.clone(),
-        patterns: asked.patterns.clone(),
+        search: options.search,
+        logs: options.logs.iter().map(text).collect(),
+        masks: options.masks.clone(),
+        patterns: options.patterns.clone(),
     };
-    let others = peers::start_collection(tool, asked, &wanted, &own, paths);
-    let also_own = asked.single || asked.nodes.is_empty() || asked.nodes.contains(&own);
-    let collected = match also_own || others.is_empty() {
-        true => Some(collect::collect_local(&own, asked, period, masks, paths)?),
+    let others = peers::start_collection(tool, options, &part_spec, &local_node, paths);
+    let includes_local =
+        options.single || options.nodes.is_empty() || options.nodes.contains(&local_node);
+    let collected = match includes_local || others.is_empty() {
+        true => Some(collect::collect_local(
+            &local_node,
+            options,
+            period,
+            masks,
+            paths,
+        )?),
         false => None,
     };
-    let parts = peers::fetch(tool, asked, &wanted, &others)?;
+    let parts = peers::fetch(tool, options, &part_spec, &others)?;
     let names = others.into_iter().map(|other| other.name);
     let parts: Vec<_> = names.zip(parts).collect();
     for (name, why) in parts
@@ -231,16 +238,16 @@ fn collect_all_nodes(
     }
     Ok(match (collected, parts.as_slice()) {
         (Some(collected), []) => collected,
-        (collected, parts) => merge::merge_parts(collected, parts, &own, period),
+        (collected, parts) => merge::merge_parts(collected, parts, &local_node, period),
     })
 }
 
 fn write_directory(target: &Path, collected: &CollectedFiles) -> std::io::Result<()> {
-    let mut folders = std::fs::DirBuilder::new();
-    folders.recursive(true).mode(0o700);
+    let mut dirs = std::fs::DirBuilder::new();
+    dirs.recursive(true).mode(0o700);
     for (name, content) in &collected.files {
         let path = target.join(name);
-        folders.create(path.parent().unwrap_or(target))?;
+        dirs.create(path.parent().unwrap_or(target))?;
         create_private_file(&path)?.write_all(content)?;
     }
     Ok(())

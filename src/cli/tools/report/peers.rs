@@ -48,7 +48,7 @@ enum CollectionState {
     /// Collection has started, with this id.
     Begun(Uuid),
     /// Collection through the cluster failed, for this reason.
-    Lost(String),
+    Failed(String),
 }
 
 /// A node's files, or the reason why they are missing.
@@ -58,12 +58,12 @@ pub(super) type NodeFiles = Result<Vec<(String, Vec<u8>)>, String>;
 /// has started when this returns.
 pub(super) fn start_collection(
     tool: &mut Tool,
-    asked: &ReportArgs,
-    wanted: &ReportPartSpec,
-    own: &str,
+    options: &ReportArgs,
+    part_spec: &ReportPartSpec,
+    local_node: &str,
     paths: &Paths,
 ) -> Vec<PeerCollection> {
-    if asked.single || !tool.access.live() {
+    if options.single || !tool.access.live() {
         return Vec::new();
     }
     let known = known_nodes(tool, paths);
@@ -71,22 +71,22 @@ pub(super) fn start_collection(
         let found = known.iter().find(|(known, _)| known == name);
         found.map_or_else(|| name.to_owned(), |(_, host)| host.clone())
     };
-    let names: Vec<String> = match asked.nodes.is_empty() {
+    let names: Vec<String> = match options.nodes.is_empty() {
         true => known.iter().map(|(name, _)| name.clone()).collect(),
-        false => asked.nodes.clone(),
+        false => options.nodes.clone(),
     };
-    let others = names.into_iter().filter(|name| name != own);
+    let others = names.into_iter().filter(|name| name != local_node);
     others
         .map(|name| {
             let state = match send_part_request(
                 tool,
                 &name,
-                NodeReportPartRequest::Collect(wanted.clone()),
+                NodeReportPartRequest::Collect(part_spec.clone()),
             ) {
                 Ok(ReportPartResponse::Begun(number)) => CollectionState::Begun(number),
-                Ok(ReportPartResponse::Failed(why)) => CollectionState::Lost(why),
-                Ok(_) => CollectionState::Lost("unexpected response".to_owned()),
-                Err(failure) => CollectionState::Lost(failure.message),
+                Ok(ReportPartResponse::Failed(why)) => CollectionState::Failed(why),
+                Ok(_) => CollectionState::Failed("unexpected response".to_owned()),
+                Err(failure) => CollectionState::Failed(failure.message),
             };
             let host = host_of(&name);
             PeerCollection { name, host, state }
@@ -122,43 +122,46 @@ fn known_nodes(tool: &mut Tool, paths: &Paths) -> Vec<(String, String)> {
 fn send_part_request(
     tool: &mut Tool,
     node: &str,
-    ask: NodeReportPartRequest,
+    request: NodeReportPartRequest,
 ) -> Result<ReportPartResponse, Failure> {
     let node = node.to_owned();
-    send_request(&mut *tool.access, ReportPartRequest { node, ask })
+    send_request(&mut *tool.access, ReportPartRequest { node, ask: request })
 }
 
 /// Fetches the parts of all nodes, in order.
 pub(super) fn fetch(
     tool: &mut Tool,
-    asked: &ReportArgs,
-    wanted: &ReportPartSpec,
+    options: &ReportArgs,
+    part_spec: &ReportPartSpec,
     others: &[PeerCollection],
 ) -> Result<Vec<NodeFiles>, Failure> {
-    let first: Vec<_> = others
+    let via_cluster: Vec<_> = others
         .iter()
         .map(|it| fetch_via_cluster(tool, it))
         .collect();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let parts = others.iter().zip(first).map(async |(other, first)| {
-        let archive = match first {
-            Ok(archive) => archive,
-            Err(why) => fetch_via_ssh(asked, wanted, other)
-                .await
-                .map_err(|also| format!("{why}; {also}"))?,
-        };
-        unpack(&archive, &other.name)
-            .map_err(|error| format!("received a corrupt archive: {error}"))
-    });
+    let parts = others
+        .iter()
+        .zip(via_cluster)
+        .map(async |(other, via_cluster)| {
+            let archive = match via_cluster {
+                Ok(archive) => archive,
+                Err(why) => fetch_via_ssh(options, part_spec, other)
+                    .await
+                    .map_err(|ssh_error| format!("{why}; {ssh_error}"))?,
+            };
+            unpack(&archive, &other.name)
+                .map_err(|error| format!("received a corrupt archive: {error}"))
+        });
     Ok(runtime.block_on(join_all(parts)))
 }
 
 fn fetch_via_cluster(tool: &mut Tool, other: &PeerCollection) -> Result<Vec<u8>, String> {
     let part = match &other.state {
         CollectionState::Begun(number) => *number,
-        CollectionState::Lost(why) => return Err(why.clone()),
+        CollectionState::Failed(why) => return Err(why.clone()),
     };
     let (end, mut archive) = (
         Mono::now().plus(COLLECT_TIMEOUT.as_secs() * 1000),
@@ -166,12 +169,12 @@ fn fetch_via_cluster(tool: &mut Tool, other: &PeerCollection) -> Result<Vec<u8>,
     );
     while Mono::now() < end {
         let offset = archive.len() as u64;
-        let answer = send_part_request(
+        let response = send_part_request(
             tool,
             &other.name,
             NodeReportPartRequest::Read { part, offset },
         );
-        match answer.map_err(|failure| failure.message)? {
+        match response.map_err(|failure| failure.message)? {
             ReportPartResponse::Piece { bytes, of } if bytes.is_empty() => {
                 return match of == offset {
                     true => Ok(archive),
@@ -197,21 +200,21 @@ fn fetch_via_cluster(tool: &mut Tool, other: &PeerCollection) -> Result<Vec<u8>,
 }
 
 async fn fetch_via_ssh(
-    asked: &ReportArgs,
-    wanted: &ReportPartSpec,
+    options: &ReportArgs,
+    part_spec: &ReportPartSpec,
     other: &PeerCollection,
 ) -> Result<Vec<u8>, String> {
-    let rsh = asked.rsh.as_deref().unwrap_or(DEFAULT_SSH_COMMAND);
+    let rsh = options.rsh.as_deref().unwrap_or(DEFAULT_SSH_COMMAND);
     let mut words = rsh.split_whitespace();
     let name = words.next().unwrap_or("ssh");
     let program = find_in_path(name).ok_or_else(|| format!("{name} is not installed"))?;
-    let user = asked.user.as_deref().unwrap_or("root");
-    let mut there = vec!["systole crm_report --stdout".to_owned()];
-    there.extend(wanted.words().iter().map(|word| shell_quote(word)));
+    let user = options.user.as_deref().unwrap_or("root");
+    let mut remote_command = vec!["systole crm_report --stdout".to_owned()];
+    remote_command.extend(part_spec.words().iter().map(|word| shell_quote(word)));
     let mut spec = words
         .fold(ProcessSpec::new(program), ProcessSpec::arg)
         .arg(format!("{user}@{}", other.host))
-        .arg(there.join(" "))
+        .arg(remote_command.join(" "))
         .timeout(COLLECT_TIMEOUT);
     spec.called = Some(name.into());
     spec.output_limit = usize::try_from(MAX_ARCHIVE_BYTES).unwrap_or(usize::MAX);
@@ -221,14 +224,14 @@ async fn fetch_via_ssh(
             spec = spec.env(name, value);
         }
     }
-    let ended = process::run(spec, std::future::pending()).await;
+    let output = process::run(spec, std::future::pending()).await;
     let failed = |why: &str| format!("{name} {user}@{}: {why}", other.host);
-    match ended.how {
-        ProcessExit::Exited(0) if !ended.stdout.truncated() => Ok(ended.stdout.bytes()),
+    match output.how {
+        ProcessExit::Exited(0) if !output.stdout.truncated() => Ok(output.stdout.bytes()),
         ProcessExit::Exited(0) => Err(failed("the report is too large")),
         ProcessExit::Exited(code) => {
-            let said = ended.stderr.text();
-            let last = said.trim().lines().last().unwrap_or_default();
+            let stderr = output.stderr.text();
+            let last = stderr.trim().lines().last().unwrap_or_default();
             Err(failed(&format!("exited with status {code}: {last}")))
         }
         ProcessExit::CannotExec(_, why) => Err(failed(&why)),
@@ -241,8 +244,8 @@ fn find_in_path(name: &str) -> Option<PathBuf> {
         return Some(PathBuf::from(name));
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut places = std::env::split_paths(&path).map(|folder| folder.join(name));
-    places.find(|place| place.is_file())
+    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join(name));
+    candidates.find(|candidate| candidate.is_file())
 }
 
 /// Quotes an argument for a shell.
@@ -296,8 +299,8 @@ mod tests {
         assert_eq!(of("r/n2/cib.xml").as_deref(), Some("cib.xml"));
         assert_eq!(of("r/n2/logs/a.log").as_deref(), Some("logs/a.log"));
         assert_eq!(of("r/analysis.txt").as_deref(), Some("analysis.txt"));
-        for elsewhere in ["r/n2/../../x", "/etc/passwd", "x", "r/../x"] {
-            assert_eq!(of(elsewhere), None, "{elsewhere}");
+        for unsafe_path in ["r/n2/../../x", "/etc/passwd", "x", "r/../x"] {
+            assert_eq!(of(unsafe_path), None, "{unsafe_path}");
         }
     }
 

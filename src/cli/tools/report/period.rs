@@ -22,17 +22,17 @@ impl Period {
     /// a log without timestamps is kept whole.
     pub(super) fn filter_log(&self, log: &str) -> String {
         let mut inside = true;
-        let mut kept = String::new();
+        let mut filtered = String::new();
         for line in log.lines() {
             if let Some(at) = parse_log_timestamp(line) {
                 inside = (self.from_s..=self.to_s).contains(&at);
             }
             if inside {
-                kept.push_str(line);
-                kept.push('\n');
+                filtered.push_str(line);
+                filtered.push('\n');
             }
         }
-        kept
+        filtered
     }
 }
 
@@ -110,8 +110,8 @@ mod tests {
         assert_eq!(of("2026-11-27"), day_s);
         assert_eq!(parse_local_time("now", now_s), Ok(now_s));
         assert_eq!(parse_local_time("@1795780800", 0), Ok(now_s));
-        for wrong in ["", "yesterday", "2026-13-01", "2026-11", "25:00"] {
-            assert!(parse_local_time(wrong, now_s).is_err(), "{wrong}");
+        for invalid in ["", "yesterday", "2026-13-01", "2026-11", "25:00"] {
+            assert!(parse_local_time(invalid, now_s).is_err(), "{invalid}");
         }
     }
 

@@ -45,10 +45,10 @@ fn provider_list(names: &BTreeSet<String>) -> Element {
 }
 
 /// `--list-agents STANDARD[:PROVIDER]`.
-pub(super) fn agents(tool: &mut Tool, wanted: &str) -> Result<(), Failure> {
-    let (standard, provider) = match wanted.split_once(':') {
+pub(super) fn agents(tool: &mut Tool, spec: &str) -> Result<(), Failure> {
+    let (standard, provider) = match spec.split_once(':') {
         Some((standard, provider)) => (standard, Some(provider)),
-        None => (wanted, None),
+        None => (spec, None),
     };
     let mut names = agents::list_agents(standard, provider)?;
     if let ("ocf", Some(provider)) = (standard, provider) {

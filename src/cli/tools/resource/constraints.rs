@@ -21,29 +21,29 @@ use crate::{
 use super::CrmResourceArgs;
 
 /// Prints the constraints.
-pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
+pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let given = require_resource(&facts, &cib, id)?;
+    let requested = require_resource(&facts, &cib, id)?;
     // Use the top-level resource: constraints usually refer to it rather than to a member.
-    let rsc = if asked.force {
-        given
+    let rsc = if options.force {
+        requested
     } else {
-        facts.top_of(given)
+        facts.top_of(requested)
     };
     let mut walk = ColocationWalk {
         constraints: constraints::read(&facts, cib.root()),
-        written: cib.root().descend(&["configuration", "constraints"]),
+        configured: cib.root().descend(&["configuration", "constraints"]),
         facts: &facts,
-        recursive: asked.recursive,
-        seen: BTreeSet::new(),
+        recursive: options.recursive,
+        visited: BTreeSet::new(),
         elements: Vec::new(),
     };
     let mut entries: Vec<PageEntry> = walk.locations(rsc).into_iter().collect();
     // Track visited resources separately for each direction.
     entries.extend(walk.colocations(rsc, false));
-    walk.seen.clear();
+    walk.visited.clear();
     entries.extend(walk.colocations(rsc, true));
     for entry in &entries {
         let mut page = TextPage::new();
@@ -59,10 +59,10 @@ struct ColocationWalk<'a> {
     facts: &'a Facts,
     constraints: Constraints,
     /// The constraints as configured.
-    written: Option<&'a Element>,
+    configured: Option<&'a Element>,
     recursive: bool,
     /// Resources that have been visited.
-    seen: BTreeSet<RscIdx>,
+    visited: BTreeSet<RscIdx>,
     /// The XML elements, in the order of the text output.
     elements: Vec<Element>,
 }
@@ -83,7 +83,7 @@ impl ColocationWalk<'_> {
             }
             for (node, score) in location.nodes.iter().rev() {
                 let node = self.facts.nodes[*node].name.as_str();
-                let (id, score) = (shown_id(self.written, &location.id), score.to_string());
+                let (id, score) = (shown_id(self.configured, &location.id), score.to_string());
                 entries.push(PageEntry::Item(format!(
                     "Node {node} (score={score}, id={id}, rsc={name})"
                 )));
@@ -101,7 +101,7 @@ impl ColocationWalk<'_> {
 
     /// What is colocated with the resource, or (`upward`) what the resource is colocated with.
     fn colocations(&mut self, rsc: RscIdx, upward: bool) -> Option<PageEntry> {
-        self.seen.insert(rsc);
+        self.visited.insert(rsc);
         let name = self.id(rsc).to_owned();
         let mut entries = Vec::new();
         for index in self.configured_colocations(rsc, upward) {
@@ -113,7 +113,7 @@ impl ColocationWalk<'_> {
             };
             self.elements.push(self.element(&colocation));
             let other_name = self.id(other).to_owned();
-            if self.seen.contains(&other) {
+            if self.visited.contains(&other) {
                 entries.push(PageEntry::Item(format!(
                     "{other_name} (id={} - loop)",
                     colocation.id
@@ -175,8 +175,8 @@ impl ColocationWalk<'_> {
 }
 
 /// Returns the displayed id; a rule-based location is listed under its rule's id.
-fn shown_id<'a>(written: Option<&'a Element>, id: &'a str) -> &'a str {
-    let constraint = written.and_then(|written| written.child_by_id("rsc_location", id));
+fn shown_id<'a>(configured: Option<&'a Element>, id: &'a str) -> &'a str {
+    let constraint = configured.and_then(|configured| configured.child_by_id("rsc_location", id));
     let rule = constraint.and_then(|constraint| constraint.child("rule"));
     rule.and_then(Element::id).unwrap_or(id)
 }

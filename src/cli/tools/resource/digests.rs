@@ -22,9 +22,9 @@ const TIMEOUT: &str = "CRM_meta_timeout";
 const INTERVAL: &str = "CRM_meta_interval";
 
 /// Prints the digests of a resource on a node, applying parameter overrides from the command line.
-pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
-    let node_name = asked.require_node()?;
+pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
+    let node_name = options.require_node()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
@@ -34,27 +34,27 @@ pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failu
         let code = CrmExit(OcfExit::UNIMPLEMENTED.0);
         return Err(Failure::new(code, text).cure("specify a primitive"));
     }
-    let given = |name: &str| {
-        let mut pairs = asked.pairs.iter().rev();
+    let override_of = |name: &str| {
+        let mut pairs = options.pairs.iter().rev();
         pairs
             .find(|(known, _)| known == name)
             .map(|(_, value)| value.as_str())
     };
     let op = representative_op(&facts, rsc, node);
-    let interval_ms = match given(INTERVAL) {
+    let interval_ms = match override_of(INTERVAL) {
         Some(text) => text
             .parse()
             .map_err(|_| Failure::usage(format!("{INTERVAL}={text}: expected milliseconds")))?,
         None => op.map_or(0, |op| op.interval_ms),
     };
     let mut all = (*facts.params(rsc, Some(node))).clone();
-    for (name, value) in &asked.pairs {
+    for (name, value) in &options.pairs {
         all.set(name.as_str(), value.as_str());
     }
     all.retain(counts);
     let base = all.clone();
     if interval_ms > 0 {
-        let timeout = match given(TIMEOUT) {
+        let timeout = match override_of(TIMEOUT) {
             Some(text) => text.to_owned(),
             None => {
                 let task = op.map_or(Verb::Start, |op| op.task.clone());
@@ -75,10 +75,10 @@ pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failu
         names.map(|names| names.split_ascii_whitespace().collect::<Vec<_>>())
     };
     let private = listed("op-secure-params").unwrap_or_else(|| PRIVATE.to_vec());
-    let mut open = base.clone();
-    open.retain(|name, _| !private.contains(&name));
+    let mut nonprivate = base.clone();
+    nonprivate.retain(|name, _| !private.contains(&name));
     if facts.rscs[rsc].flags.fence_device && facts.hashed_as_of_old(op.map(|op| &op.element)) {
-        open.retain(|name, _| !is_fencer_parameter(name));
+        nonprivate.retain(|name, _| !is_fencer_parameter(name));
     }
     // Without a parameter list, a recorded restart digest covers all parameters.
     let restart = listed("op-force-restart").map(|names| {
@@ -92,13 +92,13 @@ pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failu
     });
     let kinds = [
         ("all", "all parameters", Some(all)),
-        ("nonprivate", "non-private parameters", Some(open)),
+        ("nonprivate", "non-private parameters", Some(nonprivate)),
         ("nonreloadable", "non-reloadable parameters", restart),
     ];
-    for (kind, words, table) in kinds {
+    for (kind, label, table) in kinds {
         let Some(table) = table else { continue };
         let hash = digest::operation(table.iter());
-        tool.line(&format!("{hash} ({words})"))?;
+        tool.line(&format!("{hash} ({label})"))?;
         element.push(
             Element::new("digest")
                 .with("type", kind)
@@ -124,13 +124,13 @@ fn representative_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&Histo
     let mut known = facts.history.iter();
     let entry = known.find(|entry| entry.rsc == Some(rsc) && entry.node == node)?;
     let rank = |op: &HistoryOp| {
-        let begins = matches!(
+        let is_activation = matches!(
             op.task,
             Verb::Monitor | Verb::Start | Verb::Promote | Verb::MigrateFrom
         );
         let failure = op.id().ends_with("_last_failure_0");
         (
-            begins && op.interval_ms == 0,
+            is_activation && op.interval_ms == 0,
             op.interval_ms > 0,
             !failure,
             op.last_rc_change.unwrap_or(-1),

@@ -13,48 +13,48 @@ use super::CrmResourceArgs;
 /// Runs the agent action and prints the result.
 pub(super) fn run(
     tool: &mut Tool,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     task: AgentTask,
 ) -> Result<(), Failure> {
-    let mut subject = match &asked.rsc {
-        Some(id) => AgentTarget::from_resource(&mut *tool.access, id, task, asked.force)?,
-        None => target_from_options(asked)?,
+    let mut target = match &options.rsc {
+        Some(id) => AgentTarget::from_resource(&mut *tool.access, id, task, options.force)?,
+        None => target_from_options(options)?,
     };
-    for (name, value) in &asked.pairs {
-        subject.set_parameter(name, value);
+    for (name, value) in &options.pairs {
+        target.set_parameter(name, value);
     }
-    if let Some(level) = &asked.level {
-        subject.set_check_level(level);
+    if let Some(level) = &options.level {
+        target.set_check_level(level);
     }
-    let ran = run_agent::run(subject, task, asked.timeout_ms)?;
-    tool.line(&show::format_agent_result(&ran))?;
-    tool.element(element(&ran, &asked.pairs));
-    ran.result()
+    let result = run_agent::run(target, task, options.timeout_ms)?;
+    tool.line(&show::format_agent_result(&result))?;
+    tool.element(element(&result, &options.pairs));
+    result.result()
 }
 
-fn target_from_options(asked: &CrmResourceArgs) -> Result<AgentTarget, Failure> {
-    let (Some(class), Some(kind)) = (&asked.class, &asked.agent) else {
+fn target_from_options(options: &CrmResourceArgs) -> Result<AgentTarget, Failure> {
+    let (Some(class), Some(kind)) = (&options.class, &options.agent) else {
         return Err(Failure::usage("Must supply a resource id with -r")
             .cure("or an agent, with --class, --provider and --agent"));
     };
-    AgentTarget::from_agent(class, asked.provider.as_deref(), kind)
+    AgentTarget::from_agent(class, options.provider.as_deref(), kind)
 }
 
 /// Builds the `command` element that clients read: the agent's output, or else why it was not run.
-fn command_element(ran: &AgentRunResult) -> Option<Element> {
-    let (out, mut errors) = (ran.heard.out(), ran.heard.errors());
+fn command_element(result: &AgentRunResult) -> Option<Element> {
+    let (out, mut errors) = (result.heard.out(), result.heard.errors());
     if out.is_empty() && errors.is_empty() {
-        errors = ran.outcome.reason.clone()?;
+        errors = result.outcome.reason.clone()?;
     }
     let streams = [("stdout", out), ("stderr", errors)];
     let streams = streams.into_iter().filter(|(_, text)| !text.is_empty());
     let streams = streams.map(|(name, text)| text_element("output", &text).with("source", name));
-    let command = Element::new("command").with("code", ran.outcome.rc.0.to_string());
+    let command = Element::new("command").with("code", result.outcome.rc.0.to_string());
     Some(command.with_children(streams))
 }
 
-fn element(ran: &AgentRunResult, pairs: &[(String, String)]) -> Element {
-    let rsc = ran.subject.rsc.as_deref();
+fn element(result: &AgentRunResult, pairs: &[(String, String)]) -> Element {
+    let rsc = result.subject.rsc.as_deref();
     let mut overrides = Element::new("overrides");
     for (name, value) in pairs {
         overrides.push(
@@ -64,11 +64,11 @@ fn element(ran: &AgentRunResult, pairs: &[(String, String)]) -> Element {
                 .with("value", value),
         );
     }
-    let agent = &ran.subject.agent;
-    let (status, rc) = (ran.outcome.status, ran.outcome.rc);
-    let reason = ran.outcome.reason.as_deref();
+    let agent = &result.subject.agent;
+    let (status, rc) = (result.outcome.status, result.outcome.rc);
+    let reason = result.outcome.reason.as_deref();
     let mut action = Element::new("resource-agent-action")
-        .with("action", ran.task.option_name())
+        .with("action", result.task.option_name())
         .with("class", &agent.class)
         .with("type", &agent.kind)
         .with_some("rsc", rsc)
@@ -82,8 +82,8 @@ fn element(ran: &AgentRunResult, pairs: &[(String, String)]) -> Element {
                 .with("execution_message", status.text())
                 .with_some("reason", reason),
         );
-    if let Some(said) = command_element(ran) {
-        action.push(said);
+    if let Some(command) = command_element(result) {
+        action.push(command);
     }
     action
 }

@@ -19,36 +19,40 @@ use crate::{
 use super::CrmResourceArgs;
 
 /// `--move`: moves a resource to a node, or away from its current one.
-pub(super) fn relocate(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let (cib, facts) = read(tool, asked)?;
-    let Some(node) = &asked.node else {
-        return ban_current(tool, asked, &facts);
+pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let (cib, facts) = read(tool, options)?;
+    let Some(node) = &options.node else {
+        return ban_current(tool, options, &facts);
     };
     let node = require_node(&facts, node)?;
     let node = facts.nodes[node].name.to_string();
-    let id = asked.require_resource()?;
-    let (current, places) = vacated_node(&facts, id, asked.promoted)?;
-    if current.as_deref() == Some(node.as_str()) && !asked.force {
+    let id = options.require_resource()?;
+    let (current, active_count) = vacated_node(&facts, id, options.promoted)?;
+    if current.as_deref() == Some(node.as_str()) && !options.force {
         let message = format!("{id} is already active on {node}");
         return Err(Failure::new(CrmExit::EXISTS, message).cure("use --force to keep it there"));
     }
-    let until = lifetime_end(tool, asked)?;
+    let until = lifetime_end(tool, options)?;
     // Remove an earlier move to any node and a ban from this node, which would conflict.
-    let ours = |constraint: &Element| {
+    let conflicts = |constraint: &Element| {
         constraint.id() == Some(format!("cli-prefer-{id}").as_str())
             || constraint.id() == Some(format!("cli-ban-{id}-on-{node}").as_str())
     };
-    let root = remove_each_constraint(tool, cib.into_root(), &ours, false)?;
-    let root = write_constraint(tool, root, asked, &node, true, until.as_deref())?;
+    let root = remove_each_constraint(tool, cib.into_root(), &conflicts, false)?;
+    let root = write_constraint(tool, root, options, &node, true, until.as_deref())?;
     match current {
-        Some(current) if asked.force && current != node => {
-            warn(tool, asked, &current)?;
-            write_constraint(tool, root, asked, &current, false, until.as_deref()).map(|_| ())
+        Some(current) if options.force && current != node => {
+            warn(tool, options, &current)?;
+            write_constraint(tool, root, options, &current, false, until.as_deref()).map(|_| ())
         }
-        None if asked.force && places > 1 && !asked.quiet => {
-            let state = if asked.promoted { "promoted" } else { "active" };
+        None if options.force && active_count > 1 && !options.quiet => {
+            let state = if options.promoted {
+                "promoted"
+            } else {
+                "active"
+            };
             tool.line(&format!(
-                "Resource '{id}' is currently {state} in {places} locations. One may now move to {node}"
+                "Resource '{id}' is currently {state} in {active_count} locations. One may now move to {node}"
             ))?;
             tool.line(&format!(
                 "To prevent '{id}' from being {state} at a specific location, specify a node."
@@ -75,14 +79,17 @@ fn vacated_node(
             nodes = promoted;
         }
     }
-    let places = nodes.len();
-    if places > 1 && facts.rscs[rsc].clone_facts().is_none() {
-        let text = format!("{id} is active in {places} locations");
+    let active_count = nodes.len();
+    if active_count > 1 && facts.rscs[rsc].clone_facts().is_none() {
+        let text = format!("{id} is active in {active_count} locations");
         let failure = Failure::new(CrmExit::MULTIPLE, text);
         return Err(failure.cure("select the node to leave with crm_resource --ban --node NODE"));
     }
-    let only = nodes.first().filter(|_| places == 1);
-    Ok((only.map(|node| facts.nodes[*node].name.to_string()), places))
+    let only = nodes.first().filter(|_| active_count == 1);
+    Ok((
+        only.map(|node| facts.nodes[*node].name.to_string()),
+        active_count,
+    ))
 }
 
 fn promoted_nodes(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
@@ -94,44 +101,44 @@ fn promoted_nodes(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
 }
 
 /// `--ban`: bans a resource from a node, or from its current one.
-pub(super) fn ban(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let (cib, facts) = read(tool, asked)?;
-    let Some(node) = &asked.node else {
-        return ban_current(tool, asked, &facts);
+pub(super) fn ban(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let (cib, facts) = read(tool, options)?;
+    let Some(node) = &options.node else {
+        return ban_current(tool, options, &facts);
     };
     let node = require_node(&facts, node)?;
     let node = facts.nodes[node].name.to_string();
-    ban_from(tool, asked, cib.into_root(), &node)
+    ban_from(tool, options, cib.into_root(), &node)
 }
 
 /// `--clear`: removes the constraints of earlier moves and bans.
-pub(super) fn clear(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+pub(super) fn clear(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     // Expired constraints can be cleared for all resources at once.
-    let (cib, facts) = if asked.expired && asked.rsc.is_none() {
+    let (cib, facts) = if options.expired && options.rsc.is_none() {
         let cib = tool.access.cib()?;
         let facts = facts_of(&cib);
         (cib, facts)
     } else {
-        read(tool, asked)?
+        read(tool, options)?
     };
-    let node = asked.node.as_deref();
+    let node = options.node.as_deref();
     let node = node.map(|name| require_node(&facts, name)).transpose()?;
     let node = node.map(|node| facts.nodes[node].name.as_str());
     let now = DateTime::from_epoch(clock::wall_s());
-    let doomed = |constraint: &Element| {
-        let id = asked.rsc.as_deref().or(constraint.get("rsc"));
+    let should_remove = |constraint: &Element| {
+        let id = options.rsc.as_deref().or(constraint.get("rsc"));
         let id = id.unwrap_or_default();
-        let about = is_move_constraint(constraint, id, node)
-            || (asked.force
+        let is_selected = is_move_constraint(constraint, id, node)
+            || (options.force
                 && is_move_constraint(constraint, id, None)
                 && constraint.id() == Some(&format!("cli-prefer-{id}")));
-        about && (!asked.expired || has_expired(constraint, now))
+        is_selected && (!options.expired || has_expired(constraint, now))
     };
-    remove_each_constraint(tool, cib.into_root(), &doomed, true).map(|_| ())
+    remove_each_constraint(tool, cib.into_root(), &should_remove, true).map(|_| ())
 }
 
-fn read(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(Cib, Facts), Failure> {
-    let id = asked.require_resource()?;
+fn read(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(Cib, Facts), Failure> {
+    let id = options.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
@@ -139,8 +146,8 @@ fn read(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(Cib, Facts), Failur
     Ok((cib, facts))
 }
 
-fn ban_current(tool: &mut Tool, asked: &CrmResourceArgs, facts: &Facts) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
+fn ban_current(tool: &mut Tool, options: &CrmResourceArgs, facts: &Facts) -> Result<(), Failure> {
+    let id = options.require_resource()?;
     // Default to the only active node, or to the node of the only promoted instance.
     let rsc = find_resource(facts, id);
     let nodes = rsc.map_or_else(Vec::new, |rsc| nodes_of(facts, rsc));
@@ -152,32 +159,33 @@ fn ban_current(tool: &mut Tool, asked: &CrmResourceArgs, facts: &Facts) -> Resul
                 0 => String::new(),
                 some => format!(" (promoted in {some})"),
             };
-            let many = nodes.len();
-            let message = format!("Resource '{id}' not moved: active in {many} locations{also}");
+            let active_count = nodes.len();
+            let message =
+                format!("Resource '{id}' not moved: active in {active_count} locations{also}");
             return Err(Failure::usage(message).cure("specify the node to leave with --node"));
         }
     };
     let root = tool.access.cib()?.into_root();
-    ban_from(tool, asked, root, node.as_str())
+    ban_from(tool, options, root, node.as_str())
 }
 
 fn ban_from(
     tool: &mut Tool,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     root: Element,
     node: &str,
 ) -> Result<(), Failure> {
-    let until = lifetime_end(tool, asked)?;
-    warn(tool, asked, node)?;
-    write_constraint(tool, root, asked, node, false, until.as_deref()).map(|_| ())
+    let until = lifetime_end(tool, options)?;
+    warn(tool, options, node)?;
+    write_constraint(tool, root, options, node, false, until.as_deref()).map(|_| ())
 }
 
-fn warn(tool: &mut Tool, asked: &CrmResourceArgs, node: &str) -> Result<(), Failure> {
-    if asked.quiet {
+fn warn(tool: &mut Tool, options: &CrmResourceArgs, node: &str) -> Result<(), Failure> {
+    if options.quiet {
         return Ok(());
     }
-    let id = asked.require_resource()?;
-    let what = if asked.promoted {
+    let id = options.require_resource()?;
+    let what = if options.promoted {
         "being promoted"
     } else {
         "running"
@@ -196,8 +204,8 @@ fn warn(tool: &mut Tool, asked: &CrmResourceArgs, node: &str) -> Result<(), Fail
 }
 
 /// Returns the end of the requested lifetime.
-fn lifetime_end(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<Option<String>, Failure> {
-    let Some(text) = &asked.lifetime else {
+fn lifetime_end(tool: &mut Tool, options: &CrmResourceArgs) -> Result<Option<String>, Failure> {
+    let Some(text) = &options.lifetime else {
         return Ok(None);
     };
     let duration = Duration::parse(text).ok_or_else(|| {
@@ -213,13 +221,13 @@ fn lifetime_end(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<Option<Strin
 fn write_constraint(
     tool: &mut Tool,
     root: Element,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     node: &str,
     prefer: bool,
     until: Option<&str>,
 ) -> Result<Element, Failure> {
-    let mut constraint = build_move_constraint(asked.require_resource()?, node, prefer, until);
-    if asked.promoted {
+    let mut constraint = build_move_constraint(options.require_resource()?, node, prefer, until);
+    if options.promoted {
         constraint.set("role", "Promoted");
     }
     let mut new = root.clone();
@@ -237,14 +245,14 @@ fn write_constraint(
 fn remove_each_constraint(
     tool: &mut Tool,
     mut root: Element,
-    doomed: &dyn Fn(&Element) -> bool,
-    tell: bool,
+    should_remove: &dyn Fn(&Element) -> bool,
+    print_removed: bool,
 ) -> Result<Element, Failure> {
-    let written = root.descend(&["configuration", "constraints"]);
-    let ids: Vec<String> = written
+    let configured = root.descend(&["configuration", "constraints"]);
+    let ids: Vec<String> = configured
         .into_iter()
         .flat_map(Element::children)
-        .filter(|constraint| doomed(constraint))
+        .filter(|constraint| should_remove(constraint))
         .filter_map(Element::id)
         .map(str::to_owned)
         .collect();
@@ -253,7 +261,7 @@ fn remove_each_constraint(
         new.child_or_new("configuration")
             .child_or_new("constraints")
             .retain_children(|constraint| constraint.id() != Some(&id));
-        if tell {
+        if print_removed {
             tool.line(&format!("Removing constraint: {id}"))?;
         }
         tool.access.apply_patch(&root, &new)?;

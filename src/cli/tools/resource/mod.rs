@@ -115,7 +115,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 struct CrmResourceArgs {
     command: &'static str,
     /// The value of the command's own option.
-    given: String,
+    argument: String,
     rsc: Option<String>,
     node: Option<String>,
     value: Option<String>,
@@ -159,14 +159,14 @@ impl Default for ResourceAttributeKind {
 /// Runs `crm_resource`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     match parse(tool, args) {
-        Ok(Some(asked)) => {
-            check_agent(&asked)?;
-            dispatch(tool, &asked)
+        Ok(Some(options)) => {
+            check_agent(&options)?;
+            dispatch(tool, &options)
         }
         Ok(None) => Ok(()),
         Err(failure) => {
             // Report parse errors as text, since the format option itself may be invalid.
-            tool.answer.format = Format::Text;
+            tool.output.format = Format::Text;
             Err(failure)
         }
     }
@@ -175,13 +175,13 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 /// Parses the command line. Returns `None` after printing the help or version.
 fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Failure> {
     let (args, level) = extract_check_level(args);
-    let mut options = OptionParser::new(OPTIONS, &args);
-    let mut asked = CrmResourceArgs {
+    let mut parser = OptionParser::new(OPTIONS, &args);
+    let mut options = CrmResourceArgs {
         command: "list",
         level,
         ..CrmResourceArgs::default()
     };
-    while let Some((name, given)) = options.next()? {
+    while let Some((name, argument)) = parser.next()? {
         match name {
             "help" => {
                 help(tool, "crm_resource", "show and change resources", OPTIONS)?;
@@ -191,17 +191,17 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Fa
                 version(tool)?;
                 return Ok(None);
             }
-            "output-as" => tool.set_output_format(&given)?,
-            "output-to" => tool.redirect_output(&given)?,
-            _ => apply_option(&mut asked, name, given)?,
+            "output-as" => tool.set_output_format(&argument)?,
+            "output-to" => tool.redirect_output(&argument)?,
+            _ => apply_option(&mut options, name, argument)?,
         }
     }
     let overrides =
-        matches!(asked.command, "digests" | "validate") || asked.command.starts_with("force-");
-    for word in std::mem::take(&mut options.free) {
+        matches!(options.command, "digests" | "validate") || options.command.starts_with("force-");
+    for word in std::mem::take(&mut parser.free) {
         match word.split_once('=') {
             Some((name, value)) if overrides => {
-                asked.pairs.push((name.to_owned(), value.to_owned()));
+                options.pairs.push((name.to_owned(), value.to_owned()));
             }
             _ => {
                 return Err(
@@ -212,7 +212,7 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Fa
             }
         }
     }
-    Ok(Some(asked))
+    Ok(Some(options))
 }
 
 /// Extracts the optional `=LEVEL` of `--validate` and `--force-check`.
@@ -232,68 +232,68 @@ fn extract_check_level(args: &[String]) -> (Vec<String>, Option<String>) {
 }
 
 fn apply_option(
-    asked: &mut CrmResourceArgs,
+    options: &mut CrmResourceArgs,
     name: &'static str,
-    given: String,
+    argument: String,
 ) -> Result<(), Failure> {
     match name {
-        "resource" => asked.rsc = Some(given),
-        "node" | "host-uname" => asked.node = Some(given),
-        "lifetime" => asked.lifetime = Some(given),
-        "parameter-value" => asked.value = Some(given),
-        "meta" => asked.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Meta),
-        "utilization" => asked.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Utilization),
-        "element" => asked.kind = ResourceAttributeKind::Element,
-        "set-name" => asked.set_id = Some(given),
-        "nvpair" => asked.pair_id = Some(given),
-        "resource-type" => asked.element_tag = Some(given),
-        "class" => asked.class = Some(given),
-        "agent" => asked.agent = Some(given),
-        "provider" => asked.provider = Some(given),
-        "option" => asked.pairs.push(run_agent::parse_parameter(&given)?),
+        "resource" => options.rsc = Some(argument),
+        "node" | "host-uname" => options.node = Some(argument),
+        "lifetime" => options.lifetime = Some(argument),
+        "parameter-value" => options.value = Some(argument),
+        "meta" => options.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Meta),
+        "utilization" => options.kind = ResourceAttributeKind::Pairs(AttributeSetKind::Utilization),
+        "element" => options.kind = ResourceAttributeKind::Element,
+        "set-name" => options.set_id = Some(argument),
+        "nvpair" => options.pair_id = Some(argument),
+        "resource-type" => options.element_tag = Some(argument),
+        "class" => options.class = Some(argument),
+        "agent" => options.agent = Some(argument),
+        "provider" => options.provider = Some(argument),
+        "option" => options.pairs.push(run_agent::parse_parameter(&argument)?),
         "timeout" => {
-            let wrong =
-                |_| Failure::usage(format!("--timeout {given}: expected a time such as 30s"));
-            asked.timeout_ms = Some(crate::terms::span::parse_ms(&given).map_err(wrong)?);
+            let to_failure =
+                |_| Failure::usage(format!("--timeout {argument}: expected a time such as 30s"));
+            options.timeout_ms = Some(crate::terms::span::parse_ms(&argument).map_err(to_failure)?);
         }
-        "quiet" => asked.quiet = true,
-        "force" => asked.force = true,
-        "promoted" | "master" => asked.promoted = true,
-        "recursive" => asked.recursive = true,
-        "expired" => asked.expired = true,
-        "all" => asked.all = true,
-        "operation" => asked.operation = Some(given),
-        "interval" => asked.interval = Some(given),
+        "quiet" => options.quiet = true,
+        "force" => options.force = true,
+        "promoted" | "master" => options.promoted = true,
+        "recursive" => options.recursive = true,
+        "expired" => options.expired = true,
+        "all" => options.all = true,
+        "operation" => options.operation = Some(argument),
+        "interval" => options.interval = Some(argument),
         "verbose" => {}
         "list-options" => {
-            metadata::check_kind(&given)?;
-            asked.command = name;
-            asked.given = given;
+            metadata::check_kind(&argument)?;
+            options.command = name;
+            options.argument = argument;
         }
         "stack" => {
-            asked.command = "constraints";
-            asked.recursive = true;
+            options.command = "constraints";
+            options.recursive = true;
         }
         command => {
-            asked.command = command;
-            asked.given = given;
+            options.command = command;
+            options.argument = argument;
         }
     }
     Ok(())
 }
 
 /// Validates the agent options, which replace a resource in commands that run agents.
-fn check_agent(asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let named = asked.class.is_some() || asked.agent.is_some() || asked.provider.is_some();
+fn check_agent(options: &CrmResourceArgs) -> Result<(), Failure> {
+    let named = options.class.is_some() || options.agent.is_some() || options.provider.is_some();
     if !named {
         return Ok(());
     }
-    if asked.command != "validate" && !asked.command.starts_with("force-") {
+    if options.command != "validate" && !options.command.starts_with("force-") {
         return Err(Failure::usage(
             "--class, --agent and --provider can only be used with --validate and --force-*",
         ));
     }
-    if asked.rsc.is_some() {
+    if options.rsc.is_some() {
         return Err(Failure::usage(
             "--resource can't be used with --class, --agent and --provider",
         )
@@ -302,57 +302,57 @@ fn check_agent(asked: &CrmResourceArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn dispatch(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    match asked.command {
+fn dispatch(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    match options.command {
         "list" => query::list(tool),
         "list-raw" => query::list_raw(tool),
-        "list-operations" => operations(tool, asked, true),
-        "list-all-operations" => operations(tool, asked, false),
-        "list-options" => metadata::list_options(tool, &asked.given, asked.all),
+        "list-operations" => operations(tool, options, true),
+        "list-all-operations" => operations(tool, options, false),
+        "list-options" => metadata::list_options(tool, &options.argument, options.all),
         "list-standards" => agents::standards(tool),
         "list-ocf-providers" => agents::providers(tool),
-        "list-agents" => agents::agents(tool, &asked.given),
-        "list-ocf-alternatives" => agents::alternatives(tool, &asked.given),
-        "show-metadata" => agents::metadata(tool, &asked.given),
-        "query-xml" => query::query(tool, asked, true),
-        "query-xml-raw" => query::query(tool, asked, false),
-        "get-parameter" => params::get(tool, asked),
-        "set-parameter" => params::set(tool, asked),
-        "delete-parameter" => params::delete(tool, asked),
-        "locate" => query::locate(tool, asked),
-        "constraints" => constraints::show(tool, asked),
-        "why" => why::show(tool, asked),
-        "move" => locations::relocate(tool, asked),
-        "ban" => locations::ban(tool, asked),
-        "clear" => locations::clear(tool, asked),
-        "delete" => delete(tool, asked),
-        "digests" => digests::show(tool, asked),
-        "cleanup" => run_cleanup(tool, asked, false),
-        "refresh" => run_cleanup(tool, asked, true),
-        "restart" => restart(tool, asked),
+        "list-agents" => agents::agents(tool, &options.argument),
+        "list-ocf-alternatives" => agents::alternatives(tool, &options.argument),
+        "show-metadata" => agents::metadata(tool, &options.argument),
+        "query-xml" => query::query(tool, options, true),
+        "query-xml-raw" => query::query(tool, options, false),
+        "get-parameter" => params::get(tool, options),
+        "set-parameter" => params::set(tool, options),
+        "delete-parameter" => params::delete(tool, options),
+        "locate" => query::locate(tool, options),
+        "constraints" => constraints::show(tool, options),
+        "why" => why::show(tool, options),
+        "move" => locations::relocate(tool, options),
+        "ban" => locations::ban(tool, options),
+        "clear" => locations::clear(tool, options),
+        "delete" => delete(tool, options),
+        "digests" => digests::show(tool, options),
+        "cleanup" => run_cleanup(tool, options, false),
+        "refresh" => run_cleanup(tool, options, true),
+        "restart" => restart(tool, options),
         "wait" => {
-            let seconds = asked.timeout_ms.map_or(3600, |ms| ms.div_ceil(1000));
+            let seconds = options.timeout_ms.map_or(3600, |ms| ms.div_ceil(1000));
             wait::until_ready(&mut *tool.access, seconds)
         }
-        "fail" => fail(tool, asked),
-        "force-check" => force::run(tool, asked, AgentTask::Check),
-        "force-start" => force::run(tool, asked, AgentTask::Start),
-        "force-stop" => force::run(tool, asked, AgentTask::Stop),
-        "force-promote" => force::run(tool, asked, AgentTask::Promote),
-        "force-demote" => force::run(tool, asked, AgentTask::Demote),
-        _ => force::run(tool, asked, AgentTask::Validate),
+        "fail" => fail(tool, options),
+        "force-check" => force::run(tool, options, AgentTask::Check),
+        "force-start" => force::run(tool, options, AgentTask::Start),
+        "force-stop" => force::run(tool, options, AgentTask::Stop),
+        "force-promote" => force::run(tool, options, AgentTask::Promote),
+        "force-demote" => force::run(tool, options, AgentTask::Demote),
+        _ => force::run(tool, options, AgentTask::Validate),
     }
 }
 
 /// `--list-operations` (resources that are not stopped) or `--list-all-operations`.
-fn operations(tool: &mut Tool, asked: &CrmResourceArgs, active: bool) -> Result<(), Failure> {
+fn operations(tool: &mut Tool, options: &CrmResourceArgs, active: bool) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let node = asked.node.as_deref();
+    let node = options.node.as_deref();
     if let Some(node) = node {
         require_node(&facts, node)?;
     }
-    let recorded = show::recorded_operations(&cib, &facts, asked.rsc.as_deref(), node, active);
+    let recorded = show::recorded_operations(&cib, &facts, options.rsc.as_deref(), node, active);
     let mut operations = Element::new("operations");
     for (line, element) in recorded {
         tool.line(&line)?;
@@ -364,25 +364,25 @@ fn operations(tool: &mut Tool, asked: &CrmResourceArgs, active: bool) -> Result<
     Ok(())
 }
 
-fn restart(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?.to_owned();
+fn restart(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?.to_owned();
     let facts = facts_of(&tool.access.cib()?);
     if running_on(&facts, &id).is_none() && find_resource(&facts, &id).is_some() {
         let message = format!("{id} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(CrmExit::NO_SUCH, message));
     }
-    match &asked.node {
+    match &options.node {
         Some(node) => restart::restart_on(&mut *tool.access, &id, node),
         None => restart::restart(&mut *tool.access, &[id]),
     }
 }
 
 /// `--cleanup` and `--refresh`.
-fn run_cleanup(tool: &mut Tool, asked: &CrmResourceArgs, refresh: bool) -> Result<(), Failure> {
-    let (rsc, node) = (asked.rsc.as_deref(), asked.node.as_deref());
-    let forgotten = match asked.operation.as_deref().filter(|_| !refresh) {
+fn run_cleanup(tool: &mut Tool, options: &CrmResourceArgs, refresh: bool) -> Result<(), Failure> {
+    let (rsc, node) = (options.rsc.as_deref(), options.node.as_deref());
+    let cleanup = match options.operation.as_deref().filter(|_| !refresh) {
         Some(operation) => {
-            let interval = asked.interval.as_deref().unwrap_or("0");
+            let interval = options.interval.as_deref().unwrap_or("0");
             let interval_ms = crate::terms::span::parse_ms(interval).map_err(|_| {
                 Failure::usage(format!(
                     "--interval {interval}: expected a time such as 10s"
@@ -392,7 +392,7 @@ fn run_cleanup(tool: &mut Tool, asked: &CrmResourceArgs, refresh: bool) -> Resul
         }
         None => resource::clean_up(&mut *tool.access, rsc, node, refresh)?,
     };
-    match forgotten.text {
+    match cleanup.text {
         // Plain text would corrupt the XML document.
         Some(text) if !tool.is_xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
         _ => Ok(()),
@@ -400,18 +400,18 @@ fn run_cleanup(tool: &mut Tool, asked: &CrmResourceArgs, refresh: bool) -> Resul
 }
 
 /// `--fail`: injects a resource failure.
-fn fail(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+fn fail(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     resource::inject_failure(
         &mut *tool.access,
-        asked.require_resource()?,
-        asked.require_node()?,
+        options.require_resource()?,
+        options.require_node()?,
     )
 }
 
 /// Deletes a resource from the configuration.
-fn delete(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
-    let tag = asked.element_tag.as_deref().ok_or_else(|| {
+fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
+    let tag = options.element_tag.as_deref().ok_or_else(|| {
         Failure::usage("You need to specify a resource type with -t")
             .cure("-t primitive, group, clone or bundle")
     })?;

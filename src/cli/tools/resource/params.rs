@@ -22,29 +22,32 @@ use super::{
 };
 
 /// Prints the effective value.
-pub(super) fn get(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let (id, name) = (asked.require_resource()?, asked.given.as_str());
+pub(super) fn get(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let (id, name) = (options.require_resource()?, options.argument.as_str());
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
-    let it = &facts.rscs[rsc];
-    let value = match asked.kind {
-        ResourceAttributeKind::Element => it.element.get(name).map(str::to_owned),
+    let resource = &facts.rscs[rsc];
+    let value = match options.kind {
+        ResourceAttributeKind::Element => resource.element.get(name).map(str::to_owned),
         ResourceAttributeKind::Pairs(AttributeSetKind::Params) => {
             // Parameters can differ per node; use the node where the resource runs.
             let node = facts.current_node(rsc);
             facts.params(rsc, node).get(name).map(str::to_owned)
         }
         ResourceAttributeKind::Pairs(AttributeSetKind::Meta) => {
-            it.meta.get(name).map(str::to_owned)
+            resource.meta.get(name).map(str::to_owned)
         }
         ResourceAttributeKind::Pairs(AttributeSetKind::Utilization) => {
-            it.utilization.get(name).map(str::to_owned)
+            resource.utilization.get(name).map(str::to_owned)
         }
     };
     let Some(value) = value else {
         // Quirk: a missing attribute is not an error.
-        tool.error(&format!("Attribute '{name}' not found for '{}'", it.id));
+        tool.error(&format!(
+            "Attribute '{name}' not found for '{}'",
+            resource.id
+        ));
         return Ok(());
     };
     tool.line(&value)?;
@@ -55,23 +58,23 @@ pub(super) fn get(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failur
 }
 
 /// Sets the attribute.
-pub(super) fn set(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
-    let value = asked
+pub(super) fn set(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
+    let value = options
         .value
         .as_deref()
         .ok_or_else(|| Failure::usage("You need to supply a value with the -v option"))?;
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
-    let kind = match asked.kind {
+    let kind = match options.kind {
         ResourceAttributeKind::Element => {
-            return set_on_element(tool, &cib, &xml_id, &asked.given, Some(value));
+            return set_on_element(tool, &cib, &xml_id, &options.argument, Some(value));
         }
         ResourceAttributeKind::Pairs(kind) => kind,
     };
-    let owner = resource_to_modify(tool, &cib, asked, kind, &xml_id, "update")?;
+    let owner = resource_to_modify(tool, &cib, options, kind, &xml_id, "update")?;
     let mut owners = vec![owner];
-    if asked.recursive && kind == AttributeSetKind::Meta {
+    if options.recursive && kind == AttributeSetKind::Meta {
         let facts = facts_of(&cib);
         let constraints = constraints::read(&facts, cib.root());
         if let Some(rsc) = find_resource(&facts, &owners[0]) {
@@ -84,29 +87,29 @@ pub(super) fn set(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failur
     let mut settings = Element::new("resource-settings");
     for owner in owners {
         let root = tool.access.cib()?.into_root();
-        settings.push(set_pair(tool, &root, asked, kind, &owner, value)?);
+        settings.push(set_pair(tool, &root, options, kind, &owner, value)?);
     }
-    if asked.recursive {
+    if options.recursive {
         tool.element(settings);
     }
     Ok(())
 }
 
 /// Deletes the attribute.
-pub(super) fn delete(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
-    let name = asked.given.as_str();
+pub(super) fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
+    let name = options.argument.as_str();
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
-    let kind = match asked.kind {
+    let kind = match options.kind {
         ResourceAttributeKind::Element => return set_on_element(tool, &cib, &xml_id, name, None),
         ResourceAttributeKind::Pairs(kind) => kind,
     };
-    let owner = resource_to_modify(tool, &cib, asked, kind, &xml_id, "delete")?;
+    let owner = resource_to_modify(tool, &cib, options, kind, &xml_id, "delete")?;
     let root = cib.root();
     let (element, _) = object::find_resource_element(root, &owner)
         .ok_or_else(|| unknown_resource_error(root, &owner))?;
-    let Some(pair) = find_nvpair(element, asked, kind).and_then(Element::id) else {
+    let Some(pair) = find_nvpair(element, options, kind).and_then(Element::id) else {
         return Ok(());
     };
     let pair = pair.to_owned();
@@ -133,20 +136,20 @@ fn xml_id(cib: &Cib, id: &str) -> Result<String, Failure> {
 /// Finds the nvpair that the command line selects in a resource.
 fn find_nvpair<'a>(
     element: &'a Element,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     kind: AttributeSetKind,
 ) -> Option<&'a Element> {
     let mut sets = element.children_named(kind.tag()).filter(|set| {
-        asked
+        options
             .set_id
             .as_deref()
             .is_none_or(|id| set.id() == Some(id))
     });
     sets.find_map(|set| {
         set.children_named("nvpair").find(|pair| {
-            let named = pair.get("name") == Some(&asked.given);
+            let named = pair.get("name") == Some(&options.argument);
             named
-                && asked
+                && options
                     .pair_id
                     .as_deref()
                     .is_none_or(|id| pair.id() == Some(id))
@@ -159,30 +162,30 @@ fn find_nvpair<'a>(
 fn resource_to_modify(
     tool: &mut Tool,
     cib: &Cib,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     kind: AttributeSetKind,
     id: &str,
     verb: &str,
 ) -> Result<String, Failure> {
-    if asked.force {
+    if options.force {
         return Ok(id.to_owned());
     }
     let root = cib.root();
     let (element, parent) =
         object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
-    if asked.pair_id.is_none() {
-        print_ambiguous_matches(tool, parent.unwrap_or(element), asked, kind)?;
+    if options.pair_id.is_none() {
+        print_ambiguous_matches(tool, parent.unwrap_or(element), options, kind)?;
     }
     if kind != AttributeSetKind::Meta {
         return Ok(id.to_owned());
     }
-    let name = &asked.given;
+    let name = &options.argument;
     let is_clone = |element: &Element| matches!(element.tag(), "clone" | "master");
     if is_clone(element) {
         let mut members = element
             .children()
             .filter(|child| object::is_resource(child.tag()));
-        if let Some(member) = members.find(|member| find_nvpair(member, asked, kind).is_some()) {
+        if let Some(member) = members.find(|member| find_nvpair(member, options, kind).is_some()) {
             let member = member.id().unwrap_or_default().to_owned();
             tool.line(&format!(
                 "A value for '{name}' already exists in child '{member}', performing {verb} on that instead of '{id}'"
@@ -191,7 +194,7 @@ fn resource_to_modify(
         }
     }
     if let Some(parent) = parent.filter(|parent| is_clone(parent))
-        && find_nvpair(element, asked, kind).is_none()
+        && find_nvpair(element, options, kind).is_none()
     {
         let parent = parent.id().unwrap_or_default().to_owned();
         tool.line(&format!(
@@ -205,12 +208,12 @@ fn resource_to_modify(
 /// Lists the matches if the attribute name is ambiguous.
 fn print_ambiguous_matches(
     tool: &mut Tool,
-    whole: &Element,
-    asked: &CrmResourceArgs,
+    top_level: &Element,
+    options: &CrmResourceArgs,
     kind: AttributeSetKind,
 ) -> Result<(), Failure> {
-    let name = &asked.given;
-    let sets = whole.descendants().filter(|set| set.is(kind.tag()));
+    let name = &options.argument;
+    let sets = top_level.descendants().filter(|set| set.is(kind.tag()));
     let pairs: Vec<&Element> = sets
         .flat_map(|set| set.children_named("nvpair"))
         .filter(|pair| pair.get("name") == Some(name))
@@ -231,37 +234,37 @@ fn print_ambiguous_matches(
 fn set_pair(
     tool: &mut Tool,
     root: &Element,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     kind: AttributeSetKind,
     owner: &str,
     value: &str,
 ) -> Result<Element, Failure> {
-    let name = asked.given.as_str();
+    let name = options.argument.as_str();
     let (element, _) = object::find_resource_element(root, owner)
         .ok_or_else(|| unknown_resource_error(root, owner))?;
-    let known = find_nvpair(element, asked, kind).and_then(Element::id);
-    let set_id = match &asked.set_id {
+    let existing_id = find_nvpair(element, options, kind).and_then(Element::id);
+    let set_id = match &options.set_id {
         Some(id) => id.clone(),
         None => format!("{owner}-{}", kind.tag()),
     };
-    let pair_id = match (known, &asked.pair_id) {
+    let pair_id = match (existing_id, &options.pair_id) {
         (Some(id), _) => id.to_owned(),
         (None, Some(id)) => id.clone(),
         (None, None) => id_of(&format!("{set_id}-{name}")),
     };
     let mut new = root.clone();
-    let exists = known.is_some();
+    let exists = existing_id.is_some();
     object::with_resource(&mut new, owner, &mut |element| {
         upsert_nvpair(element, kind, exists, &set_id, &pair_id, name, value);
     });
     tool.access.apply_patch(root, &new)?;
-    let place = if exists {
+    let set_suffix = if exists {
         String::new()
     } else {
         format!(" set={set_id}")
     };
     tool.line(&format!(
-        "Set '{owner}' option: id={pair_id}{place} name={name} value={value}"
+        "Set '{owner}' option: id={pair_id}{set_suffix} name={name} value={value}"
     ))?;
     let pair = Element::new("nvpair")
         .with("id", &pair_id)

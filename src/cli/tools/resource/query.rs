@@ -26,11 +26,11 @@ fn default_display_options() -> show::DisplayOptions {
 pub(super) fn list(tool: &mut Tool) -> Result<(), Failure> {
     let facts = facts_of(&tool.access.cib()?);
     let mut page = show::TextPage::new();
-    let wanted = show::DisplayOptions {
+    let display = show::DisplayOptions {
         without_nodes: true,
         ..default_display_options()
     };
-    page.entry(0, &show::resource_list(&facts, &wanted));
+    page.entry(0, &show::resource_list(&facts, &display));
     tool.line(page.text().trim_end())?;
     match show::xml::resources(&facts, &default_display_options()) {
         Some(resources) => tool.element(resources),
@@ -68,24 +68,26 @@ pub(super) fn item_list(name: &str, items: &[String], item: impl Fn(&str) -> Ele
 /// `--query-xml`, with templates expanded or as written.
 pub(super) fn query(
     tool: &mut Tool,
-    asked: &CrmResourceArgs,
+    options: &CrmResourceArgs,
     expanded: bool,
 ) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
+    let id = options.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
-    let it = &facts.rscs[rsc];
-    let written =
-        object::find_resource_element(cib.root(), it.xml_id.as_str()).map(|(element, _)| element);
-    let element = written.filter(|_| !expanded).unwrap_or(&it.element);
+    let resource = &facts.rscs[rsc];
+    let configured = object::find_resource_element(cib.root(), resource.xml_id.as_str())
+        .map(|(element, _)| element);
+    let element = configured
+        .filter(|_| !expanded)
+        .unwrap_or(&resource.element);
     let text = write::pretty(element);
     // For clones, show only the active instances.
-    let wanted = show::DisplayOptions {
-        inactive: it.is_primitive(),
+    let display = show::DisplayOptions {
+        inactive: resource.is_primitive(),
         ..default_display_options()
     };
-    if let Some(entry) = show::entry(&facts, rsc, &wanted) {
+    if let Some(entry) = show::entry(&facts, rsc, &display) {
         print_plain(tool, &entry)?;
     }
     tool.line("Resource XML:")?;
@@ -109,16 +111,16 @@ fn print_plain(tool: &mut Tool, entry: &show::PageEntry) -> Result<(), Failure> 
 }
 
 /// `--locate`.
-pub(super) fn locate(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
-    let id = asked.require_resource()?;
+pub(super) fn locate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
+    let id = options.require_resource()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     require_resource(&facts, &cib, id)?;
-    let places = active_locations(&facts, id);
+    let locations = active_locations(&facts, id);
     let mut nodes = Element::new("nodes").with("resource", id);
-    for (node, promoted) in &places {
+    for (node, promoted) in &locations {
         let name = facts.nodes[*node].name.as_str();
-        if asked.quiet {
+        if options.quiet {
             tool.line(name)?;
         } else {
             let role = if *promoted { " Promoted" } else { "" };
@@ -130,7 +132,7 @@ pub(super) fn locate(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Fai
             false => element,
         });
     }
-    if places.is_empty() && !asked.quiet && !tool.is_xml() {
+    if locations.is_empty() && !options.quiet && !tool.is_xml() {
         tool.error(&format!("resource {id} is NOT running"));
     }
     tool.element(nodes);

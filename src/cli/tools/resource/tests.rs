@@ -48,29 +48,29 @@ fn crm_resource(line: &str) -> (i32, String, Element) {
 }
 
 fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("cib.xml");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("cib.xml");
     std::fs::write(&file, cib).unwrap();
     let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
-    let kept = OutputBuffer::default();
+    let buffer = OutputBuffer::default();
     let mut tool = Tool {
         access: Box::new(FileAccess::new(&file)),
-        out: crate::out::OutputWriter::to(kept.clone()),
-        answer: ToolOutput::new("crm_resource", &args),
+        out: crate::out::OutputWriter::to(buffer.clone()),
+        output: ToolOutput::new("crm_resource", &args),
     };
     let result = run(&mut tool, &args);
     let exit = tool.finish("crm_resource", result);
-    let said = kept.take();
+    let output = buffer.take();
     let after = xml::parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();
-    (exit.0, said, after)
+    (exit.0, output, after)
 }
 
 #[test]
 fn move_replaces_previous_move_constraint() {
-    let (exit, said, after) = crm_resource("-M -r a -N n2");
-    assert_eq!((exit, said.as_str()), (0, ""));
-    let wish = after.find_id("cli-prefer-a").unwrap();
-    assert_eq!(wish.get("node"), Some("n2"));
+    let (exit, output, after) = crm_resource("-M -r a -N n2");
+    assert_eq!((exit, output.as_str()), (0, ""));
+    let constraint = after.find_id("cli-prefer-a").unwrap();
+    assert_eq!(constraint.get("node"), Some("n2"));
     // One change removes the old constraint, and another adds the new one.
     assert_eq!(after.get("epoch"), Some("3"));
     assert_eq!(crm_resource("-M -r a -N nowhere").0, 105);
@@ -80,59 +80,59 @@ fn move_replaces_previous_move_constraint() {
 
 #[test]
 fn ban_prints_warning_unless_quiet() {
-    let (exit, said, after) = crm_resource("-B -r c -N n1");
+    let (exit, output, after) = crm_resource("-B -r c -N n1");
     assert_eq!(exit, 0);
     assert!(
-        said.starts_with("WARNING: Creating rsc_location constraint 'cli-ban-c-on-n1'"),
-        "{said}"
+        output.starts_with("WARNING: Creating rsc_location constraint 'cli-ban-c-on-n1'"),
+        "{output}"
     );
     assert!(after.find_id("cli-ban-c-on-n1").is_some());
-    let (_, said, after) = crm_resource("-B -r c -N n1 -Q --promoted");
-    assert_eq!(said, "");
+    let (_, output, after) = crm_resource("-B -r c -N n1 -Q --promoted");
+    assert_eq!(output, "");
     let ban = after.find_id("cli-ban-c-on-n1").unwrap();
     assert_eq!(ban.get("role"), Some("Promoted"));
 }
 
 #[test]
 fn clear_expired_removes_only_expired_constraints() {
-    let (_, said, after) = crm_resource("-U -r b --expired");
-    assert_eq!(said, "Removing constraint: cli-ban-b-on-n2\n");
+    let (_, output, after) = crm_resource("-U -r b --expired");
+    assert_eq!(output, "Removing constraint: cli-ban-b-on-n2\n");
     assert!(after.find_id("b1").is_some());
-    let (_, said, _) = crm_resource("-U -r a --expired");
-    assert_eq!(said, "");
+    let (_, output, _) = crm_resource("-U -r a --expired");
+    assert_eq!(output, "");
     // Without a resource it covers all of them, limited to one node if given.
-    let (_, said, after) = crm_resource("-U --expired");
-    assert_eq!(said, "Removing constraint: cli-ban-b-on-n2\n");
+    let (_, output, after) = crm_resource("-U --expired");
+    assert_eq!(output, "Removing constraint: cli-ban-b-on-n2\n");
     assert!(after.find_id("cli-prefer-a").is_some());
     assert_eq!(crm_resource("-U --expired -N n1").1, "");
     assert_ne!(crm_resource("-U").0, 0);
-    let (_, said, _) = crm_resource("-U -r a");
-    assert_eq!(said, "Removing constraint: cli-prefer-a\n");
+    let (_, output, _) = crm_resource("-U -r a");
+    assert_eq!(output, "Removing constraint: cli-prefer-a\n");
 }
 
 #[test]
 fn meta_attribute_is_set_on_parent_clone() {
-    let (_, said, after) = crm_resource("-r m --meta -p is-managed -v false");
+    let (_, output, after) = crm_resource("-r m --meta -p is-managed -v false");
     assert!(
-        said.starts_with("Performing update of 'is-managed' on 'c', the parent of 'm'"),
-        "{said}"
+        output.starts_with("Performing update of 'is-managed' on 'c', the parent of 'm'"),
+        "{output}"
     );
     assert_eq!(after.find_id("cm").unwrap().get("value"), Some("false"));
-    let (_, said, after) = crm_resource("-r m --meta -p is-managed -v false --force");
+    let (_, output, after) = crm_resource("-r m --meta -p is-managed -v false --force");
     assert_eq!(
-        said,
+        output,
         "Set 'm' option: id=m-meta_attributes-is-managed set=m-meta_attributes name=is-managed value=false\n"
     );
     assert_eq!(after.find_id("cm").unwrap().get("value"), Some("true"));
-    let (_, said, after) = crm_resource("-r c --meta -d is-managed");
-    assert_eq!(said, "Deleted 'c' option: id=cm name=is-managed\n");
+    let (_, output, after) = crm_resource("-r c --meta -d is-managed");
+    assert_eq!(output, "Deleted 'c' option: id=cm name=is-managed\n");
     assert!(after.find_id("cm").is_none() && after.find_id("c-meta_attributes").is_some());
 }
 
 #[test]
 fn recursive_set_updates_colocated_resources() {
-    let (_, said, after) = crm_resource("-r b --meta -p target-role -v Stopped --recursive");
-    assert_eq!(said.lines().count(), 2, "{said}");
+    let (_, output, after) = crm_resource("-r b --meta -p target-role -v Stopped --recursive");
+    assert_eq!(output.lines().count(), 2, "{output}");
     for id in [
         "a-meta_attributes-target-role",
         "b-meta_attributes-target-role",
@@ -143,9 +143,9 @@ fn recursive_set_updates_colocated_resources() {
 
 #[test]
 fn constraints_include_colocated_resources() {
-    let (_, said, _) = crm_resource("-a -r a");
+    let (_, output, _) = crm_resource("-a -r a");
     assert_eq!(
-        said,
+        output,
         "Locations:\n  * Node n1 (score=INFINITY, id=cli-prefer-a, rsc=a)\n\
          Resources a is colocated with:\n  * b (score=INFINITY, id=ab)\n    * Locations:\n      \
          * Node n1 (score=5, id=b1, rsc=b)\n"
@@ -169,21 +169,21 @@ fn missing_resource_fails_but_missing_attribute_does_not() {
 
 #[test]
 fn parse_errors_are_not_reported_as_xml() {
-    let (exit, said, _) = crm_resource("--output-as=xml --list-options=nonsense");
-    assert_eq!((exit, said.as_str()), (64, ""));
-    let (_, said, _) = crm_resource("--output-as=xml -W -r a");
+    let (exit, output, _) = crm_resource("--output-as=xml --list-options=nonsense");
+    assert_eq!((exit, output.as_str()), (64, ""));
+    let (_, output, _) = crm_resource("--output-as=xml -W -r a");
     assert!(
-        said.contains("<nodes resource=\"a\"/>") && said.contains("code=\"0\""),
-        "{said}"
+        output.contains("<nodes resource=\"a\"/>") && output.contains("code=\"0\""),
+        "{output}"
     );
 }
 
 #[test]
 fn locate_reverses_instances_and_ban_needs_one_node() {
     let running = running();
-    let (_, said, _) = crm_resource_on(&running, "-W -r c");
+    let (_, output, _) = crm_resource_on(&running, "-W -r c");
     assert_eq!(
-        said,
+        output,
         "resource c is running on: n2\nresource c is running on: n1\n"
     );
     // Where a single instance is required, the shared name selects the first.
@@ -191,10 +191,10 @@ fn locate_reverses_instances_and_ban_needs_one_node() {
     assert_eq!(exit, 0);
     assert!(configuration.find_id("cli-ban-m-on-n1").is_some());
     assert_eq!(crm_resource_on(&running, "-B -r c").0, 64);
-    let (exit, said, configuration) = crm_resource_on(&running, "-M -r c -N n1 --force");
+    let (exit, output, configuration) = crm_resource_on(&running, "-M -r c -N n1 --force");
     assert_eq!(exit, 0);
-    assert!(said.contains("active in 2 locations"), "{said}");
+    assert!(output.contains("active in 2 locations"), "{output}");
     assert!(configuration.find_id("cli-prefer-c").is_some());
-    let (_, said, _) = crm_resource_on(&running, "-Y -r m");
-    assert_eq!(said, "Resource m:0 is running\n");
+    let (_, output, _) = crm_resource_on(&running, "-Y -r m");
+    assert_eq!(output, "Resource m:0 is running\n");
 }

@@ -13,14 +13,14 @@ use crate::{
 use super::CrmResourceArgs;
 
 /// Prints the reasons for one resource, for all on a node, or for all.
-pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failure> {
+pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
-    let rsc = asked.rsc.as_deref();
+    let rsc = options.rsc.as_deref();
     let rsc = rsc
         .map(|id| require_resource(&facts, &cib, id))
         .transpose()?;
-    let node = asked.node.as_deref();
+    let node = options.node.as_deref();
     let node = node.map(|name| require_node(&facts, name)).transpose()?;
     let reason = match (rsc, node) {
         (Some(rsc), node) => {
@@ -63,15 +63,15 @@ pub(super) fn show(tool: &mut Tool, asked: &CrmResourceArgs) -> Result<(), Failu
 
 /// Returns the resources running on a node, in history order.
 fn resources_on_node(facts: &Facts, node: NodeIdx) -> Vec<RscIdx> {
-    let here = facts.history.iter().filter(|entry| entry.node == node);
-    let order: Vec<RscIdx> = here.filter_map(|entry| entry.rsc).collect();
+    let node_history = facts.history.iter().filter(|entry| entry.node == node);
+    let order: Vec<RscIdx> = node_history.filter_map(|entry| entry.rsc).collect();
     let mut all: Vec<RscIdx> = facts
         .rscs
         .indexes()
         .filter(|rsc| facts.rscs[*rsc].is_primitive() && is_running(facts, *rsc, Some(node)))
         .collect();
-    let place = |rsc: &RscIdx| order.iter().position(|known| known == rsc);
-    all.sort_by_key(|rsc| place(rsc).unwrap_or(usize::MAX));
+    let position = |rsc: &RscIdx| order.iter().position(|known| known == rsc);
+    all.sort_by_key(|rsc| position(rsc).unwrap_or(usize::MAX));
     all
 }
 
@@ -101,17 +101,17 @@ fn check_restrictions(
     rsc: RscIdx,
     node: Option<NodeIdx>,
 ) -> Result<Element, Failure> {
-    let it = &facts.rscs[facts.top_of(rsc)];
-    let id = it.id.as_str();
+    let resource = &facts.rscs[facts.top_of(rsc)];
+    let id = resource.id.as_str();
     let mut check = Element::new("check").with("id", id);
-    match it.meta.get("target-role").and_then(Role::parse) {
+    match resource.meta.get("target-role").and_then(Role::parse) {
         Some(Role::Stopped) => {
             check.set("remain_stopped", "true");
             tool.line(&format!(
                 "Configuration specifies '{id}' should remain stopped"
             ))?;
         }
-        Some(Role::Unpromoted) if it.flags.promotable => {
+        Some(Role::Unpromoted) if resource.flags.promotable => {
             check.set("promotable", "false");
             tool.line(&format!(
                 "Configuration specifies '{id}' should not be promoted"
@@ -119,13 +119,13 @@ fn check_restrictions(
         }
         _ => {}
     }
-    if !it.flags.managed {
+    if !resource.flags.managed {
         check.set("unmanaged", "true");
         tool.line(&format!(
             "Configuration prevents cluster from stopping or starting unmanaged '{id}'"
         ))?;
     }
-    if let Some((holder, _)) = it.lock {
+    if let Some((holder, _)) = resource.lock {
         let holder = facts.nodes[holder].name.as_str();
         check.set("locked_to", holder);
         tool.line(&format!(

@@ -12,8 +12,8 @@ pub(super) fn read_address(
     line: &Item,
     is_excluded: bool,
     is_mixed: bool,
-    it: &mut Instance,
-    draft: &mut ImportBuilder,
+    instance: &mut Instance,
+    builder: &mut ImportBuilder,
 ) {
     let mut words = line.words.iter();
     let first = words.next().map_or("", String::as_str);
@@ -22,22 +22,23 @@ pub(super) fn read_address(
         None => (first, None),
     };
     let Ok(ip) = text.parse::<IpAddr>() else {
-        super::note_ignored(line, &format!("{text:?} is not an IP address"), draft);
+        super::note_ignored(line, &format!("{text:?} is not an IP address"), builder);
         return;
     };
-    let most = if ip.is_ipv4() { 32 } else { 128 };
-    let good = |length: &str| length.parse().ok().filter(|length| *length <= most);
-    let prefix = length.and_then(good);
+    let max_prefix = if ip.is_ipv4() { 32 } else { 128 };
+    let parse_prefix = |length: &str| length.parse().ok().filter(|length| *length <= max_prefix);
+    let prefix = length.and_then(parse_prefix);
     if let (Some(length), None) = (length, prefix) {
-        let text =
-            format!("{length:?} is not a valid prefix length; using {most}, as keepalived does");
-        draft.note_no_equivalent(&line.at, line.text(), text);
+        let text = format!(
+            "{length:?} is not a valid prefix length; using {max_prefix}, as keepalived does"
+        );
+        builder.note_no_equivalent(&line.at, line.text(), text);
     }
     let mut address = Address {
         at: line.at.clone(),
         ip,
         // Without a prefix length, it is a host address.
-        prefix: prefix.unwrap_or(most),
+        prefix: prefix.unwrap_or(max_prefix),
         dev: None,
         label: None,
         broadcast: None,
@@ -55,7 +56,7 @@ pub(super) fn read_address(
                 let label = next();
                 match label.split_once(':') {
                     Some((_, label)) if ip.is_ipv4() => address.label = Some(label.to_owned()),
-                    _ => draft.note_no_equivalent(
+                    _ => builder.note_no_equivalent(
                         &line.at,
                         format!("label {label}"),
                         "a label must be INTERFACE:LABEL and is supported for IPv4 addresses only \
@@ -71,12 +72,12 @@ pub(super) fn read_address(
             "-nodad" | "nodad" => address.nodad = true,
             "no_track" => address.no_track = true,
             "preferred_lft" => address.preferred_lft = Some(next()),
-            "use_vmac" => draft.note_no_equivalent(
+            "use_vmac" => builder.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "an address uses the MAC address of its host",
             ),
-            "home" | "mngtmpaddr" | "autojoin" => draft.note_no_equivalent(
+            "home" | "mngtmpaddr" | "autojoin" => builder.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "the agent does not support this flag; a script called by alert_notify \
@@ -84,15 +85,15 @@ pub(super) fn read_address(
             ),
             "track_group" => {
                 let _ = next();
-                draft.note_not_needed(
+                builder.note_not_needed(
                     &line.at,
                     word.as_str(),
                     "the monitor detects a missing address",
                 );
             }
             "scope" => match next().as_str() {
-                "global" => draft.note_not_needed(&line.at, "scope global", "it is the default"),
-                other => draft.note_no_equivalent(
+                "global" => builder.note_not_needed(&line.at, "scope global", "it is the default"),
+                other => builder.note_no_equivalent(
                     &line.at,
                     format!("scope {other}"),
                     "the address is added with scope global; if it must not be a source address \
@@ -101,14 +102,14 @@ pub(super) fn read_address(
             },
             "peer" => {
                 let value = next();
-                draft.note_no_equivalent(
+                builder.note_no_equivalent(
                     &line.at,
                     format!("{word} {value}"),
                     "the agent does not set a peer; a route has the same effect: \
                      ocf:systole:Routes with routes=\"PEER dev INTERFACE\"",
                 );
             }
-            _ => draft.note_no_equivalent(
+            _ => builder.note_no_equivalent(
                 &line.at,
                 word.as_str(),
                 "this keyword is not known; remove it",
@@ -120,9 +121,9 @@ pub(super) fn read_address(
         (true, false) => "params addresses of ocf:systole:vrrp".to_owned(),
         (true, true) => "params excluded of ocf:systole:vrrp".to_owned(),
     };
-    draft.note_converted(&line.at, line.text(), new);
-    if !it.addresses.iter().any(|known| known.ip == ip) {
-        it.addresses.push(address);
+    builder.note_converted(&line.at, line.text(), new);
+    if !instance.addresses.iter().any(|known| known.ip == ip) {
+        instance.addresses.push(address);
     }
 }
 
@@ -130,8 +131,8 @@ pub(super) fn read_address(
 pub(super) fn read_route_or_rule(
     line: &Item,
     parameter: &'static str,
-    it: &mut Instance,
-    draft: &mut ImportBuilder,
+    instance: &mut Instance,
+    builder: &mut ImportBuilder,
 ) {
     let mut words: Vec<&str> = Vec::new();
     let mut all = line.words.iter().map(String::as_str).peekable();
@@ -140,15 +141,15 @@ pub(super) fn read_route_or_rule(
             // keepalived-specific keywords: `gw` means `via`, and tracking is left to the monitor.
             "gw" if parameter == "routes" => words.push("via"),
             "no_track" => {
-                draft.note_not_needed(&line.at, word, "the monitor checks all routes together");
+                builder.note_not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "track_group" => {
                 let _ = all.next();
-                draft.note_not_needed(&line.at, word, "the monitor checks all routes together");
+                builder.note_not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "or" if parameter == "routes" => {
                 let second = all.next().unwrap_or_default();
-                draft.note_no_equivalent(
+                builder.note_no_equivalent(
                     &line.at,
                     format!("or {second}"),
                     "use a multipath route for a second gateway: nexthop via FIRST nexthop via \
@@ -161,14 +162,18 @@ pub(super) fn read_route_or_rule(
     if words.is_empty() {
         return;
     }
-    let path = RouteOrRule {
+    let route = RouteOrRule {
         at: line.at.clone(),
         parameter,
         words: words.join(" "),
     };
-    let new = format!("ocf:systole:Routes with {parameter}=\"{}\"", path.words);
-    draft.note_converted(&line.at, line.text(), new);
-    if !it.paths.iter().any(|known| known.words == path.words) {
-        it.paths.push(path);
+    let new = format!("ocf:systole:Routes with {parameter}=\"{}\"", route.words);
+    builder.note_converted(&line.at, line.text(), new);
+    if !instance
+        .routes
+        .iter()
+        .any(|known| known.words == route.words)
+    {
+        instance.routes.push(route);
     }
 }

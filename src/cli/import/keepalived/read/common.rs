@@ -13,30 +13,30 @@ use super::{block, keyword_of, note_ignored, value};
 pub(super) fn read_lvs_keyword(
     line: &Item,
     globals: &mut Globals,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<bool, BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
     match keyword_of(line) {
-        "lvs_sync_daemon" => read_sync_daemon(line, globals, draft)?,
+        "lvs_sync_daemon" => read_sync_daemon(line, globals, builder)?,
         "lvs_timeouts" => {
             let words = line.words[1..].join(" ");
             match global::timeouts(&words) {
                 Ok(_) => {
-                    globals.balancing.insert("timeouts", words);
-                    draft.note_converted(at, text, "params timeouts of the virtual servers");
+                    globals.lvs_params.insert("timeouts", words);
+                    builder.note_converted(at, text, "params timeouts of the virtual servers");
                 }
-                Err(why) => note_ignored(line, &why, draft),
+                Err(why) => note_ignored(line, &why, builder),
             }
         }
         "lvs_notify_fifo" => {
-            let pipe = value(line)?;
-            globals.server_fifo = Some(pipe.to_owned());
-            add_notify_fifo(globals, pipe);
-            draft.note_converted(at, text, "params fifo of the virtual servers");
+            let fifo = value(line)?;
+            globals.server_fifo = Some(fifo.to_owned());
+            add_notify_fifo(globals, fifo);
+            builder.note_converted(at, text, "params fifo of the virtual servers");
         }
         "lvs_notify_fifo_script" => {
             globals.server_fifo_reader = Some((at.clone(), value(line)?.to_owned()));
-            draft.note_converted(
+            builder.note_converted(
                 at,
                 text,
                 "a clone of ocf:systole:process that reads it on each node",
@@ -48,10 +48,10 @@ pub(super) fn read_lvs_keyword(
 }
 
 /// Adds a FIFO that virtual servers write to.
-pub(super) fn add_notify_fifo(globals: &mut Globals, pipe: &str) {
-    let pipes = globals.balancing.entry("fifo").or_default();
-    if !pipes.split(' ').any(|known| known == pipe) {
-        *pipes = format!("{pipes} {pipe}").trim().to_owned();
+pub(super) fn add_notify_fifo(globals: &mut Globals, fifo: &str) {
+    let fifos = globals.lvs_params.entry("fifo").or_default();
+    if !fifos.split(' ').any(|known| known == fifo) {
+        *fifos = format!("{fifos} {fifo}").trim().to_owned();
     }
 }
 
@@ -60,7 +60,7 @@ pub(super) fn add_notify_fifo(globals: &mut Globals, pipe: &str) {
 fn read_sync_daemon(
     line: &Item,
     globals: &mut Globals,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let interface = value(line)?;
     let rest: Vec<&str> = line.words[2..].iter().map(String::as_str).collect();
@@ -72,12 +72,12 @@ fn read_sync_daemon(
     };
     let words = [&[interface][..], rest].concat().join(" ");
     if let Err(why) = global::sync(&words) {
-        note_ignored(line, &why, draft);
+        note_ignored(line, &why, builder);
         return Ok(());
     }
-    globals.balancing.insert("sync", words);
+    globals.lvs_params.insert("sync", words);
     globals.sync_instance = instance.map(str::to_owned);
-    draft.note_converted(
+    builder.note_converted(
         &line.at,
         line.text(),
         "params sync of the virtual servers: the node with the address sends connection state, \
@@ -91,8 +91,8 @@ pub(super) fn read_sync_daemon_interface(item: &Item, globals: &mut Globals) {
     let lines = item.block.iter().flatten();
     let named = lines.filter(|line| line.is("lvs_sync_daemon_interface"));
     for interface in named.filter_map(|line| line.words.get(1)) {
-        if !globals.balancing.contains_key("sync") {
-            globals.balancing.insert("sync", interface.clone());
+        if !globals.lvs_params.contains_key("sync") {
+            globals.lvs_params.insert("sync", interface.clone());
             globals.sync_instance = item.words.get(1).cloned();
         }
     }
@@ -102,7 +102,7 @@ pub(super) fn read_sync_daemon_interface(item: &Item, globals: &mut Globals) {
 pub(super) fn set_default_sync_id(host: &mut HostConfig) {
     let name = host.globals.sync_instance.as_ref();
     let instance = host.instances.iter().find(|it| Some(&it.name) == name);
-    let Some(sync) = host.globals.balancing.get_mut("sync") else {
+    let Some(sync) = host.globals.lvs_params.get_mut("sync") else {
         return;
     };
     let has_id = sync.split(' ').any(|word| matches!(word, "id" | "syncid"));
@@ -115,7 +115,7 @@ pub(super) fn set_default_sync_id(host: &mut HostConfig) {
 pub(super) fn read_ssl(
     item: &Item,
     globals: &mut Globals,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let mut words = Vec::new();
     for line in block(item)? {
@@ -123,30 +123,30 @@ pub(super) fn read_ssl(
         match keyword_of(line) {
             word @ ("certificate" | "key") => {
                 words.push(format!("{word} {}", value(line)?));
-                draft.note_converted(at, text, "params ssl of the virtual servers");
+                builder.note_converted(at, text, "params ssl of the virtual servers");
             }
-            "ca" => draft.note_not_needed(
+            "ca" => builder.note_not_needed(
                 at,
                 text,
                 "SSL_GET only checks that the server responds, and accepts any certificate",
             ),
-            "password" => draft.note_no_equivalent(
+            "password" => builder.note_no_equivalent(
                 at,
                 "password",
                 "store the key without a password, readable only by root: openssl pkey -in KEY \
                  -out NEW",
             ),
-            _ => super::note_unknown(line, draft),
+            _ => super::note_unknown(line, builder),
         }
     }
     let words = words.join("; ");
     match global::identity(&words) {
         Ok(Some(_)) => {
-            globals.balancing.insert("ssl", words);
-            draft.note_converted(&item.at, item.text(), "params ssl of the virtual servers");
+            globals.lvs_params.insert("ssl", words);
+            builder.note_converted(&item.at, item.text(), "params ssl of the virtual servers");
         }
-        Ok(None) => draft.note_not_needed(&item.at, item.text(), "no certificate is specified"),
-        Err(why) => draft.note_no_equivalent(&item.at, item.text(), why),
+        Ok(None) => builder.note_not_needed(&item.at, item.text(), "no certificate is specified"),
+        Err(why) => builder.note_no_equivalent(&item.at, item.text(), why),
     }
     Ok(())
 }

@@ -52,32 +52,32 @@ const PER_PROCESS_KEYWORDS: &[&str] = &[
 ];
 
 fn is_process_keyword(word: &str) -> bool {
-    let of_one = ["vrrp_", "checker_", "bfd_", "lvs_", "process_"];
+    let prefixes = ["vrrp_", "checker_", "bfd_", "lvs_", "process_"];
     PROCESS_KEYWORDS.contains(&word)
         || word.starts_with("reload_")
-        || of_one
+        || prefixes
             .iter()
-            .filter_map(|one| word.strip_prefix(one))
+            .filter_map(|prefix| word.strip_prefix(prefix))
             .any(|rest| PER_PROCESS_KEYWORDS.contains(&rest))
 }
 
 pub(super) fn read(
     lines: &[Item],
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     for line in lines {
-        if super::read_garp_keyword(line, &mut host.globals.announcing, draft)
-            || read_mail_keyword(line, &mut host.globals, draft)?
-            || common::read_lvs_keyword(line, &mut host.globals, draft)?
+        if super::read_garp_keyword(line, &mut host.globals.garp, builder)
+            || read_mail_keyword(line, &mut host.globals, builder)?
+            || common::read_lvs_keyword(line, &mut host.globals, builder)?
         {
             continue;
         }
-        let mut spoken = std::mem::take(&mut host.globals.spoken);
-        let is_spoken = instance::read_speaker_keyword(line, host, &mut spoken, draft);
-        host.globals.spoken = spoken;
-        if !is_spoken? {
-            read_other_keyword(line, host, draft)?;
+        let mut vrrp_params = std::mem::take(&mut host.globals.vrrp_params);
+        let is_vrrp_keyword = instance::read_speaker_keyword(line, host, &mut vrrp_params, builder);
+        host.globals.vrrp_params = vrrp_params;
+        if !is_vrrp_keyword? {
+            read_other_keyword(line, host, builder)?;
         }
     }
     Ok(())
@@ -87,13 +87,13 @@ pub(super) fn read(
 fn read_mail_keyword(
     line: &Item,
     globals: &mut Globals,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<bool, BlockSyntaxError> {
     let (parameter, text) = match super::keyword_of(line) {
         "notification_email" => {
             for mail in super::block(line)? {
                 for address in &mail.words {
-                    draft.note_converted(
+                    builder.note_converted(
                         &mail.at,
                         address.as_str(),
                         "a recipient of the alert with alert_mail",
@@ -121,15 +121,15 @@ fn read_mail_keyword(
         }
         "smtp_helo_name" => ("email_helo", value(line)?.to_owned()),
         // The second spelling is a typo found in many files.
-        "smtp_connect_timeout" | "stmp_connect_timeout" => match parse_seconds(line, draft) {
+        "smtp_connect_timeout" | "stmp_connect_timeout" => match parse_seconds(line, builder) {
             Some(seconds) => ("email_timeout", seconds),
             None => return Ok(true),
         },
         "smtp_alert" | "smtp_alert_vrrp" | "smtp_alert_checker" | "email_faults" => {
             let new = "the alert with alert_mail, if there is a notification_email";
             match is_on(line) {
-                true => draft.note_converted(&line.at, line.text(), new),
-                false => draft.note_no_equivalent(
+                true => builder.note_converted(&line.at, line.text(), new),
+                false => builder.note_no_equivalent(
                     &line.at,
                     line.text(),
                     "mail covers the whole cluster: use a rule or select in the alert to define \
@@ -139,14 +139,14 @@ fn read_mail_keyword(
             return Ok(true);
         }
         "no_email_faults" | "no_checker_emails" => {
-            let instead = "mail covers the whole cluster: use a rule or select in the alert to define what \
+            let alternative = "mail covers the whole cluster: use a rule or select in the alert to define what \
                  is left out";
-            draft.note_no_equivalent(&line.at, line.text(), instead);
+            builder.note_no_equivalent(&line.at, line.text(), alternative);
             return Ok(true);
         }
         _ => return Ok(false),
     };
-    draft.note_converted(
+    builder.note_converted(
         &line.at,
         line.text(),
         format!("{parameter} of the alert with alert_mail"),
@@ -158,18 +158,18 @@ fn read_mail_keyword(
 fn read_other_keyword(
     line: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
     let globals = &mut host.globals;
     match super::keyword_of(line) {
         "router_id" | "lvs_id" => {
-            draft.note_not_needed(at, text, "node names are set with systole init or join");
+            builder.note_not_needed(at, text, "node names are set with systole init or join");
         }
         "default_interface" => {
             let nic = value(line)?;
             globals.nic = Some(nic.to_owned());
-            draft.note_converted(
+            builder.note_converted(
                 at,
                 text,
                 format!("params nic={nic} of instances without an interface"),
@@ -178,42 +178,42 @@ fn read_other_keyword(
         "script_user" => {
             value(line)?;
             globals.user = notify::format_user(&line.words[1..]);
-            draft.note_converted(
+            builder.note_converted(
                 at,
                 text,
                 "params user of checks, alerts and virtual servers",
             );
         }
-        "enable_script_security" => draft.note_not_needed(
+        "enable_script_security" => builder.note_not_needed(
             at,
             text,
             "scripts run as their configured user; protect them with file permissions",
         ),
         "notify_fifo" | "vrrp_notify_fifo" => {
-            let pipe = value(line)?;
-            globals.fifo = Some((at.clone(), pipe.to_owned()));
+            let fifo = value(line)?;
+            globals.fifo = Some((at.clone(), fifo.to_owned()));
             let mut new = "fifo of the alerts with alert_notify".to_owned();
             if line.is("notify_fifo") {
-                common::add_notify_fifo(globals, pipe);
+                common::add_notify_fifo(globals, fifo);
                 new.push_str(", and params fifo of the virtual servers");
             }
-            draft.note_converted(at, text, new);
+            builder.note_converted(at, text, new);
         }
         "notify_fifo_script" | "vrrp_notify_fifo_script" => {
             globals.fifo_reader = Some((at.clone(), value(line)?.to_owned()));
-            draft.note_converted(
+            builder.note_converted(
                 at,
                 text,
                 "a clone of ocf:systole:process that reads it on each node",
             );
         }
-        "fifo_write_vrrp_states_on_reload" => draft.note_no_equivalent(
+        "fifo_write_vrrp_states_on_reload" => builder.note_no_equivalent(
             at,
             text,
             "a configuration reload moves nothing and sends no notifications; crm status shows \
              the current state",
         ),
-        "vrrp_notify_priority_changes" => draft.note_no_equivalent(
+        "vrrp_notify_priority_changes" => builder.note_no_equivalent(
             at,
             text,
             "priorities are scores modified by rules: use an alert on the node attributes in \
@@ -222,58 +222,60 @@ fn read_other_keyword(
         "startup_script"
         | "shutdown_script"
         | "startup_script_timeout"
-        | "shutdown_script_timeout" => draft.note_no_equivalent(
+        | "shutdown_script_timeout" => builder.note_no_equivalent(
             at,
             text,
             "add it to the daemon's unit: ExecStartPre= and ExecStopPost= of systole.service",
         ),
         "checker_log_all_failures" => {
-            globals.balancing.insert("log_all", is_on(line).to_string());
-            draft.note_converted(at, text, "params log_all of the virtual servers");
+            globals
+                .lvs_params
+                .insert("log_all", is_on(line).to_string());
+            builder.note_converted(at, text, "params log_all of the virtual servers");
         }
-        "lvs_flush" | "lvs_flush_on_stop" => draft.note_not_needed(
+        "lvs_flush" | "lvs_flush_on_stop" => builder.note_not_needed(
             at,
             text,
             "each virtual server manages only its own IPVS entries",
         ),
-        "rs_init_notifies" => draft.note_no_equivalent(
+        "rs_init_notifies" => builder.note_no_equivalent(
             at,
             text,
             "scripts are called only on changes; to get the current state, run: crm_attribute \
              --name lb-NAME-servers",
         ),
         "net_namespace" | "net_namespace_ipvs" => {
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 at,
                 text,
                 "it belongs outside of global_defs, where it becomes params network_namespace",
             );
         }
         "vrrp_strict" if is_on(line) && host.is_mixed => {
-            globals.spoken.insert("accept", "false".to_owned());
-            draft.note_converted(at, text, "params accept=false of ocf:systole:vrrp");
+            globals.vrrp_params.insert("accept", "false".to_owned());
+            builder.note_converted(at, text, "params accept=false of ocf:systole:vrrp");
         }
-        "vrrp_strict" if is_on(line) => draft.note_no_equivalent(
+        "vrrp_strict" if is_on(line) => builder.note_no_equivalent(
             at,
             text,
             "it would stop the addresses from accepting connections, which is rarely intended; if \
              it is, drop them with a firewall rule",
         ),
-        "vrrp_strict" => draft.note_not_needed(at, text, "the addresses accept connections"),
+        "vrrp_strict" => builder.note_not_needed(at, text, "the addresses accept connections"),
         "vmac_prefix" | "vmac_addr_prefix" => {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 at,
                 text,
                 "an address uses the MAC address of its host and has no interface of its own",
             );
         }
-        "namespace_with_ipsets" => draft.note_not_needed(at, text, KEEPALIVED_ONLY_REASON),
+        "namespace_with_ipsets" => builder.note_not_needed(at, text, KEEPALIVED_ONLY_REASON),
         word if word.starts_with("nftables")
             || word.starts_with("vrrp_iptables")
             || word.starts_with("vrrp_ipsets")
             || word == "iptables" =>
         {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 at,
                 text,
                 "each virtual server has its own table, and nothing else needs one",
@@ -285,15 +287,17 @@ fn read_other_keyword(
             || word == "enable_dbus"
             || word == "dbus_service_name" =>
         {
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 at,
                 text,
                 "query the state instead with crm_mon --output-as=xml or systole web \
                  (Prometheus), or use an alert",
             );
         }
-        word if is_process_keyword(word) => draft.note_not_needed(at, text, KEEPALIVED_ONLY_REASON),
-        _ => super::note_unknown(line, draft),
+        word if is_process_keyword(word) => {
+            builder.note_not_needed(at, text, KEEPALIVED_ONLY_REASON)
+        }
+        _ => super::note_unknown(line, builder),
     }
     Ok(())
 }

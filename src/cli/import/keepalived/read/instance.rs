@@ -15,23 +15,23 @@ use super::{
 pub(super) fn read_instance(
     item: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?;
     if let Some(known) = host.instances.iter().find(|known| known.name == name) {
         let why = format!("{name} is already defined on line {}", known.at.line);
-        note_ignored(item, &why, draft);
+        note_ignored(item, &why, builder);
         return Ok(());
     }
-    let mut it = Instance::new(&item.at, name);
-    it.spoken.clone_from(&host.globals.spoken);
+    let mut instance = Instance::new(&item.at, name);
+    instance.vrrp_params.clone_from(&host.globals.vrrp_params);
     for line in block(item)? {
-        read_instance_line(line, host, &mut it, draft)?;
+        read_instance_line(line, host, &mut instance, builder)?;
     }
-    if it.nic.is_none() {
-        it.nic.clone_from(&host.globals.nic);
+    if instance.nic.is_none() {
+        instance.nic.clone_from(&host.globals.nic);
     }
-    host.instances.push(it);
+    host.instances.push(instance);
     Ok(())
 }
 
@@ -48,16 +48,16 @@ fn note_speaker_parameter(
     line: &Item,
     host: &HostConfig,
     parameter: &str,
-    why_not: &str,
-    draft: &mut ImportBuilder,
+    omitted_reason: &str,
+    builder: &mut ImportBuilder,
 ) {
     match host.is_mixed {
-        true => draft.note_converted(
+        true => builder.note_converted(
             &line.at,
             line.text(),
             format!("params {parameter} of ocf:systole:vrrp"),
         ),
-        false => draft.note_not_needed(&line.at, line.text(), why_not),
+        false => builder.note_not_needed(&line.at, line.text(), omitted_reason),
     }
 }
 
@@ -65,37 +65,37 @@ fn note_speaker_parameter(
 pub(super) fn read_speaker_keyword(
     line: &Item,
     host: &HostConfig,
-    to: &mut NamedParams,
-    draft: &mut ImportBuilder,
+    params: &mut NamedParams,
+    builder: &mut ImportBuilder,
 ) -> Result<bool, BlockSyntaxError> {
     let word = keyword_of(line);
     let plain = word.strip_prefix("vrrp_").unwrap_or(word);
     let switch = || is_on(line).to_string();
-    let (parameter, value, why_not) = match plain {
+    let (parameter, value, omitted_reason) = match plain {
         "version" => (
             "version",
-            parse_number(line, (2, 3), draft).map(|n| n.to_string()),
+            parse_number(line, (2, 3), builder).map(|n| n.to_string()),
             NO_VRRP_REASON,
         ),
         "native_ipv6" => ("version", Some("3".to_owned()), NO_VRRP_REASON),
         "advert_int" => (
             "advert_int",
-            parse_seconds(line, draft),
+            parse_seconds(line, builder),
             FAILURE_DETECTION_REASON,
         ),
         "down_timer_adverts" => (
             "missed",
-            parse_number(line, (1, 100), draft).map(|n| n.to_string()),
+            parse_number(line, (1, 100), builder).map(|n| n.to_string()),
             FAILURE_DETECTION_REASON,
         ),
         "startup_delay" if host.is_mixed => {
-            let seconds = parse_seconds(line, draft).and_then(|text| text.parse::<f64>().ok());
+            let seconds = parse_seconds(line, builder).and_then(|text| text.parse::<f64>().ok());
             let whole = seconds.map(|s| s.ceil().to_string());
             ("startup_delay", whole, NO_VRRP_REASON)
         }
         "startup_delay" => {
             let why = "nodes wait for quorum and probe resources before starting anything";
-            draft.note_not_needed(&line.at, line.text(), why);
+            builder.note_not_needed(&line.at, line.text(), why);
             return Ok(true);
         }
         "mcast_src_ip" | "unicast_src_ip" | "unicast_bind" => (
@@ -121,13 +121,13 @@ pub(super) fn read_speaker_keyword(
         ),
         "unicast_ttl" => (
             "ttl",
-            parse_number(line, (0, 255), draft).map(|n| n.to_string()),
+            parse_number(line, (0, 255), builder).map(|n| n.to_string()),
             PEER_ADDRESSES_REASON,
         ),
         "check_unicast_src" | "unicast_fault_no_peer" => {
             // A speaker with peers ignores other senders, and reports it if it has no peers.
             let why = "adverts from hosts other than its peers are ignored";
-            draft.note_not_needed(
+            builder.note_not_needed(
                 &line.at,
                 line.text(),
                 if host.is_mixed {
@@ -158,8 +158,8 @@ pub(super) fn read_speaker_keyword(
         _ => return Ok(false),
     };
     if let Some(value) = value {
-        to.insert(parameter, value);
-        note_speaker_parameter(line, host, parameter, why_not, draft);
+        params.insert(parameter, value);
+        note_speaker_parameter(line, host, parameter, omitted_reason, builder);
     }
     Ok(true)
 }
@@ -167,144 +167,146 @@ pub(super) fn read_speaker_keyword(
 fn read_instance_line(
     line: &Item,
     host: &HostConfig,
-    it: &mut Instance,
-    draft: &mut ImportBuilder,
+    instance: &mut Instance,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let word = keyword_of(line);
     let text = line.text();
-    if read_garp_keyword(line, &mut it.announcing, draft)
-        || notify::read_notify_keyword(line, host, &mut it.notify, draft)?
-        || read_speaker_keyword(line, host, &mut it.spoken, draft)?
+    if read_garp_keyword(line, &mut instance.garp, builder)
+        || notify::read_notify_keyword(line, host, &mut instance.notify, builder)?
+        || read_speaker_keyword(line, host, &mut instance.vrrp_params, builder)?
     {
         return Ok(());
     }
     match word {
         // The effect of these is known only after all hosts have been read.
-        "state" => it.state = Some((line.at.clone(), value(line)? == "MASTER")),
-        "nopreempt" => it.nopreempt = Some(line.at.clone()),
+        "state" => instance.state = Some((line.at.clone(), value(line)? == "MASTER")),
+        "nopreempt" => instance.nopreempt = Some(line.at.clone()),
         "preempt_delay" => {
-            if let Some(delay) = parse_seconds(line, draft) {
-                it.delay_s = Some((line.at.clone(), delay.parse().unwrap_or(0.0)));
+            if let Some(delay) = parse_seconds(line, builder) {
+                instance.delay_s = Some((line.at.clone(), delay.parse().unwrap_or(0.0)));
             }
         }
         "interface" => {
             let nic = value(line)?;
-            it.nic = Some(nic.to_owned());
-            draft.note_converted(&line.at, text, format!("params nic={nic} of the addresses without a dev"));
+            instance.nic = Some(nic.to_owned());
+            builder.note_converted(&line.at, text, format!("params nic={nic} of the addresses without a dev"));
         }
         "priority" => {
             // An invalid priority is an error: address ownership must not be guessed.
-            let good = value(line)?.parse().ok().filter(|number| (0..=255).contains(number));
-            let Some(priority) = good else {
+            let valid = value(line)?.parse().ok().filter(|number| (0..=255).contains(number));
+            let Some(priority) = valid else {
                 let text = format!("{:?} is not a number from 0 to 255", value(line)?);
                 return Err(BlockSyntaxError::at(&line.at, text).cure("use a number from 1 to 255; keepalived currently falls back to 100"));
             };
-            draft.note_converted(&line.at, text, format!("a location with score {priority} on {}", host.name));
-            it.priority = (line.at.clone(), priority);
+            builder.note_converted(&line.at, text, format!("a location with score {priority} on {}", host.name));
+            instance.priority = (line.at.clone(), priority);
         }
         "preempt" => {
-            if let Some(before) = it.nopreempt.take() {
-                draft.note_not_needed(&before, "nopreempt", format!("overridden by line {}", line.at.line));
+            if let Some(before) = instance.nopreempt.take() {
+                builder.note_not_needed(&before, "nopreempt", format!("overridden by line {}", line.at.line));
             }
-            draft.note_converted(&line.at, text, "meta resource-stickiness=0: it fails back to the host with the highest priority");
+            builder.note_converted(&line.at, text, "meta resource-stickiness=0: it fails back to the host with the highest priority");
         }
         "virtual_router_id" => {
-            it.router_id = parse_number(line, (1, 255), draft);
-            note_speaker_parameter(line, host, "vrid", "nodes identify each other by certificate", draft);
+            instance.router_id = parse_number(line, (1, 255), builder);
+            note_speaker_parameter(line, host, "vrid", "nodes identify each other by certificate", builder);
         }
         "authentication" => {
             for pair in block(line)? {
-                read_authentication(pair, it, draft)?;
+                read_authentication(pair, instance, builder)?;
             }
-            note_speaker_parameter(line, host, "auth_type and auth_pass", MUTUAL_TLS_REASON, draft);
+            note_speaker_parameter(line, host, "auth_type and auth_pass", MUTUAL_TLS_REASON, builder);
         }
         // Older files have these outside a block.
         "auth_type" | "auth_pass" => {
-            read_authentication(line, it, draft)?;
+            read_authentication(line, instance, builder)?;
             // Keep the password out of the note.
             let what = Item { words: vec![word.to_owned()], ..line.clone() };
-            note_speaker_parameter(&what, host, word, MUTUAL_TLS_REASON, draft);
+            note_speaker_parameter(&what, host, word, MUTUAL_TLS_REASON, builder);
         }
-        "unicast_peer" | "vrrp_unicast_peer" => read_unicast_peers(line, host, it, draft)?,
+        "unicast_peer" | "vrrp_unicast_peer" => read_unicast_peers(line, host, instance, builder)?,
         "virtual_ipaddress" | "virtual_ipaddress_excluded" => {
             for line in block(line)? {
                 let is_excluded = word == "virtual_ipaddress_excluded";
-                address::read_address(line, is_excluded, host.is_mixed, it, draft);
+                address::read_address(line, is_excluded, host.is_mixed, instance, builder);
             }
         }
         "virtual_routes" | "virtual_rules" => {
             let parameter = if word == "virtual_routes" { "routes" } else { "rules" };
             for line in block(line)? {
-                address::read_route_or_rule(line, parameter, it, draft);
+                address::read_route_or_rule(line, parameter, instance, builder);
             }
         }
-        _ if track::is_tracking(word) => track::read_tracks(line, host, &mut it.tracks, draft)?,
-        "track_src_ip" => draft.note_not_needed(&line.at, text, "the monitor detects a missing address"),
+        _ if track::is_tracking(word) => track::read_tracks(line, host, &mut instance.tracks, builder)?,
+        "track_src_ip" => builder.note_not_needed(&line.at, text, "the monitor detects a missing address"),
         "dont_track_primary" => {
-            it.dont_track_primary = true;
-            draft.note_converted(&line.at, text, "params check_link_status=false of the addresses");
+            instance.dont_track_primary = true;
+            builder.note_converted(&line.at, text, "params check_link_status=false of the addresses");
         }
         "use_vmac" if host.is_mixed => {
-            it.spoken.insert("vmac", "true".to_owned());
-            note_speaker_parameter(line, host, "vmac", NO_VRRP_REASON, draft);
+            instance.vrrp_params.insert("vmac", "true".to_owned());
+            note_speaker_parameter(line, host, "vmac", NO_VRRP_REASON, builder);
         }
         "no_accept" | "strict_mode" if host.is_mixed && (word == "no_accept" || is_on(line)) => {
-            it.spoken.insert("accept", "false".to_owned());
-            note_speaker_parameter(line, host, "accept", NO_VRRP_REASON, draft);
+            instance.vrrp_params.insert("accept", "false".to_owned());
+            note_speaker_parameter(line, host, "accept", NO_VRRP_REASON, builder);
         }
         "accept" if host.is_mixed => {
-            it.spoken.remove("accept");
-            draft.note_not_needed(&line.at, text, "the addresses accept connections");
+            instance.vrrp_params.remove("accept");
+            builder.note_not_needed(&line.at, text, "the addresses accept connections");
         }
-        "use_vmac" | "use_vmac_addr" | "vmac_xmit_base" | "use_ipvlan" | "vmac_group" => draft.note_no_equivalent(
+        "use_vmac" | "use_vmac_addr" | "vmac_xmit_base" | "use_ipvlan" | "vmac_group" => builder.note_no_equivalent(
             &line.at,
             text,
             "an address uses the MAC address of its host; moves are announced with gratuitous ARP \
              requests and replies, which all but a few old devices honour",
         ),
-        "no_accept" => draft.note_no_equivalent(
+        "no_accept" => builder.note_no_equivalent(
             &line.at,
             text,
             "the address also accepts connections itself: drop unwanted traffic with a firewall \
              rule",
         ),
-        "strict_mode" if is_on(line) => draft.note_no_equivalent(
+        "strict_mode" if is_on(line) => builder.note_no_equivalent(
             &line.at,
             text,
             "it would stop the address from accepting connections; if that is intended, drop them \
              with a firewall rule",
         ),
-        "accept" | "strict_mode" => draft.note_not_needed(&line.at, text, "the address accepts connections"),
-        "vrf" => draft.note_no_equivalent(
+        "accept" | "strict_mode" => builder.note_not_needed(&line.at, text, "the address accepts connections"),
+        "vrf" => builder.note_no_equivalent(
             &line.at,
             text,
             "specify an interface in the VRF; its addresses then belong to the VRF (params nic)",
         ),
         "promote_secondaries" => {
-            draft.note_not_needed(&line.at, text, "the agent sets it, so removing one address keeps the others");
+            builder.note_not_needed(&line.at, text, "the agent sets it, so removing one address keeps the others");
         }
-        "lvs_sync_daemon_interface" => draft.note_converted(&line.at, text, "params sync of the virtual servers"),
-        "skew_time" | "start_delay" => draft.note_not_needed(&line.at, text, FAILURE_DETECTION_REASON),
+        "lvs_sync_daemon_interface" => builder.note_converted(&line.at, text, "params sync of the virtual servers"),
+        "skew_time" | "start_delay" => builder.note_not_needed(&line.at, text, FAILURE_DETECTION_REASON),
         "debug" | "linkbeat_use_polling" | "kernel_rx_buf_size" | "owner_ignore_adverts" | "thread_timer_expired" => {
-            draft.note_not_needed(&line.at, text, KEEPALIVED_ONLY_REASON);
+            builder.note_not_needed(&line.at, text, KEEPALIVED_ONLY_REASON);
         }
-        _ => note_unknown(line, draft),
+        _ => note_unknown(line, builder),
     }
     Ok(())
 }
 
 fn read_authentication(
     line: &Item,
-    it: &mut Instance,
-    draft: &mut ImportBuilder,
+    instance: &mut Instance,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     match keyword_of(line) {
-        "auth_type" => it
-            .spoken
+        "auth_type" => instance
+            .vrrp_params
             .insert("auth_type", value(line)?.to_ascii_lowercase()),
-        "auth_pass" => it.spoken.insert("auth_pass", value(line)?.to_owned()),
+        "auth_pass" => instance
+            .vrrp_params
+            .insert("auth_pass", value(line)?.to_owned()),
         _ => {
-            note_unknown(line, draft);
+            note_unknown(line, builder);
             None
         }
     };
@@ -315,16 +317,16 @@ fn read_authentication(
 fn read_unicast_peers(
     line: &Item,
     host: &HostConfig,
-    it: &mut Instance,
-    draft: &mut ImportBuilder,
+    instance: &mut Instance,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let mut peers = Vec::new();
     // Older files have one peer per line, without a block.
-    let alone = (line.block.is_none() && line.words.len() > 1).then(|| Item {
+    let inline_peer = (line.block.is_none() && line.words.len() > 1).then(|| Item {
         words: line.words[1..].to_vec(),
         ..line.clone()
     });
-    let lines = match &alone {
+    let lines = match &inline_peer {
         Some(one) => std::slice::from_ref(one),
         None => block(line)?,
     };
@@ -336,17 +338,18 @@ fn read_unicast_peers(
                 "min_ttl" => "min_ttl",
                 "max_ttl" => "max_ttl",
                 _ => {
-                    note_unknown(peer, draft);
+                    note_unknown(peer, builder);
                     break;
                 }
             };
-            it.spoken
+            instance
+                .vrrp_params
                 .extend(words.next().map(|value| (parameter, value.clone())));
         }
-        note_speaker_parameter(peer, host, "peers", PEER_ADDRESSES_REASON, draft);
+        note_speaker_parameter(peer, host, "peers", PEER_ADDRESSES_REASON, builder);
     }
-    note_speaker_parameter(line, host, "peers", PEER_ADDRESSES_REASON, draft);
-    let known = it.spoken.entry("peers").or_default();
+    note_speaker_parameter(line, host, "peers", PEER_ADDRESSES_REASON, builder);
+    let known = instance.vrrp_params.entry("peers").or_default();
     for peer in peers {
         if !known.is_empty() {
             known.push_str(", ");
@@ -360,7 +363,7 @@ fn read_unicast_peers(
 pub(super) fn read_sync_group(
     item: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?;
     let mut group = SyncGroup {
@@ -371,43 +374,43 @@ pub(super) fn read_sync_group(
         notify: Notify::default(),
     };
     for line in block(item)? {
-        if notify::read_notify_keyword(line, host, &mut group.notify, draft)? {
+        if notify::read_notify_keyword(line, host, &mut group.notify, builder)? {
             continue;
         }
         match keyword_of(line) {
             "group" => {
                 for member in block(line)? {
                     for name in &member.words {
-                        if !host.instances.iter().any(|it| it.name == *name) {
+                        if !host.instances.iter().any(|instance| instance.name == *name) {
                             note_ignored(
                                 member,
                                 &format!("there is no vrrp_instance {name}"),
-                                draft,
+                                builder,
                             );
                             continue;
                         }
                         let new = format!("its addresses are members of the group {}", group.name);
-                        draft.note_converted(&member.at, name.as_str(), new);
+                        builder.note_converted(&member.at, name.as_str(), new);
                         group.members.push(name.clone());
                     }
                 }
             }
             word if track::is_tracking(word) => {
-                track::read_tracks(line, host, &mut group.tracks, draft)?
+                track::read_tracks(line, host, &mut group.tracks, builder)?
             }
             "global_tracking" | "sync_group_tracking_weight" => {
                 let why = "tracked checks apply to the whole group";
-                draft.note_not_needed(&line.at, line.text(), why);
+                builder.note_not_needed(&line.at, line.text(), why);
             }
-            _ => note_unknown(line, draft),
+            _ => note_unknown(line, builder),
         }
     }
     if group.members.is_empty() {
         let why = "the group has no vrrp_instance; their names belong inside group { }";
-        note_ignored(item, why, draft);
+        note_ignored(item, why, builder);
     } else {
         let new = "one group, whose addresses always run on the same node";
-        draft.note_converted(&item.at, item.text(), new);
+        builder.note_converted(&item.at, item.text(), new);
         host.groups.push(group);
     }
     Ok(())

@@ -21,7 +21,7 @@ pub(super) fn read_notify_keyword(
     line: &Item,
     host: &HostConfig,
     notify: &mut Notify,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<bool, BlockSyntaxError> {
     let (at, text) = (&line.at, line.text());
     let parameter = match keyword_of(line) {
@@ -33,43 +33,43 @@ pub(super) fn read_notify_keyword(
         "notify_master_rx_lower_pri" if host.is_mixed => "on_lower",
         "notify_master_rx_lower_pri" => {
             let why = "the cluster assigns the address, so a lower-priority host never claims it";
-            draft.note_not_needed(at, text, why);
+            builder.note_not_needed(at, text, why);
             return Ok(true);
         }
         "notify_deleted" => {
             let why = "a resource is stopped before it is deleted, which notifies its scripts";
-            draft.note_not_needed(at, text, why);
+            builder.note_not_needed(at, text, why);
             return Ok(true);
         }
         "notify_priority_changes" => {
             if is_on(line) {
-                let instead = "priorities are scores modified by rules: use an alert on the node attributes \
+                let alternative = "priorities are scores modified by rules: use an alert on the node attributes \
                      in those rules (select attributes { NAME })";
-                draft.note_no_equivalent(at, text, instead);
+                builder.note_no_equivalent(at, text, alternative);
             } else {
-                draft.note_not_needed(at, text, "it is disabled");
+                builder.note_not_needed(at, text, "it is disabled");
             }
             return Ok(true);
         }
         "smtp_alert" => {
             if is_on(line) {
                 let new = "the alert with alert_mail, if there is a notification_email";
-                draft.note_converted(at, text, new);
+                builder.note_converted(at, text, new);
             } else {
-                let instead = "mail covers the whole cluster: use a rule or select in the alert to define \
+                let alternative = "mail covers the whole cluster: use a rule or select in the alert to define \
                      what is left out";
-                draft.note_no_equivalent(at, text, instead);
+                builder.note_no_equivalent(at, text, alternative);
             }
             return Ok(true);
         }
         _ => return Ok(false),
     };
-    let (command, rest) = split_command(line, draft)?;
+    let (command, rest) = split_command(line, builder)?;
     let new = match host.is_mixed {
         true => format!("params {} of ocf:systole:vrrp", keyword_of(line)),
         false => format!("{parameter} of an alert with alert_notify"),
     };
-    draft.note_converted(at, text, new);
+    builder.note_converted(at, text, new);
     let program = NotifyScript {
         at: at.clone(),
         command,
@@ -83,7 +83,7 @@ pub(super) fn read_notify_keyword(
 /// one without arguments.
 fn split_command<'l>(
     line: &'l Item,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(String, &'l [String]), BlockSyntaxError> {
     let program = value(line)?;
     let rest = &line.words[2..];
@@ -97,7 +97,7 @@ fn split_command<'l>(
         let words = rest.join(" ");
         let new = "arguments of the script; keepalived treats them as a user name because the script \
              and its arguments are not quoted";
-        draft.note_converted(&line.at, words.as_str(), new);
+        builder.note_converted(&line.at, words.as_str(), new);
         return Ok((format!("{program} {words}"), &[]));
     }
     Ok((program.to_owned(), rest))

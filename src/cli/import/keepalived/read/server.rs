@@ -25,10 +25,10 @@ pub(super) fn read_virtual_server(
     item: &Item,
     all: &[Item],
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let words: Vec<&str> = item.words[1..].iter().map(String::as_str).collect();
-    let mut fronts = FrontendEndpoints::default();
+    let mut frontends = FrontendEndpoints::default();
     let name = match words[..] {
         ["group", name] => {
             let group = all.iter().find(|it| {
@@ -38,40 +38,41 @@ pub(super) fn read_virtual_server(
                 note_ignored(
                     item,
                     &format!("there is no virtual_server_group {name}"),
-                    draft,
+                    builder,
                 );
                 return Ok(());
             };
             for line in block(group)? {
-                fronts.add(line, &line.words, draft);
+                frontends.add(line, &line.words, builder);
             }
             group_name(name)
         }
         _ => {
-            fronts.add(item, &item.words[1..], draft);
+            frontends.add(item, &item.words[1..], builder);
             let plain = words.join("-").replace(':', "-");
             format!("vs-{plain}")
         }
     };
-    if fronts.texts.is_empty() {
-        note_ignored(item, "it has no address", draft);
+    if frontends.texts.is_empty() {
+        note_ignored(item, "it has no address", builder);
         return Ok(());
     }
     if host.servers.iter().any(|known| known.name == name) {
-        note_ignored(item, "this virtual server is already defined", draft);
+        note_ignored(item, "this virtual server is already defined", builder);
         return Ok(());
     }
     let mut mails = false;
-    let config = normalize_lines(block(item)?, host, &mut mails, draft);
-    let Some(config) = drop_rejected_lines(item, &fronts.texts.join(", "), config, draft) else {
+    let config = normalize_lines(block(item)?, host, &mut mails, builder);
+    let Some(config) = drop_rejected_lines(item, &frontends.texts.join(", "), config, builder)
+    else {
         return Ok(());
     };
     if !config.iter().any(|line| line.is("protocol")) {
         let text = "none is given, which means UDP regardless of the real servers, and this is kept; for \
              web servers and most other services, add protocol TCP;";
-        draft.note_converted(&item.at, "protocol", text);
+        builder.note_converted(&item.at, "protocol", text);
     }
-    draft.note_converted(
+    builder.note_converted(
         &item.at,
         item.text(),
         "a clone of ocf:systole:VirtualServer, with the same settings in params config",
@@ -79,8 +80,8 @@ pub(super) fn read_virtual_server(
     host.servers.push(VirtualServerBlock {
         at: item.at.clone(),
         name,
-        fronts: fronts.texts,
-        addresses: fronts.addresses,
+        frontends: frontends.texts,
+        addresses: frontends.addresses,
         config,
         mails,
     });
@@ -96,7 +97,7 @@ struct FrontendEndpoints {
 
 impl FrontendEndpoints {
     /// Adds `ADDRESS [PORT]`, `fwmark N` or, in groups, an address range.
-    fn add(&mut self, line: &Item, words: &[String], draft: &mut ImportBuilder) {
+    fn add(&mut self, line: &Item, words: &[String], builder: &mut ImportBuilder) {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let port = |text: &str| text.parse::<u16>().is_ok();
         let (range, port) = match words[..] {
@@ -106,7 +107,13 @@ impl FrontendEndpoints {
             }
             [range] => (range, ""),
             [range, number] if port(number) => (range, number),
-            _ => return note_ignored(line, "it is neither ADDRESS PORT nor fwmark NUMBER", draft),
+            _ => {
+                return note_ignored(
+                    line,
+                    "it is neither ADDRESS PORT nor fwmark NUMBER",
+                    builder,
+                );
+            }
         };
         match expand_addresses(range) {
             Ok(all) => {
@@ -117,9 +124,9 @@ impl FrontendEndpoints {
                 }
             }
             Err(AddressRangeError::Unreadable) => {
-                note_ignored(line, &format!("{range:?} is not an IP address"), draft)
+                note_ignored(line, &format!("{range:?} is not an IP address"), builder)
             }
-            Err(AddressRangeError::TooLong) => draft.note_no_equivalent(
+            Err(AddressRangeError::TooLong) => builder.note_no_equivalent(
                 &line.at,
                 line.text(),
                 format!(
@@ -167,10 +174,10 @@ fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
         let net = parse(net)?;
         let bits: u32 = if net.is_ipv4() { 32 } else { 128 };
         let length: u32 = length.parse().map_err(|_| AddressRangeError::Unreadable)?;
-        let free = bits
+        let host_bits = bits
             .checked_sub(length)
             .ok_or(AddressRangeError::Unreadable)?;
-        (net, 1_u128.checked_shl(free).unwrap_or(u128::MAX))
+        (net, 1_u128.checked_shl(host_bits).unwrap_or(u128::MAX))
     } else {
         (parse(text)?, 1)
     };
@@ -191,27 +198,27 @@ fn normalize_lines(
     block: &[Item],
     host: &HostConfig,
     mails: &mut bool,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Vec<Item> {
     let mut out = Vec::new();
     for line in block {
         let word = keyword_of(line);
-        let today = match word {
+        let current = match word {
             "lb_algo" => "lvs_sched",
             "lb_kind" => "lvs_method",
             "nb_get_retry" | "nb_sock_retry" => "retry",
             "nat_mask" => {
-                draft.note_not_needed(&line.at, line.text(), "obsolete; left out");
+                builder.note_not_needed(&line.at, line.text(), "obsolete; left out");
                 continue;
             }
             "smtp_alert" => {
                 *mails |= is_on(line);
                 let new = "the alert with alert_mail, if there is a notification_email";
-                draft.note_converted(&line.at, line.text(), new);
+                builder.note_converted(&line.at, line.text(), new);
                 continue;
             }
             "BFD_CHECK" => {
-                draft.note_no_equivalent(&line.at, line.text(), track::BFD_ALTERNATIVE);
+                builder.note_no_equivalent(&line.at, line.text(), track::BFD_ALTERNATIVE);
                 continue;
             }
             _ => word,
@@ -221,15 +228,15 @@ fn normalize_lines(
             words: line.words.clone(),
             block: None,
         };
-        if today != word {
-            draft.note_converted(&line.at, word, format!("{today}, its current name"));
-            today.clone_into(&mut new.words[0]);
+        if current != word {
+            builder.note_converted(&line.at, word, format!("{current}, its current name"));
+            current.clone_into(&mut new.words[0]);
         }
         if let (true, Some(name)) = (line.is("track_file"), line.words.get(1)) {
             let known = host.script(&TrackedCheck::File(name.clone(), 0));
             match known.and_then(|it| Some((it, it.file.as_ref()?))) {
                 Some((known, file)) => {
-                    draft.note_converted(&line.at, line.text(), format!("the file path: {file}"));
+                    builder.note_converted(&line.at, line.text(), format!("the file path: {file}"));
                     new.words[1].clone_from(file);
                     if known.weight != 1 && !block.iter().any(|line| line.is("weight")) {
                         let factor = if known.reverse {
@@ -246,7 +253,7 @@ fn normalize_lines(
                 }
                 None if name.starts_with('/') => {}
                 None => {
-                    note_ignored(line, &format!("there is no track_file {name}"), draft);
+                    note_ignored(line, &format!("there is no track_file {name}"), builder);
                     continue;
                 }
             }
@@ -254,7 +261,7 @@ fn normalize_lines(
         new.block = line
             .block
             .as_ref()
-            .map(|block| normalize_lines(block, host, mails, draft));
+            .map(|block| normalize_lines(block, host, mails, builder));
         out.push(new);
     }
     out
@@ -266,34 +273,34 @@ fn drop_rejected_lines(
     item: &Item,
     address: &str,
     mut config: Vec<Item>,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Option<Vec<Item>> {
     loop {
         // Errors about the whole block are reported at the first line.
         let mut text = "\n".to_owned();
         let mut paths = vec![Vec::new()];
         write_item_lines(&config, &mut Vec::new(), &mut text, &mut paths);
-        let broken = match balance::config::read(address, &text) {
+        let error = match balance::config::read(address, &text) {
             Ok(_) => return Some(config),
-            Err(broken) => broken,
+            Err(error) => error,
         };
-        let cure = broken.cure.unwrap_or_default();
+        let hint = error.cure.unwrap_or_default();
         let why = format!(
-            "left out because the agent rejects it: {}; {cure}",
-            broken.message
+            "left out because the agent rejects it: {}; {hint}",
+            error.message
         );
-        let at = usize::try_from(broken.at.line).unwrap_or(usize::MAX);
+        let at = usize::try_from(error.at.line).unwrap_or(usize::MAX);
         let path = paths
             .get(at.saturating_sub(1))
             .filter(|path| !path.is_empty())
             .cloned();
-        let named = broken.message.split(':').next().unwrap_or_default();
+        let named = error.message.split(':').next().unwrap_or_default();
         let path = path.or_else(|| Some(vec![config.iter().position(|line| line.is(named))?]));
-        let Some(gone) = path.and_then(|path| remove(&mut config, &path)) else {
-            draft.note_no_equivalent(&item.at, item.text(), why);
+        let Some(removed) = path.and_then(|path| remove(&mut config, &path)) else {
+            builder.note_no_equivalent(&item.at, item.text(), why);
             return None;
         };
-        draft.note_no_equivalent(&gone.at, gone.text(), why);
+        builder.note_no_equivalent(&removed.at, removed.text(), why);
     }
 }
 

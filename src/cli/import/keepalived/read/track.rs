@@ -25,33 +25,33 @@ fn read_weight(
     line: &Item,
     script: &mut Script,
     range: (i32, i32),
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Option<&'static str> {
-    let number = parse_number_from(line, value(line).ok()?, range, draft)?;
+    let number = parse_number_from(line, value(line).ok()?, range, builder)?;
     script.weight = number;
     script.reverse = line.words.get(2).is_some_and(|word| word == "reverse");
     Some("the score in the location rules")
 }
 
 /// Stores a check unless its name is already taken.
-fn store_check(item: &Item, script: Script, host: &mut HostConfig, draft: &mut ImportBuilder) {
-    match host.script(&script.test) {
+fn store_check(item: &Item, script: Script, host: &mut HostConfig, builder: &mut ImportBuilder) {
+    match host.script(&script.check) {
         Some(known) => {
             let why = format!(
                 "{} is already defined on line {}",
-                script.test.name(),
+                script.check.name(),
                 known.at.line
             );
-            note_ignored(item, &why, draft);
+            note_ignored(item, &why, builder);
         }
         None => host.scripts.push(script),
     }
 }
 
-fn new_script(item: &Item, test: TrackedCheck, weight: i32) -> Script {
+fn new_script(item: &Item, check: TrackedCheck, weight: i32) -> Script {
     Script {
         at: item.at.clone(),
-        test,
+        check,
         weight,
         reverse: false,
         run: ScriptRunSettings::new(),
@@ -63,7 +63,7 @@ fn new_script(item: &Item, test: TrackedCheck, weight: i32) -> Script {
 pub(super) fn read_script(
     item: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("check-{name}");
@@ -71,34 +71,34 @@ pub(super) fn read_script(
     script.run.user.clone_from(&host.globals.user);
     for line in block(item)? {
         let run = &mut script.run;
-        let became = match keyword_of(line) {
+        let converted = match keyword_of(line) {
             "script" => {
                 run.command = value(line)?.to_owned();
                 if line.words.len() > 2 {
-                    let instead = "without quotes, keepalived runs the script without these arguments, and \
+                    let alternative = "without quotes, keepalived runs the script without these arguments, and \
                          so does the imported check: quote the script and its arguments to pass \
                          them";
-                    draft.note_no_equivalent(&line.at, line.words[2..].join(" "), instead);
+                    builder.note_no_equivalent(&line.at, line.words[2..].join(" "), alternative);
                 }
                 Some("params command")
             }
-            "interval" => parse_seconds(line, draft).map(|interval| {
+            "interval" => parse_seconds(line, builder).map(|interval| {
                 run.interval = interval;
                 "the interval of the monitor"
             }),
-            "timeout" => parse_seconds(line, draft).map(|timeout| {
+            "timeout" => parse_seconds(line, builder).map(|timeout| {
                 run.timeout = Some(timeout);
                 "params limit"
             }),
             "weight" => {
                 value(line)?;
-                read_weight(line, &mut script, WEIGHT_RANGE, draft)
+                read_weight(line, &mut script, WEIGHT_RANGE, builder)
             }
-            "rise" => parse_number(line, (1, 1_000_000), draft).map(|rise| {
+            "rise" => parse_number(line, (1, 1_000_000), builder).map(|rise| {
                 run.rise = rise;
                 "params rise"
             }),
-            "fall" => parse_number(line, (1, 1_000_000), draft).map(|fall| {
+            "fall" => parse_number(line, (1, 1_000_000), builder).map(|fall| {
                 run.fall = fall;
                 "params fall"
             }),
@@ -112,19 +112,19 @@ pub(super) fn read_script(
                 Some("params first=bad")
             }
             _ => {
-                note_unknown(line, draft);
+                note_unknown(line, builder);
                 None
             }
         };
-        if let Some(became) = became {
-            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
+        if let Some(converted) = converted {
+            builder.note_converted(&line.at, line.text(), format!("{converted} of {resource}"));
         }
     }
     if script.run.command.is_empty() {
-        note_ignored(item, "it has no script", draft);
+        note_ignored(item, "it has no script", builder);
         return Ok(());
     }
-    store_check(item, script, host, draft);
+    store_check(item, script, host, builder);
     Ok(())
 }
 
@@ -132,28 +132,28 @@ pub(super) fn read_script(
 pub(super) fn read_track_process(
     item: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("process-{name}");
     let mut script = new_script(item, TrackedCheck::Process(name), 1);
-    let mut wanted = RequiredProcesses::default();
+    let mut required = RequiredProcesses::default();
     for line in block(item)? {
-        let became = match keyword_of(line) {
+        let converted = match keyword_of(line) {
             "process" => {
                 value(line)?;
-                wanted.words = line.words[1..].to_vec();
+                required.words = line.words[1..].to_vec();
                 Some("params command")
             }
             "param_match" => {
-                wanted.partly = match value(line)? {
+                required.args_pattern = match value(line)? {
                     "initial" => Some(""),
                     "partial" => Some("( .*)?$"),
                     other => {
                         note_ignored(
                             line,
                             &format!("{other:?} is neither initial nor partial"),
-                            draft,
+                            builder,
                         );
                         continue;
                     }
@@ -161,49 +161,48 @@ pub(super) fn read_track_process(
                 Some("params command")
             }
             "full_command" => {
-                wanted.is_whole = true;
+                required.full_command = true;
                 Some("params command")
             }
-            "quorum" => parse_number(line, (1, 65_535), draft).map(|least| {
-                wanted.least = least;
+            "quorum" => parse_number(line, (1, 65_535), builder).map(|min_count| {
+                required.min_count = min_count;
                 "the process count in params command"
             }),
-            "quorum_max" => parse_number(line, (0, 65_535), draft).map(|most| {
-                wanted.most = Some(most);
+            "quorum_max" => parse_number(line, (0, 65_535), builder).map(|max_count| {
+                required.max_count = Some(max_count);
                 "the process count in params command"
             }),
             "weight" => {
                 value(line)?;
-                read_weight(line, &mut script, WEIGHT_RANGE, draft)
+                read_weight(line, &mut script, WEIGHT_RANGE, builder)
             }
             // The check runs once per second, so this many consecutive results equal the delay.
-            word @ ("delay" | "fork_delay" | "terminate_delay") => {
-                parse_seconds(line, draft).map(|s| {
-                    let row = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
+            word @ ("delay" | "fork_delay" | "terminate_delay") => parse_seconds(line, builder)
+                .map(|s| {
+                    let consecutive = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
                     if word != "terminate_delay" {
-                        script.run.rise = row;
+                        script.run.rise = consecutive;
                     }
                     if word != "fork_delay" {
-                        script.run.fall = row;
+                        script.run.fall = consecutive;
                     }
                     "params rise and fall"
-                })
-            }
+                }),
             _ => {
-                note_unknown(line, draft);
+                note_unknown(line, builder);
                 None
             }
         };
-        if let Some(became) = became {
-            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
+        if let Some(converted) = converted {
+            builder.note_converted(&line.at, line.text(), format!("{converted} of {resource}"));
         }
     }
-    if wanted.words.is_empty() {
-        note_ignored(item, "no process is specified", draft);
+    if required.words.is_empty() {
+        note_ignored(item, "no process is specified", builder);
         return Ok(());
     }
-    script.run.command = wanted.command();
-    store_check(item, script, host, draft);
+    script.run.command = required.command();
+    store_check(item, script, host, builder);
     Ok(())
 }
 
@@ -211,20 +210,20 @@ pub(super) fn read_track_process(
 struct RequiredProcesses {
     words: Vec<String>,
     /// Pattern suffix for further arguments, if they are allowed.
-    partly: Option<&'static str>,
-    is_whole: bool,
-    least: u32,
-    most: Option<u32>,
+    args_pattern: Option<&'static str>,
+    full_command: bool,
+    min_count: u32,
+    max_count: Option<u32>,
 }
 
 impl Default for RequiredProcesses {
     fn default() -> Self {
         RequiredProcesses {
             words: Vec::new(),
-            partly: None,
-            is_whole: false,
-            least: 1,
-            most: None,
+            args_pattern: None,
+            full_command: false,
+            min_count: 1,
+            max_count: None,
         }
     }
 }
@@ -232,29 +231,40 @@ impl Default for RequiredProcesses {
 impl RequiredProcesses {
     /// Builds the command that checks for the processes.
     fn command(&self) -> String {
-        let is_plain = !self.is_whole && self.partly.is_none() && self.words.len() == 1;
+        let is_plain = !self.full_command && self.args_pattern.is_none() && self.words.len() == 1;
         let name = &self.words[0];
-        if is_plain && self.least == 1 && self.most.is_none() && !name.contains(char::is_whitespace)
+        if is_plain
+            && self.min_count == 1
+            && self.max_count.is_none()
+            && !name.contains(char::is_whitespace)
         {
             return format!("pidof {name}");
         }
         // Further arguments are allowed only if configured.
         // The kernel truncates process names to 15 characters, and without -f only those are
         // compared.
-        let most = if is_plain { 15 } else { usize::MAX };
-        let text: String = self.words.join(" ").chars().take(most).collect();
-        let pattern = format!("^{}{}", escape_regex(&text), self.partly.unwrap_or("$"));
-        let how = if is_plain { "-c" } else { "-fc" };
-        if self.least == 1 && self.most.is_none() {
-            return format!("pgrep {how} -- {}", quote_for_xargs(&pattern));
+        let limit = if is_plain { 15 } else { usize::MAX };
+        let text: String = self.words.join(" ").chars().take(limit).collect();
+        let pattern = format!(
+            "^{}{}",
+            escape_regex(&text),
+            self.args_pattern.unwrap_or("$")
+        );
+        let flags = if is_plain { "-c" } else { "-fc" };
+        if self.min_count == 1 && self.max_count.is_none() {
+            return format!("pgrep {flags} -- {}", quote_for_xargs(&pattern));
         }
-        let most = self
-            .most
-            .map_or(String::new(), |most| format!(" -a $n -le {most}"));
+        let limit = self
+            .max_count
+            .map_or(String::new(), |limit| format!(" -a $n -le {limit}"));
         format!(
-            "sh -c 'n=$(pgrep {how} -- \"$1\"); test $n -ge {}{most}' sh {}",
+            "sh -c 'n=$(pgrep {flags} -- \"$1\"); test $n -ge {}{limit}' sh {}",
             // The requirement may be that no process runs.
-            if self.most == Some(0) { 0 } else { self.least },
+            if self.max_count == Some(0) {
+                0
+            } else {
+                self.min_count
+            },
             quote_for_xargs(&pattern)
         )
     }
@@ -282,13 +292,13 @@ fn quote_for_xargs(text: &str) -> String {
 pub(super) fn read_track_file(
     item: &Item,
     host: &mut HostConfig,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("file-{name}");
     let mut script = new_script(item, TrackedCheck::File(name, 0), 1);
     for line in block(item)? {
-        let became = match keyword_of(line) {
+        let converted = match keyword_of(line) {
             "file" => {
                 let file = value(line)?;
                 script.run.command = format!("cat {}", quote_for_xargs(file));
@@ -297,7 +307,7 @@ pub(super) fn read_track_file(
             }
             "weight" => {
                 value(line)?;
-                read_weight(line, &mut script, (-1_000_000, 1_000_000), draft)
+                read_weight(line, &mut script, (-1_000_000, 1_000_000), builder)
                     .map(|_| "params factor")
             }
             "init_file" => {
@@ -305,9 +315,9 @@ pub(super) fn read_track_file(
                 let number = line.words.get(1).filter(|word| word.parse::<i32>().is_ok());
                 script.run.first = Some(number.map_or("0", String::as_str).to_owned());
                 if overwrites {
-                    let instead = "the file is not modified when a host starts; have the program that \
+                    let alternative = "the file is not modified when a host starts; have the program that \
                          writes it reset it";
-                    draft.note_no_equivalent(&line.at, "overwrite", instead);
+                    builder.note_no_equivalent(&line.at, "overwrite", alternative);
                 }
                 Some(
                     "params first (the value used while the file does not exist; it is not \
@@ -315,19 +325,19 @@ pub(super) fn read_track_file(
                 )
             }
             _ => {
-                note_unknown(line, draft);
+                note_unknown(line, builder);
                 None
             }
         };
-        if let Some(became) = became {
-            draft.note_converted(&line.at, line.text(), format!("{became} of {resource}"));
+        if let Some(converted) = converted {
+            builder.note_converted(&line.at, line.text(), format!("{converted} of {resource}"));
         }
     }
     if script.file.is_none() {
-        note_ignored(item, "no file is specified", draft);
+        note_ignored(item, "no file is specified", builder);
         return Ok(());
     }
-    store_check(item, script, host, draft);
+    store_check(item, script, host, builder);
     Ok(())
 }
 
@@ -344,38 +354,38 @@ pub(super) fn read_tracks(
     item: &Item,
     host: &HostConfig,
     tracks: &mut Vec<Track>,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let kind = keyword_of(item);
     for line in block(item)? {
         let Some(name) = line.words.first() else {
             continue;
         };
-        let test = match kind {
+        let check = match kind {
             "track_script" => TrackedCheck::Script(name.clone()),
             "track_process" => TrackedCheck::Process(name.clone()),
             "track_file" => TrackedCheck::File(name.clone(), 0),
             "track_interface" => TrackedCheck::Link(name.clone()),
             _ => {
-                draft.note_no_equivalent(&line.at, line.text(), BFD_ALTERNATIVE);
+                builder.note_no_equivalent(&line.at, line.text(), BFD_ALTERNATIVE);
                 continue;
             }
         };
-        let script = host.script(&test);
+        let script = host.script(&check);
         if script.is_none() && kind != "track_interface" {
             note_ignored(
                 line,
-                &format!("there is no {} {name}", test.keyword()),
-                draft,
+                &format!("there is no {} {name}", check.keyword()),
+                builder,
             );
             continue;
         }
-        let usual = script.map_or((0, false), |it| (it.weight, it.reverse));
+        let default = script.map_or((0, false), |it| (it.weight, it.reverse));
         let mut track = Track {
             at: line.at.clone(),
-            test,
-            weight: usual.0,
-            reverse: usual.1,
+            check,
+            weight: default.0,
+            reverse: default.1,
         };
         let mut words = line.words[1..].iter();
         while let Some(word) = words.next() {
@@ -383,18 +393,18 @@ pub(super) fn read_tracks(
                 "weight" => {
                     let text = words.next().map_or("", String::as_str);
                     track.weight =
-                        parse_number_from(line, text, WEIGHT_RANGE, draft).unwrap_or(usual.0);
+                        parse_number_from(line, text, WEIGHT_RANGE, builder).unwrap_or(default.0);
                 }
                 "reverse" => track.reverse = true,
                 "noreverse" => track.reverse = false,
-                _ => draft.note_no_equivalent(
+                _ => builder.note_no_equivalent(
                     &line.at,
                     word.as_str(),
                     "this keyword is not known to the importer or to keepalived; remove it",
                 ),
             }
         }
-        if let TrackedCheck::File(_, factor) = &mut track.test {
+        if let TrackedCheck::File(_, factor) = &mut track.check {
             // The file's number is used directly, so the factor includes weight and sign.
             *factor = if track.reverse {
                 -track.weight
@@ -402,7 +412,7 @@ pub(super) fn read_tracks(
                 track.weight
             };
         }
-        let what = match &track.test {
+        let what = match &track.check {
             TrackedCheck::Link(nic) => {
                 format!("ocf:heartbeat:ethmonitor, and a location rule on ethmonitor-{nic}")
             }
@@ -416,10 +426,10 @@ pub(super) fn read_tracks(
                 format!("the node attribute file-{name} is added to its scores")
             }
         };
-        draft.note_converted(&line.at, line.text(), what);
+        builder.note_converted(&line.at, line.text(), what);
         if !tracks
             .iter()
-            .any(|known| known.test.is_same_check(&track.test))
+            .any(|known| known.check.is_same_check(&track.check))
         {
             tracks.push(track);
         }

@@ -79,7 +79,7 @@ fn lines(text: &str) -> String {
 }
 
 /// Keywords that are reported on other lines, because their effect depends on the whole file.
-const TOLD_ELSEWHERE: &[&str] = &["preempt"];
+const REPORTED_ELSEWHERE: &[&str] = &["preempt"];
 
 #[test]
 fn every_keyword_is_recognized() {
@@ -89,12 +89,12 @@ fn every_keyword_is_recognized() {
         lines(INSTANCE)
     );
     for is_mixed in [false, true] {
-        let around = ImportContext {
+        let context = ImportContext {
             is_mixed,
-            ..around()
+            ..default_context()
         };
-        let read = import(&[of(Some("n"), "k.conf", &conf)], &around)
-            .unwrap_or_else(|wrong| panic!("{wrong}"));
+        let read = import(&[keepalived_source(Some("n"), "k.conf", &conf)], &context)
+            .unwrap_or_else(|error| panic!("{error}"));
         text(&read);
         let unknown = read
             .notes
@@ -102,13 +102,13 @@ fn every_keyword_is_recognized() {
             .filter(|note| note.verdict.text().contains("not known"));
         let unknown: Vec<String> = unknown.map(ToString::to_string).collect();
         assert!(unknown.is_empty(), "{}", unknown.join("\n"));
-        let told: BTreeSet<u32> = read.notes.iter().map(|note| note.at.line).collect();
+        let noted_lines: BTreeSet<u32> = read.notes.iter().map(|note| note.at.line).collect();
         for (number, line) in (1..).zip(conf.lines()) {
             let word = line.split_whitespace().next().unwrap_or_default();
             let is_frame =
-                matches!(word, "" | "}" | "global_defs") || TOLD_ELSEWHERE.contains(&word);
+                matches!(word, "" | "}" | "global_defs") || REPORTED_ELSEWHERE.contains(&word);
             assert!(
-                is_frame || told.contains(&number),
+                is_frame || noted_lines.contains(&number),
                 "nothing is said of {number}: {line}"
             );
         }
@@ -118,8 +118,8 @@ fn every_keyword_is_recognized() {
 #[test]
 fn reports_unknown_keywords() {
     let conf = "frob 1\nglobal_defs {\n frob 2\n}\nvrrp_instance A {\n frob 3\n}\nvrrp_script s {\n script /bin/a\n frob 4\n}\n";
-    let read = imported(&[of(Some("n"), "k.conf", conf)]);
+    let read = imported(&[keepalived_source(Some("n"), "k.conf", conf)]);
     for (what, line) in [("frob 1", 1), ("frob 2", 3), ("frob 3", 6), ("frob 4", 10)] {
-        assert_eq!(told(&read, what), [format!("{line} no equivalent")]);
+        assert_eq!(verdicts(&read, what), [format!("{line} no equivalent")]);
     }
 }

@@ -40,11 +40,12 @@ vrrp_instance V {
 ";
 
 fn read(is_mixed: bool) -> crate::import::ImportResult {
-    let around = ImportContext {
+    let context = ImportContext {
         is_mixed,
-        ..around()
+        ..default_context()
     };
-    import(&[of(None, "k.conf", PAIR)], &around).unwrap_or_else(|wrong| panic!("{wrong}"))
+    import(&[keepalived_source(None, "k.conf", PAIR)], &context)
+        .unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
@@ -64,22 +65,22 @@ fn mixed_mode_creates_vrrp_speaker() {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
     assert!(!text.contains("IPaddr2"), "{text}");
-    assert_eq!(told(&read, "advert_int"), ["10 became"]);
-    assert_eq!(told(&read, "--mixed"), ["5 no equivalent"]);
+    assert_eq!(verdicts(&read, "advert_int"), ["10 became"]);
+    assert_eq!(verdicts(&read, "--mixed"), ["5 no equivalent"]);
 }
 
 /// The host that migrates first keeps its priority in the VRRP election.
 #[test]
 fn the_cluster_has_one_priority() {
     let priority = |here: &str, more: &str| {
-        let around = ImportContext {
+        let context = ImportContext {
             is_mixed: true,
-            here,
-            ..around()
+            local_host: here,
+            ..default_context()
         };
         let conf = PAIR.replace("weight -30", more);
-        let read =
-            import(&[of(None, "k.conf", &conf)], &around).unwrap_or_else(|wrong| panic!("{wrong}"));
+        let read = import(&[keepalived_source(None, "k.conf", &conf)], &context)
+            .unwrap_or_else(|error| panic!("{error}"));
         let text = text(&read);
         let all = text.split("priority=").skip(1).map(|rest| {
             let end = rest
@@ -98,15 +99,15 @@ fn the_cluster_has_one_priority() {
 /// keepalived drops adverts from a speaker with different settings.
 #[test]
 fn reports_mismatched_vrrp_settings() {
-    let around = ImportContext {
+    let context = ImportContext {
         is_mixed: true,
-        ..around()
+        ..default_context()
     };
     let conf = PAIR.replace(" advert_int 2\n", "@a advert_int 2\n@b advert_int 1\n");
-    let read =
-        import(&[of(None, "k.conf", &conf)], &around).unwrap_or_else(|wrong| panic!("{wrong}"));
+    let read = import(&[keepalived_source(None, "k.conf", &conf)], &context)
+        .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(
-        told(&read, "advert_int"),
+        verdicts(&read, "advert_int"),
         ["5 no equivalent", "10 became", "11 became"]
     );
 }
@@ -117,12 +118,12 @@ fn sync_group_speakers_change_state_together() {
     let conf = "global_defs {\n vrrp_startup_delay 4.5\n}\nvrrp_sync_group G {\n group {\n  in\n  out\n }\n notify /bin/told\n}\n\
                 vrrp_instance in {\n interface eth0\n virtual_router_id 1\n no_accept\n virtual_ipaddress {\n 10.0.0.1/8\n }\n notify_master /bin/in\n}\n\
                 vrrp_instance out {\n interface eth1\n virtual_router_id 2\n use_vmac\n virtual_ipaddress {\n 10.1.0.1/16\n }\n notify_fault /bin/x\n}\n";
-    let around = ImportContext {
+    let context = ImportContext {
         is_mixed: true,
-        ..around()
+        ..default_context()
     };
-    let read =
-        import(&[of(Some("n"), "k.conf", conf)], &around).unwrap_or_else(|wrong| panic!("{wrong}"));
+    let read = import(&[keepalived_source(Some("n"), "k.conf", conf)], &context)
+        .unwrap_or_else(|error| panic!("{error}"));
     let text = text(&read).replace('"', "");
     for part in [
         "accept=false startup_delay=5",
@@ -133,8 +134,8 @@ fn sync_group_speakers_change_state_together() {
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert_eq!(told(&read, "no_accept"), ["14 became"]);
-    assert_eq!(told(&read, "on_fault"), ["27 no equivalent"]);
+    assert_eq!(verdicts(&read, "no_accept"), ["14 became"]);
+    assert_eq!(verdicts(&read, "on_fault"), ["27 no equivalent"]);
 }
 
 /// After a second import, the previous owner of the addresses stops before the new one starts.
@@ -172,14 +173,14 @@ fn addresses_are_handed_over_in_both_directions() {
 
 #[test]
 fn rejects_mixed_mode_without_keepalived_file() {
-    let around = ImportContext {
+    let context = ImportContext {
         is_mixed: true,
-        ..around()
+        ..default_context()
     };
-    let told = import(&[source("c.xml", "<cib><configuration/></cib>")], &around)
+    let error = import(&[source("c.xml", "<cib><configuration/></cib>")], &context)
         .expect_err("that makes no sense");
     assert!(
-        told.to_string().contains("--mixed") && told.cure.is_some(),
-        "{told}"
+        error.to_string().contains("--mixed") && error.cure.is_some(),
+        "{error}"
     );
 }

@@ -12,7 +12,11 @@ fn flat(text: &str) -> String {
 }
 
 fn server(blocks: &str) -> (String, crate::import::ImportResult) {
-    let read = imported(&[of(Some("n"), "k.conf", &format!("{blocks}{VIP}"))]);
+    let read = imported(&[keepalived_source(
+        Some("n"),
+        "k.conf",
+        &format!("{blocks}{VIP}"),
+    )]);
     (flat(&text(&read)), read)
 }
 
@@ -33,15 +37,19 @@ fn virtual_server_settings_are_passed_to_agent() {
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert_eq!(told(&read, "nat_mask"), ["8 not needed"]);
-    assert_eq!(told(&read, "lb_algo"), ["6 became"]);
+    assert_eq!(verdicts(&read, "nat_mask"), ["8 not needed"]);
+    assert_eq!(verdicts(&read, "lb_algo"), ["6 became"]);
 }
 
 /// The agent's parser reads back exactly what the importer wrote.
 #[test]
 fn config_round_trips_through_agent_parser() {
     let conf = "virtual_server 10.0.0.1 80 {\n quorum_up \"/bin/x \\\"a; b\\\" #1 {\"\n real_server 10.0.0.2 80 {\n weight 3\n }\n ops\n}\n";
-    let read = imported(&[of(Some("n"), "k.conf", &format!("{conf}{VIP}"))]);
+    let read = imported(&[keepalived_source(
+        Some("n"),
+        "k.conf",
+        &format!("{conf}{VIP}"),
+    )]);
     let config = read
         .objects
         .iter()
@@ -49,22 +57,22 @@ fn config_round_trips_through_agent_parser() {
     let config = config
         .filter(|it| it.get("name") == Some("config"))
         .find_map(|it| it.get("value"));
-    let there = crate::blocks::read_parameter("config", config.expect("it has one"))
+    let parsed = crate::blocks::read_parameter("config", config.expect("it has one"))
         .expect("it can be read");
-    let nothing = |_: &str, _: &str| Ok(Vec::new());
-    let here = crate::blocks::read("k.conf", conf, None, &nothing).expect("it can be read");
+    let no_includes = |_: &str, _: &str| Ok(Vec::new());
+    let original = crate::blocks::read("k.conf", conf, None, &no_includes).expect("it can be read");
     let words = |items: &[crate::blocks::Item]| {
         let mut all = Vec::new();
-        let mut open: Vec<_> = items.iter().collect();
-        while let Some(item) = open.pop() {
+        let mut stack: Vec<_> = items.iter().collect();
+        while let Some(item) = stack.pop() {
             all.push(item.words.clone());
-            open.extend(item.block.iter().flatten());
+            stack.extend(item.block.iter().flatten());
         }
         all
     };
     assert_eq!(
-        words(&there),
-        words(here.items[0].block.as_deref().expect("a block"))
+        words(&parsed),
+        words(original.items[0].block.as_deref().expect("a block"))
     );
 }
 
@@ -79,12 +87,12 @@ fn server_groups_are_expanded() {
         text.contains(all) && text.contains("clone vs-G-all vs-G"),
         "{text}"
     );
-    assert_eq!(told(&read, "10.0.0.0/8 80"), ["5 no equivalent"]);
+    assert_eq!(verdicts(&read, "10.0.0.0/8 80"), ["5 no equivalent"]);
     let (text, read) =
         server("virtual_server group gone {\n}\nvirtual_server 10.0.0.1 http {\n}\n");
     assert!(!text.contains("VirtualServer"), "{text}");
     assert_eq!(
-        told(&read, "virtual_server group gone"),
+        verdicts(&read, "virtual_server group gone"),
         ["1 no equivalent"]
     );
 }
@@ -98,8 +106,8 @@ fn each_host_has_its_own_servers() {
     };
     let only = "virtual_server 10.0.0.1 53 {\n protocol UDP\n real_server 10.0.0.2 53 {\n }\n}\n";
     let read = imported(&[
-        of(Some("a"), "a.conf", &conf("10.0.0.2", "")),
-        of(Some("b"), "b.conf", &conf("10.0.0.3", only)),
+        keepalived_source(Some("a"), "a.conf", &conf("10.0.0.2", "")),
+        keepalived_source(Some("b"), "b.conf", &conf("10.0.0.3", only)),
     ]);
     let text = flat(&text(&read));
     assert!(
@@ -108,7 +116,7 @@ fn each_host_has_its_own_servers() {
         ),
         "{text}"
     );
-    assert_eq!(told(&read, "vs-10.0.0.1-53"), ["11 no equivalent"]);
+    assert_eq!(verdicts(&read, "vs-10.0.0.1-53"), ["11 no equivalent"]);
 }
 
 #[test]
@@ -129,8 +137,8 @@ fn global_settings_become_parameters_of_each_server() {
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert_eq!(told(&read, "password"), ["11 no equivalent"]);
-    assert_eq!(told(&read, "ca /b.pem"), ["12 not needed"]);
+    assert_eq!(verdicts(&read, "password"), ["11 no equivalent"]);
+    assert_eq!(verdicts(&read, "ca /b.pem"), ["12 not needed"]);
     let (text, read) = server(
         "global_defs {\n lvs_sync_daemon eth1 id 300\n lvs_timeouts 900\n}\nvirtual_server 10.0.0.1 80 {\n real_server 10.9.0.1 80 {\n }\n}\n",
     );
@@ -139,7 +147,7 @@ fn global_settings_become_parameters_of_each_server() {
         "{text}"
     );
     assert_eq!(
-        told(&read, "lvs_sync_daemon eth1 id 300"),
+        verdicts(&read, "lvs_sync_daemon eth1 id 300"),
         ["2 no equivalent"]
     );
 }
@@ -165,7 +173,7 @@ fn omits_lines_that_agent_rejects() {
         ("real_server host.example 80", 12),
         ("virtual_server 10.0.0.1 81", 16),
     ] {
-        let told = told(&read, what);
-        assert_eq!(told, [format!("{line} no equivalent")], "{what}");
+        let verdicts = verdicts(&read, what);
+        assert_eq!(verdicts, [format!("{line} no equivalent")], "{what}");
     }
 }

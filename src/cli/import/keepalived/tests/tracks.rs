@@ -2,14 +2,14 @@
 
 use super::*;
 
-fn one(blocks: &str, lines: &str) -> String {
+fn single_host(blocks: &str, lines: &str) -> String {
     let conf = format!(
         "{blocks}vrrp_instance V {{\n interface eth0\n{lines}\n virtual_ipaddress {{\n 10.0.0.1\n }}\n}}\n"
     );
-    text(&imported(&[of(Some("n"), "k.conf", &conf)]))
+    text(&imported(&[keepalived_source(Some("n"), "k.conf", &conf)]))
 }
 
-fn has(text: &str, lines: &[&str]) {
+fn assert_contains(text: &str, lines: &[&str]) {
     for line in lines {
         assert!(text.contains(line), "{line} is not in\n{text}");
     }
@@ -19,7 +19,7 @@ fn has(text: &str, lines: &[&str]) {
 fn tracked_process_becomes_check_command() {
     let command = |lines: &str| {
         let block = format!("vrrp_track_process p {{\n{lines}\n}}\n");
-        let text = one(&block, "track_process {\n p\n }");
+        let text = single_host(&block, "track_process {\n p\n }");
         let at = text.find("command=").expect("there is a command");
         let rest = &text[at + 9..];
         let end = rest.find("\" attribute=").expect("it ends");
@@ -42,11 +42,11 @@ fn tracked_process_becomes_check_command() {
         command("process nginx\nquorum 2\nquorum_max 3"),
         "sh -c 'n=$(pgrep -c -- \"$1\"); test $n -ge 2 -a $n -le 3' sh '^nginx$'"
     );
-    let text = one(
+    let text = single_host(
         "vrrp_track_process p {\n process nginx\n delay 2.5\n}\n",
         "track_process {\n p\n }",
     );
-    has(
+    assert_contains(
         &text,
         &[
             "rise=4 fall=4",
@@ -59,8 +59,8 @@ fn tracked_process_becomes_check_command() {
 #[test]
 fn tracked_file_value_is_added_to_score() {
     let file = "track_file f {\n file \"/run/a b\"\n weight 2\n init_file 5\n}\n";
-    let text = one(file, "track_file {\n f\n }");
-    has(
+    let text = single_host(file, "track_file {\n f\n }");
+    assert_contains(
         &text,
         &[
             "command=\"cat '/run/a b'\" attribute=file-f-2 rise=1 fall=1 limit=1 first=10 number=true factor=2",
@@ -68,16 +68,16 @@ fn tracked_file_value_is_added_to_score() {
             "rule -inf: file-f-2 lt -253",
         ],
     );
-    let text = one(file, "track_file {\n f weight 0\n }");
-    has(&text, &["rule -inf: defined file-f-0 and file-f-0 ne 0"]);
-    let text = one(file, "track_file {\n f weight 1 reverse\n }");
-    has(&text, &["attribute=file-f--1", "factor=-1"]);
+    let text = single_host(file, "track_file {\n f weight 0\n }");
+    assert_contains(&text, &["rule -inf: defined file-f-0 and file-f-0 ne 0"]);
+    let text = single_host(file, "track_file {\n f weight 1 reverse\n }");
+    assert_contains(&text, &["attribute=file-f--1", "factor=-1"]);
 }
 
 #[test]
 fn preempt_delay_postpones_failback() {
-    let (text, read) = two("state BACKUP\n@a preempt_delay 35\n");
-    has(
+    let (text, read) = two_hosts("state BACKUP\n@a preempt_delay 35\n");
+    assert_contains(
         &text,
         &[
             "rule 100: settled-35 eq 1 and #uname eq a",
@@ -87,25 +87,25 @@ fn preempt_delay_postpones_failback() {
             "location settled-35-on-a settled-35 resource-discovery=exclusive 0: a",
         ],
     );
-    assert_eq!(told(&read, "preempt_delay"), ["8 became"]);
-    let (text, read) = two("state MASTER\n preempt_delay 35\n");
+    assert_eq!(verdicts(&read, "preempt_delay"), ["8 became"]);
+    let (text, read) = two_hosts("state MASTER\n preempt_delay 35\n");
     assert!(!text.contains("settled"), "{text}");
-    assert_eq!(told(&read, "preempt_delay"), ["8 not needed"]);
+    assert_eq!(verdicts(&read, "preempt_delay"), ["8 not needed"]);
 }
 
 #[test]
 fn scripts_run_as_configured_user() {
-    let user = |lines: &str| one("global_defs {\n script_user web www\n}\n", lines);
-    has(
+    let user = |lines: &str| single_host("global_defs {\n script_user web www\n}\n", lines);
+    assert_contains(
         &user("notify_master \"/bin/a b\""),
         &["on_master=\"/bin/a b\" user=\"web:www\""],
     );
-    has(
+    assert_contains(
         &user("notify_stop /bin/a root"),
         &["on_stop=\"/bin/a\" user=root"],
     );
     let mixed = user("notify_master /bin/a root\n notify_backup /bin/b");
-    has(
+    assert_contains(
         &mixed,
         &[
             "on_master=\"runuser -u root -- /bin/a\"",
@@ -113,7 +113,7 @@ fn scripts_run_as_configured_user() {
         ],
     );
     // A state name is an argument, although keepalived treats it as a user.
-    has(
+    assert_contains(
         &user("notify_backup /bin/a backup"),
         &["on_backup=\"/bin/a backup\""],
     );
@@ -121,11 +121,11 @@ fn scripts_run_as_configured_user() {
 
 #[test]
 fn notify_fifo_gets_reader_resource() {
-    let text = one(
+    let text = single_host(
         "global_defs {\n notify_fifo /run/k\n notify_fifo_script \"/bin/read x\"\n}\n",
         "priority 120",
     );
-    has(
+    assert_contains(
         &text,
         &[
             "priority=\"n=120\" fifo=\"/run/k\"",
@@ -137,11 +137,11 @@ fn notify_fifo_gets_reader_resource() {
 
 #[test]
 fn mail_uses_keepalived_subjects() {
-    let text = one(
+    let text = single_host(
         "global_defs {\n notification_email {\n a@example.com\n }\n smtp_server ::1 2525\n stmp_connect_timeout 5\n smtp_helo_name lb\n}\n",
         "",
     );
-    has(
+    assert_contains(
         &text,
         &[
             "email_helo=lb email_server=\"[::1]:2525\" email_timeout=5 email_style=keepalived email_about=\"V=VRRP Instance V\"",
@@ -151,15 +151,15 @@ fn mail_uses_keepalived_subjects() {
 
 #[test]
 fn two_hosts_need_a_witness() {
-    let (_, read) = two("");
+    let (_, read) = two_hosts("");
     assert!(
         read.steps[0].starts_with("systole token --role witness"),
         "{:?}",
         read.steps
     );
-    assert_eq!(told(&read, "two machines"), ["1 no equivalent"]);
+    assert_eq!(verdicts(&read, "two machines"), ["1 no equivalent"]);
     assert!(
-        imported(&[of(Some("n"), "k", "vrrp_instance A {\n}\n")])
+        imported(&[keepalived_source(Some("n"), "k", "vrrp_instance A {\n}\n")])
             .steps
             .is_empty()
     );

@@ -12,30 +12,30 @@ use super::{FailoverUnit, unique_id};
 
 /// Returns a host's notification scripts as alert parameters.
 fn alert_params(host: &HostConfig, notify: &Notify) -> Params {
-    let programs: Vec<(&&'static str, &NotifyScript)> = notify.commands.iter().collect();
-    let user = programs.first().and_then(|(_, first)| first.user.clone());
+    let scripts: Vec<(&&'static str, &NotifyScript)> = notify.commands.iter().collect();
+    let user = scripts.first().and_then(|(_, first)| first.user.clone());
     // A user shared by all scripts becomes a parameter; otherwise each command switches to its own
     // user.
-    let alike = programs.iter().all(|(_, program)| program.user == user);
-    let mut params: Params = programs
+    let uniform = scripts.iter().all(|(_, script)| script.user == user);
+    let mut params: Params = scripts
         .iter()
-        .map(|(word, program)| {
-            let command = match &program.user {
-                Some(user) if !alike => {
+        .map(|(key, script)| {
+            let command = match &script.user {
+                Some(user) if !uniform => {
                     let (user, group) = user.split_once(':').unwrap_or((user, ""));
                     let group = if group.is_empty() {
                         String::new()
                     } else {
                         format!(" -g {group}")
                     };
-                    format!("runuser -u {user}{group} -- {}", program.command)
+                    format!("runuser -u {user}{group} -- {}", script.command)
                 }
-                _ => program.command.clone(),
+                _ => script.command.clone(),
             };
-            (**word, command)
+            (**key, command)
         })
         .collect();
-    params.extend(user.filter(|_| alike).map(|user| ("user", user)));
+    params.extend(user.filter(|_| uniform).map(|user| ("user", user)));
     params.extend(
         host.globals
             .fifo
@@ -53,8 +53,8 @@ pub(super) fn speaker_notify_params(
     kind: &str,
     name: &str,
 ) -> Params {
-    let named = |(word, value): (&'static str, String)| {
-        let word = match word {
+    let named = |(key, value): (&'static str, String)| {
+        let key = match key {
             "on_master" => "notify_master",
             "on_backup" => "notify_backup",
             "on_fault" => "notify_fault",
@@ -65,10 +65,10 @@ pub(super) fn speaker_notify_params(
             "user" => "notify_user",
             other => other,
         };
-        (word, value)
+        (key, value)
     };
     let mut params: Params = alert_params(host, notify).into_iter().map(named).collect();
-    let reads_names = |(word, _): &(&str, String)| matches!(*word, "notify" | "notify_fifo");
+    let reads_names = |(key, _): &(&str, String)| matches!(*key, "notify" | "notify_fifo");
     if params.iter().any(reads_names) {
         params.push(("notify_as", format!("{kind} {name}")));
     }
@@ -77,65 +77,61 @@ pub(super) fn speaker_notify_params(
 
 /// Generates one alert for each set of hosts that call the same scripts.
 pub(super) fn write_notify_alerts(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     name: &str,
     ids: &[String],
     alerts: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let mut ways: Vec<(Params, Vec<&str>)> = Vec::new();
-    for (host, _, notify) in &target.sides {
+    let mut variants: Vec<(Params, Vec<&str>)> = Vec::new();
+    for (host, _, notify) in &unit.per_host {
         let params = alert_params(host, notify);
-        match ways.iter_mut().find(|(known, _)| *known == params) {
-            Some((_, on)) => on.push(&host.name),
-            None => ways.push((params, vec![&host.name])),
+        match variants.iter_mut().find(|(known, _)| *known == params) {
+            Some((_, on_hosts)) => on_hosts.push(&host.name),
+            None => variants.push((params, vec![&host.name])),
         }
     }
-    let differ = ways.len() > 1;
-    for (own, on) in ways.into_iter().filter(|(own, _)| !own.is_empty()) {
+    let differ = variants.len() > 1;
+    for (own, on_hosts) in variants.into_iter().filter(|(own, _)| !own.is_empty()) {
         let mut params = vec![
             ("resources", ids.join(" ")),
-            ("instance", target.name.to_owned()),
-            ("kind", target.kind.to_owned()),
+            ("instance", unit.name.to_owned()),
+            ("kind", unit.kind.to_owned()),
         ];
-        if target.kind == "INSTANCE"
-            && own
-                .iter()
-                .any(|(word, _)| matches!(*word, "on_any" | "fifo"))
-        {
-            let told = |(host, it): (&HostConfig, &super::Instance)| {
+        if unit.kind == "INSTANCE" && own.iter().any(|(key, _)| matches!(*key, "on_any" | "fifo")) {
+            let format_priority = |(host, it): (&HostConfig, &super::Instance)| {
                 format!("{}={}", host.name, it.priority.1)
             };
-            let all: Vec<String> = target.instances().map(told).collect();
+            let all: Vec<String> = unit.instances().map(format_priority).collect();
             params.push(("priority", all.join(" ")));
         }
         let mut alert = format!("{name}-notify");
         if differ {
-            params.push(("hosts", on.join(" ")));
-            alert.push_str(&format!("-{}", on[0]));
+            params.push(("hosts", on_hosts.join(" ")));
+            alert.push_str(&format!("-{}", on_hosts[0]));
         }
         params.extend(own);
-        let alert = unique_id(&alert, draft);
+        let alert = unique_id(&alert, builder);
         let path = value_text(&format!("{alerts}/alert_notify"));
         let line = format!(
             "alert {alert} {path} attributes {} select resources",
             format_pairs(&params)
         );
-        draft.add_statement(target.at, &line)?;
+        builder.add_statement(unit.at, &line)?;
     }
-    if target.kind == "GROUP" {
-        for (host, it) in target.instances() {
-            let group = target
-                .sides
+    if unit.kind == "GROUP" {
+        for (host, it) in unit.instances() {
+            let group = unit
+                .per_host
                 .iter()
                 .find(|(known, ..)| known.name == host.name);
-            for (word, program) in &it.notify.commands {
-                if group.is_some_and(|(.., notify)| notify.commands.contains_key(word)) {
-                    draft.note_not_needed(&program.at, *word, "its group has its own script");
+            for (key, script) in &it.notify.commands {
+                if group.is_some_and(|(.., notify)| notify.commands.contains_key(key)) {
+                    builder.note_not_needed(&script.at, *key, "its group has its own script");
                 } else {
-                    draft.note_no_equivalent(
-                        &program.at,
-                        *word,
+                    builder.note_no_equivalent(
+                        &script.at,
+                        *key,
                         "configure it on the group, whose instances change state together",
                     );
                 }
@@ -154,22 +150,23 @@ pub(super) struct MailSubjects {
 
 impl MailSubjects {
     /// Sends mail when the target starts, stops or fails.
-    pub(super) fn add_target(&mut self, target: &FailoverUnit<'_>, ids: &[String]) {
+    pub(super) fn add_unit(&mut self, unit: &FailoverUnit<'_>, ids: &[String]) {
         let Some(last) = ids.last() else { return };
-        let kind = if target.kind == "GROUP" {
+        let kind = if unit.kind == "GROUP" {
             "Group"
         } else {
             "Instance"
         };
-        let is_mixed = target.sides.iter().any(|(host, ..)| host.is_mixed);
-        let by = if is_mixed {
+        let is_mixed = unit.per_host.iter().any(|(host, ..)| host.is_mixed);
+        let source = if is_mixed {
             format!("vrrp-{last}")
         } else {
             last.clone()
         };
-        self.about.push(format!("{by}=VRRP {kind} {}", target.name));
+        self.about
+            .push(format!("{source}=VRRP {kind} {}", unit.name));
         if is_mixed {
-            self.attributes.push(by);
+            self.attributes.push(source);
         }
     }
 
@@ -179,12 +176,13 @@ impl MailSubjects {
         let protocol = protocol
             .and_then(|line| line.words.get(1))
             .map_or("udp".to_owned(), |it| it.to_lowercase());
-        let front = match server.fronts[0].split_once(' ') {
+        let frontend = match server.frontends[0].split_once(' ') {
             Some(("fwmark", mark)) => format!("FWM {mark}"),
             Some((address, port)) => format!("[{address}]:{protocol}:{port}"),
-            None => format!("[{}]:{protocol}:0", server.fronts[0]),
+            None => format!("[{}]:{protocol}:0", server.frontends[0]),
         };
-        self.about.push(format!("lb-{name}=Virtualserver {front}"));
+        self.about
+            .push(format!("lb-{name}=Virtualserver {frontend}"));
         self.attributes.push(format!("lb-{name}"));
         if server.mails {
             self.attributes.push(format!("lb-{name}-servers"));
@@ -195,9 +193,9 @@ impl MailSubjects {
 /// Generates one mail alert for all hosts.
 pub(super) fn write_mail_alert(
     hosts: &[HostConfig],
-    told: &MailSubjects,
+    subjects: &MailSubjects,
     alerts: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let all = hosts.iter().flat_map(|host| &host.globals.mails);
     let mut to = Vec::new();
@@ -206,7 +204,7 @@ pub(super) fn write_mail_alert(
         if !hosts.iter().all(has) {
             let text = "this recipient gets mail about all hosts, including those whose files do not \
                  list it";
-            draft.note_no_equivalent(at, address.as_str(), text);
+            builder.note_no_equivalent(at, address.as_str(), text);
         }
         if !to.contains(address) {
             to.push(address.clone());
@@ -215,28 +213,28 @@ pub(super) fn write_mail_alert(
     let Some((at, _)) = hosts.iter().find_map(|host| host.globals.mails.first()) else {
         return Ok(());
     };
-    let name = unique_id("mail", draft);
+    let name = unique_id("mail", builder);
     let mut params: BTreeMap<&'static str, String> = BTreeMap::new();
-    for (word, (at, text)) in hosts.iter().flat_map(|host| &host.globals.mail) {
-        let first = params.entry(word).or_insert_with(|| text.clone());
+    for (key, (at, text)) in hosts.iter().flat_map(|host| &host.globals.mail) {
+        let first = params.entry(key).or_insert_with(|| text.clone());
         if first != text {
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 at,
                 text.as_str(),
-                format!("one alert sends the mail for all hosts, with {word}={first}"),
+                format!("one alert sends the mail for all hosts, with {key}={first}"),
             );
         }
     }
     let mut params: Params = params.into_iter().collect();
     params.push(("email_style", "keepalived".to_owned()));
-    params.push(("email_about", told.about.join(", ")));
+    params.push(("email_about", subjects.about.join(", ")));
     let mut line = format!(
         "alert {name} {} attributes {}",
         value_text(&format!("{alerts}/alert_mail")),
         format_pairs(&params)
     );
-    if !told.attributes.is_empty() {
-        let names = told.attributes.join(" ");
+    if !subjects.attributes.is_empty() {
+        let names = subjects.attributes.join(" ");
         line.push_str(&format!(
             " select nodes fencing resources attributes {{ {names} }}"
         ));
@@ -244,5 +242,5 @@ pub(super) fn write_mail_alert(
     for address in to {
         line.push_str(&format!(" to {}", value_text(&address)));
     }
-    draft.add_statement(at, &line)
+    builder.add_statement(at, &line)
 }

@@ -13,13 +13,13 @@ use super::{FailoverUnit, params::format_pairs, sanitize_name, unique_id};
 /// The hosts that run each check.
 #[derive(Default)]
 pub(super) struct Checks<'m> {
-    tests: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
+    checks: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
 }
 
 /// Returns the node attribute that holds a check's result.
-pub(super) fn result_attribute(test: &TrackedCheck) -> String {
-    let name = sanitize_name(test.name());
-    match test {
+pub(super) fn result_attribute(check: &TrackedCheck) -> String {
+    let name = sanitize_name(check.name());
+    match check {
         TrackedCheck::Link(_) => format!("ethmonitor-{name}"),
         TrackedCheck::Script(_) => format!("check-{name}"),
         TrackedCheck::Process(_) => format!("process-{name}"),
@@ -30,8 +30,8 @@ pub(super) fn result_attribute(test: &TrackedCheck) -> String {
 
 /// Returns the id suffixes and scored rules for a tracked check.
 fn rules(track: &Track) -> Vec<(&'static str, String)> {
-    let attribute = result_attribute(&track.test);
-    if let TrackedCheck::File(_, factor) = track.test {
+    let attribute = result_attribute(&track.check);
+    if let TrackedCheck::File(_, factor) = track.check {
         return match (factor, track.reverse) {
             (0, false) => vec![(
                 "",
@@ -60,55 +60,57 @@ impl<'m> Checks<'m> {
     /// host condition.
     pub(super) fn write_location_rules(
         &mut self,
-        target: &FailoverUnit<'m>,
+        unit: &FailoverUnit<'m>,
         name: &str,
-        draft: &mut ImportBuilder,
+        builder: &mut ImportBuilder,
     ) -> Result<(), BlockSyntaxError> {
-        let hosts = target.hosts();
+        let hosts = unit.hosts();
         let mut found: Vec<(&'m TrackedCheck, Vec<(&'m str, &'m Track)>)> = Vec::new();
-        let own = target.sides.iter().flat_map(|(host, tracks, _)| {
+        let own = unit.per_host.iter().flat_map(|(host, tracks, _)| {
             let host = host.name.as_str();
             tracks.iter().map(move |track| (host, track))
         });
-        let inner = target.instances().flat_map(|(host, it)| {
+        let inner = unit.instances().flat_map(|(host, it)| {
             let host = host.name.as_str();
             it.tracks.iter().map(move |track| (host, track))
         });
         for (host, track) in own.chain(inner) {
-            let at = found.iter().position(|(test, _)| **test == track.test);
+            let at = found.iter().position(|(check, _)| **check == track.check);
             let at = at.unwrap_or_else(|| {
-                found.push((&track.test, Vec::new()));
+                found.push((&track.check, Vec::new()));
                 found.len() - 1
             });
-            let sides = &mut found[at].1;
-            if !sides.iter().any(|(known, _)| *known == host) {
-                sides.push((host, track));
+            let per_host = &mut found[at].1;
+            if !per_host.iter().any(|(known, _)| *known == host) {
+                per_host.push((host, track));
             }
         }
-        for (test, sides) in found {
-            let first = sides[0].1;
-            let (_, looking) = self
-                .tests
-                .entry(test)
+        for (check, per_host) in found {
+            let first = per_host[0].1;
+            let (_, tracking_hosts) = self
+                .checks
+                .entry(check)
                 .or_insert((&first.at, BTreeSet::new()));
-            looking.extend(sides.iter().map(|(host, _)| *host));
-            let alike = sides.len() == hosts.len()
-                && sides.iter().all(|(_, track)| rules(track) == rules(first));
-            for (host, track) in &sides {
-                for (end, rule) in rules(track) {
-                    let mut location = format!("{name}-if-{}{end}", result_attribute(test));
-                    let mut only = String::new();
-                    if !alike {
+            tracking_hosts.extend(per_host.iter().map(|(host, _)| *host));
+            let uniform = per_host.len() == hosts.len()
+                && per_host
+                    .iter()
+                    .all(|(_, track)| rules(track) == rules(first));
+            for (host, track) in &per_host {
+                for (suffix, rule) in rules(track) {
+                    let mut location = format!("{name}-if-{}{suffix}", result_attribute(check));
+                    let mut host_condition = String::new();
+                    if !uniform {
                         location.push_str(&format!("-{host}"));
-                        only = format!(" and #uname eq {}", value_text(host));
+                        host_condition = format!(" and #uname eq {}", value_text(host));
                     }
-                    let location = unique_id(&location, draft);
-                    draft.add_statement(
+                    let location = unique_id(&location, builder);
+                    builder.add_statement(
                         &track.at,
-                        &format!("location {location} {name} rule {rule}{only}"),
+                        &format!("location {location} {name} rule {rule}{host_condition}"),
                     )?;
                 }
-                if alike {
+                if uniform {
                     break;
                 }
             }
@@ -120,36 +122,41 @@ impl<'m> Checks<'m> {
     pub(super) fn write(
         &self,
         hosts: &'m [HostConfig],
-        draft: &mut ImportBuilder,
+        builder: &mut ImportBuilder,
     ) -> Result<(), BlockSyntaxError> {
-        for (test, (at, looking)) in &self.tests {
-            match test {
+        for (check, (at, tracking_hosts)) in &self.checks {
+            match check {
                 TrackedCheck::Link(nic) => {
-                    let name = unique_id(&format!("link-{nic}"), draft);
-                    let params = [("interface", nic.clone()), ("name", result_attribute(test))];
+                    let name = unique_id(&format!("link-{nic}"), builder);
+                    let params = [
+                        ("interface", nic.clone()),
+                        ("name", result_attribute(check)),
+                    ];
                     let body = format!(
                         "ocf:heartbeat:ethmonitor params {} op start interval=0 timeout=60s op stop interval=0 \
                          timeout=20s op monitor interval=10s timeout=60s",
                         format_pairs(&params)
                     );
-                    let on: Vec<&str> = looking.iter().copied().collect();
-                    write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
+                    let on_hosts: Vec<&str> = tracking_hosts.iter().copied().collect();
+                    write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
                 }
-                _ => write_script_resources(test, looking, hosts, draft)?,
+                _ => write_script_resources(check, tracking_hosts, hosts, builder)?,
             }
         }
         for (host, script) in hosts
             .iter()
             .flat_map(|it| it.scripts.iter().map(move |s| (it, s)))
         {
-            let looks =
-                |(test, (_, looking)): (&&TrackedCheck, &(&SourceLocation, BTreeSet<&str>))| {
-                    test.is_same_check(&script.test) && looking.contains(host.name.as_str())
-                };
-            if !self.tests.iter().any(looks) {
-                let what = format!("{} {}", script.test.keyword(), script.test.name());
+            let is_tracked = |(check, (_, tracking_hosts)): (
+                &&TrackedCheck,
+                &(&SourceLocation, BTreeSet<&str>),
+            )| {
+                check.is_same_check(&script.check) && tracking_hosts.contains(host.name.as_str())
+            };
+            if !self.checks.iter().any(is_tracked) {
+                let what = format!("{} {}", script.check.keyword(), script.check.name());
                 let text = format!("no instance of {} tracks it", host.name);
-                draft.note_not_needed(&script.at, what, text);
+                builder.note_not_needed(&script.at, what, text);
             }
         }
         Ok(())
@@ -159,64 +166,71 @@ impl<'m> Checks<'m> {
 /// Generates one resource for each set of hosts that run a script identically. Each sets the same
 /// attribute on its own host.
 fn write_script_resources(
-    test: &TrackedCheck,
-    looking: &BTreeSet<&str>,
+    check: &TrackedCheck,
+    tracking_hosts: &BTreeSet<&str>,
     hosts: &[HostConfig],
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let mut ways: Vec<(&SourceLocation, &ScriptRunSettings, Vec<&str>)> = Vec::new();
+    let mut variants: Vec<(&SourceLocation, &ScriptRunSettings, Vec<&str>)> = Vec::new();
     for host in hosts
         .iter()
-        .filter(|host| looking.contains(host.name.as_str()))
+        .filter(|host| tracking_hosts.contains(host.name.as_str()))
     {
-        let Some(found) = host.script(test) else {
+        let Some(found) = host.script(check) else {
             continue;
         };
-        match ways.iter_mut().find(|(_, run, _)| **run == found.run) {
-            Some((.., on)) => on.push(&host.name),
-            None => ways.push((&found.at, &found.run, vec![&host.name])),
+        match variants.iter_mut().find(|(_, run, _)| **run == found.run) {
+            Some((.., on_hosts)) => on_hosts.push(&host.name),
+            None => variants.push((&found.at, &found.run, vec![&host.name])),
         }
     }
-    for (at, run, on) in &ways {
-        let name = match ways.len() {
-            1 => result_attribute(test),
-            _ => format!("{}-{}", result_attribute(test), on[0]),
+    for (at, run, on_hosts) in &variants {
+        let name = match variants.len() {
+            1 => result_attribute(check),
+            _ => format!("{}-{}", result_attribute(check), on_hosts[0]),
         };
-        let name = unique_id(&name, draft);
-        let what = match on.len() == hosts.len() {
+        let name = unique_id(&name, builder);
+        let what = match on_hosts.len() == hosts.len() {
             true => format!("the resource {name}, on all nodes (ocf:systole:check)"),
             false => format!(
                 "the resource {name}, on {} (ocf:systole:check)",
-                on.join(", ")
+                on_hosts.join(", ")
             ),
         };
-        draft.note_converted(at, format!("{} {}", test.keyword(), test.name()), what);
-        write_resource_on_hosts(at, &name, &check(run, test), on, hosts, draft)?;
+        builder.note_converted(at, format!("{} {}", check.keyword(), check.name()), what);
+        write_resource_on_hosts(
+            at,
+            &name,
+            &check_resource_body(run, check),
+            on_hosts,
+            hosts,
+            builder,
+        )?;
     }
     Ok(())
 }
 
-fn check(run: &ScriptRunSettings, test: &TrackedCheck) -> String {
+fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String {
     let limit = run.timeout.as_ref().unwrap_or(&run.interval);
     let mut params = vec![
         ("command", run.command.clone()),
-        ("attribute", result_attribute(test)),
+        ("attribute", result_attribute(check)),
         ("rise", run.rise.to_string()),
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
     // The agent multiplies the value that it reads, but not the initial value.
-    let times = match test {
+    let multiplier = match check {
         TrackedCheck::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,
     };
     params.extend(run.first.clone().map(|first| {
         let number = first.parse::<i64>();
-        let first = number.map_or(first, |number| (number * times).to_string());
+        let first = number.map_or(first, |number| (number * multiplier).to_string());
         ("first", first)
     }));
     params.extend(run.user.clone().map(|user| ("user", user)));
-    if let TrackedCheck::File(_, factor) = test {
+    if let TrackedCheck::File(_, factor) = check {
         params.push(("number", "true".to_owned()));
         if !matches!(factor, 0 | 1) {
             params.push(("factor", factor.to_string()));
@@ -238,34 +252,34 @@ fn check(run: &ScriptRunSettings, test: &TrackedCheck) -> String {
     )
 }
 
-/// Generates a resource that runs on the hosts in `on`, and not on hosts whose files lack it.
+/// Generates a resource that runs on the hosts in `on_hosts`, and not on hosts whose files lack it.
 /// Returns the name of the resource or its clone.
 pub(super) fn write_resource_on_hosts(
     at: &SourceLocation,
     name: &str,
     body: &str,
-    on: &[&str],
+    on_hosts: &[&str],
     hosts: &[HostConfig],
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<String, BlockSyntaxError> {
-    draft.add_statement(at, &format!("primitive {name} {body}"))?;
-    let everywhere = on.len() == hosts.len();
-    let mut runs = name.to_owned();
-    if everywhere || on.len() > 1 {
-        runs = format!("{name}-clone");
-        draft.add_statement(at, &format!("clone {runs} {name}"))?;
+    builder.add_statement(at, &format!("primitive {name} {body}"))?;
+    let everywhere = on_hosts.len() == hosts.len();
+    let mut resource_id = name.to_owned();
+    if everywhere || on_hosts.len() > 1 {
+        resource_id = format!("{name}-clone");
+        builder.add_statement(at, &format!("clone {resource_id} {name}"))?;
     }
     if everywhere {
-        return Ok(runs);
+        return Ok(resource_id);
     }
     // Do not even probe on other hosts, where the script may be missing.
-    for host in on {
-        let location = unique_id(&format!("{name}-on-{host}"), draft);
+    for host in on_hosts {
+        let location = unique_id(&format!("{name}-on-{host}"), builder);
         let host = value_text(host);
-        draft.add_statement(
+        builder.add_statement(
             at,
-            &format!("location {location} {runs} resource-discovery=exclusive 0: {host}"),
+            &format!("location {location} {resource_id} resource-discovery=exclusive 0: {host}"),
         )?;
     }
-    Ok(runs)
+    Ok(resource_id)
 }

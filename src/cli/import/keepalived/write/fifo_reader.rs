@@ -14,7 +14,7 @@ use super::{FailoverUnit, check, unique_id};
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct FifoReader<'m> {
     program: &'m str,
-    pipe: &'m str,
+    fifo: &'m str,
     /// Whether only virtual servers write to the FIFO.
     is_for_servers: bool,
 }
@@ -25,13 +25,13 @@ pub(super) fn write(
     placed: &[(&FailoverUnit<'_>, String)],
     clones: &[String],
     alerts: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let mut readers: BTreeMap<FifoReader<'_>, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
     for host in hosts {
         let globals = &host.globals;
-        let all = globals.fifo.as_ref().map(|(_, pipe)| pipe);
-        for (reader, pipe, is_for_servers) in [
+        let all = globals.fifo.as_ref().map(|(_, fifo)| fifo);
+        for (reader, fifo, is_for_servers) in [
             (&globals.fifo_reader, all, false),
             (
                 &globals.server_fifo_reader,
@@ -42,28 +42,28 @@ pub(super) fn write(
             let Some((at, program)) = reader else {
                 continue;
             };
-            let Some(pipe) = pipe else {
+            let Some(fifo) = fifo else {
                 let word = if is_for_servers {
                     "lvs_notify_fifo"
                 } else {
                     "notify_fifo"
                 };
                 let why = format!("there is no {word} for it to read");
-                draft.note_not_needed(at, program.as_str(), why);
+                builder.note_not_needed(at, program.as_str(), why);
                 continue;
             };
             let reader = FifoReader {
                 program,
-                pipe,
+                fifo,
                 is_for_servers,
             };
             let known = readers.entry(reader).or_insert((at, Vec::new()));
             known.1.push(&host.name);
         }
     }
-    for (reader, (at, on)) in readers {
-        let name = unique_id("notify-reader", draft);
-        let args = format!("--reader {} {}", reader.pipe, reader.program);
+    for (reader, (at, on_hosts)) in readers {
+        let name = unique_id("notify-reader", builder);
+        let args = format!("--reader {} {}", reader.fifo, reader.program);
         let params = [
             ("command", format!("{alerts}/alert_notify")),
             ("args", args),
@@ -73,13 +73,17 @@ pub(super) fn write(
              interval=10s timeout=20s",
             format_pairs(&params)
         );
-        let runs = check::write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
+        let resource_id =
+            check::write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
         // The reader starts before the writers and stops after them.
         let addresses = placed.iter().map(|(_, name)| name);
         let addresses = addresses.filter(|_| !reader.is_for_servers);
         for writer in addresses.chain(clones.iter().filter(|_| reader.is_for_servers)) {
-            let order = unique_id(&format!("{name}-before-{writer}"), draft);
-            draft.add_statement(at, &format!("order {order} Optional: {runs} {writer}"))?;
+            let order = unique_id(&format!("{name}-before-{writer}"), builder);
+            builder.add_statement(
+                at,
+                &format!("order {order} Optional: {resource_id} {writer}"),
+            )?;
         }
     }
     Ok(())

@@ -13,13 +13,13 @@ pub(super) fn format_pairs(params: &[(&'static str, String)]) -> String {
 
 /// Formats one `params` set with the common values, then a set with a rule for each host that has
 /// more.
-pub(super) fn format_per_host(sides: &[(&str, Params)]) -> String {
-    let mut common = sides
+pub(super) fn format_per_host(per_host: &[(&str, Params)]) -> String {
+    let mut common = per_host
         .first()
         .map_or_else(Params::new, |(_, params)| params.clone());
-    common.retain(|pair| sides.iter().all(|(_, params)| params.contains(pair)));
+    common.retain(|pair| per_host.iter().all(|(_, params)| params.contains(pair)));
     let mut text = format!("params {}", format_pairs(&common));
-    for (host, params) in sides {
+    for (host, params) in per_host {
         let mut own = params.clone();
         own.retain(|pair| !common.contains(pair));
         if !own.is_empty() {

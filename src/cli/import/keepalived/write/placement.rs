@@ -17,117 +17,137 @@ struct HostPreference<'m> {
     /// A group has the lowest priority of its instances.
     priority: i32,
     is_master: bool,
-    stays_away: bool,
+    nopreempt: bool,
     /// Seconds for which the host's priority is ignored after it comes back online.
-    waits_s: Option<u32>,
+    preempt_delay_s: Option<u32>,
 }
 
 /// Returns an instance's preemption delay, rounded up to whole seconds.
-fn rounded_preempt_delay_s(it: &Instance) -> Option<u32> {
-    it.effective_preempt_delay_s().map(|s| s.ceil() as u32)
+fn rounded_preempt_delay_s(instance: &Instance) -> Option<u32> {
+    instance
+        .effective_preempt_delay_s()
+        .map(|s| s.ceil() as u32)
 }
 
-fn host_preferences<'m>(target: &FailoverUnit<'m>) -> Vec<HostPreference<'m>> {
-    let mut sides: Vec<HostPreference<'m>> = Vec::new();
-    for (host, it) in target.instances() {
-        let (at, priority) = (&it.priority.0, it.priority.1);
-        let (is_master, stays_away) = (it.is_master(), it.is_nopreempt());
-        match sides.iter_mut().find(|side| side.host == host.name) {
-            Some(side) => {
-                if priority < side.priority {
-                    (side.at, side.priority) = (at, priority);
+fn host_preferences<'m>(unit: &FailoverUnit<'m>) -> Vec<HostPreference<'m>> {
+    let mut preferences: Vec<HostPreference<'m>> = Vec::new();
+    for (host, instance) in unit.instances() {
+        let (at, priority) = (&instance.priority.0, instance.priority.1);
+        let (is_master, nopreempt) = (instance.is_master(), instance.is_nopreempt());
+        match preferences
+            .iter_mut()
+            .find(|preference| preference.host == host.name)
+        {
+            Some(preference) => {
+                if priority < preference.priority {
+                    (preference.at, preference.priority) = (at, priority);
                 }
-                side.is_master |= is_master;
-                side.stays_away |= stays_away;
-                side.waits_s = side.waits_s.max(rounded_preempt_delay_s(it));
+                preference.is_master |= is_master;
+                preference.nopreempt |= nopreempt;
+                preference.preempt_delay_s = preference
+                    .preempt_delay_s
+                    .max(rounded_preempt_delay_s(instance));
             }
-            None => sides.push(HostPreference {
+            None => preferences.push(HostPreference {
                 host: &host.name,
                 at,
                 priority,
                 is_master,
-                stays_away,
-                waits_s: rounded_preempt_delay_s(it),
+                nopreempt,
+                preempt_delay_s: rounded_preempt_delay_s(instance),
             }),
         }
     }
-    if is_failback_disabled(&sides) {
+    if is_failback_disabled(&preferences) {
         // Without failback, no delay is needed.
-        for side in &mut sides {
-            side.waits_s = None;
+        for preference in &mut preferences {
+            preference.preempt_delay_s = None;
         }
     }
-    sides
+    preferences
 }
 
 /// Whether failback is disabled. Only the highest-priority host decides, since the others cannot
 /// preempt it.
-fn is_failback_disabled(sides: &[HostPreference<'_>]) -> bool {
-    highest_priority_hosts(sides)
+fn is_failback_disabled(preferences: &[HostPreference<'_>]) -> bool {
+    highest_priority_hosts(preferences)
         .iter()
-        .any(|side| side.stays_away)
+        .any(|preference| preference.nopreempt)
 }
 
 /// Returns the hosts with the highest priority.
-fn highest_priority_hosts<'s, 'm>(sides: &'s [HostPreference<'m>]) -> Vec<&'s HostPreference<'m>> {
-    let most = sides.iter().map(|side| side.priority).max();
-    let best = sides.iter().filter(|side| Some(side.priority) == most);
+fn highest_priority_hosts<'s, 'm>(
+    preferences: &'s [HostPreference<'m>],
+) -> Vec<&'s HostPreference<'m>> {
+    let highest = preferences
+        .iter()
+        .map(|preference| preference.priority)
+        .max();
+    let best = preferences
+        .iter()
+        .filter(|preference| Some(preference.priority) == highest);
     best.collect()
 }
 
 /// Breaks a priority tie: the host whose state is MASTER starts with the target.
-fn initial_master<'m>(sides: &[HostPreference<'m>]) -> Option<&'m str> {
-    let best = highest_priority_hosts(sides);
-    let mut masters = best.iter().filter(|side| side.is_master);
+fn initial_master<'m>(preferences: &[HostPreference<'m>]) -> Option<&'m str> {
+    let best = highest_priority_hosts(preferences);
+    let mut masters = best.iter().filter(|preference| preference.is_master);
     match (masters.next(), masters.next()) {
-        (Some(side), None) if best.len() > 1 => Some(side.host),
+        (Some(preference), None) if best.len() > 1 => Some(preference.host),
         _ => None,
     }
 }
 
 /// Returns the `resource-stickiness` of a target.
-pub(super) fn stickiness(target: &FailoverUnit<'_>, draft: &mut ImportBuilder) -> &'static str {
-    let sides = host_preferences(target);
-    let best = highest_priority_hosts(&sides);
-    let stays = is_failback_disabled(&sides);
-    for (host, it) in target.instances() {
-        let Some(at) = &it.nopreempt else { continue };
-        if it.is_master() {
+pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -> &'static str {
+    let preferences = host_preferences(unit);
+    let best = highest_priority_hosts(&preferences);
+    let no_failback = is_failback_disabled(&preferences);
+    for (host, instance) in unit.instances() {
+        let Some(at) = &instance.nopreempt else {
+            continue;
+        };
+        if instance.is_master() {
             let why = "keepalived clears it if the state is MASTER: the address fails back to the host \
                  with the highest priority";
-            draft.note_not_needed(at, "nopreempt", why);
-        } else if stays {
+            builder.note_not_needed(at, "nopreempt", why);
+        } else if no_failback {
             let new = "meta resource-stickiness=INFINITY: it does not fail back";
-            draft.note_converted(at, "nopreempt", new);
-        } else if sides.iter().any(|side| {
-            let own = sides.iter().find(|side| side.host == host.name);
-            own.is_some_and(|own| side.priority < own.priority)
+            builder.note_converted(at, "nopreempt", new);
+        } else if preferences.iter().any(|preference| {
+            let own = preferences
+                .iter()
+                .find(|preference| preference.host == host.name);
+            own.is_some_and(|own| preference.priority < own.priority)
         }) {
             let text = format!(
                 "{} has the highest priority and preempts, so the stickiness is 0, which applies \
                  to all hosts",
-                best.first().map_or("", |side| side.host)
+                best.first().map_or("", |preference| preference.host)
             );
-            draft.note_no_equivalent(at, "nopreempt", text);
+            builder.note_no_equivalent(at, "nopreempt", text);
         } else {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 at,
                 "nopreempt",
                 "no host has a lower priority than this one",
             );
         }
     }
-    let is_mixed = target.instances().any(|(host, _)| host.is_mixed);
-    for (_, it) in target.instances() {
-        let Some((at, _)) = &it.delay_s else { continue };
-        match rounded_preempt_delay_s(it) {
-            Some(_) if stays => {
+    let is_mixed = unit.instances().any(|(host, _)| host.is_mixed);
+    for (_, instance) in unit.instances() {
+        let Some((at, _)) = &instance.delay_s else {
+            continue;
+        };
+        match rounded_preempt_delay_s(instance) {
+            Some(_) if no_failback => {
                 let why = "the host with the highest priority has nopreempt, so the address never fails \
                      back";
-                draft.note_not_needed(at, "preempt_delay", why);
+                builder.note_not_needed(at, "preempt_delay", why);
             }
             Some(_) if is_mixed => {
-                draft.note_converted(
+                builder.note_converted(
                     at,
                     "preempt_delay",
                     "params preempt_delay of ocf:systole:vrrp",
@@ -139,10 +159,10 @@ pub(super) fn stickiness(target: &FailoverUnit<'_>, draft: &mut ImportBuilder) -
                      the node attribute {}",
                     uptime_attribute_name(s)
                 );
-                draft.note_converted(at, "preempt_delay", new);
+                builder.note_converted(at, "preempt_delay", new);
             }
-            None if it.nopreempt.is_some() && !it.is_master() => {
-                draft.note_not_needed(
+            None if instance.nopreempt.is_some() && !instance.is_master() => {
+                builder.note_not_needed(
                     at,
                     "preempt_delay",
                     "with nopreempt, this host never preempts",
@@ -151,14 +171,16 @@ pub(super) fn stickiness(target: &FailoverUnit<'_>, draft: &mut ImportBuilder) -
             None => {
                 let why = "it applies only if the state is not MASTER: the address fails back \
                      immediately, as with keepalived";
-                draft.note_not_needed(at, "preempt_delay", why);
+                builder.note_not_needed(at, "preempt_delay", why);
             }
         }
     }
-    let waits = sides.iter().any(|side| side.waits_s.is_some());
+    let has_delay = preferences
+        .iter()
+        .any(|preference| preference.preempt_delay_s.is_some());
     match (
-        stays,
-        waits || best.len() > 1 && initial_master(&sides).is_none(),
+        no_failback,
+        has_delay || best.len() > 1 && initial_master(&preferences).is_none(),
     ) {
         (true, _) => "INFINITY",
         // Do not preempt a host of equal priority, or before the delay has passed.
@@ -169,19 +191,19 @@ pub(super) fn stickiness(target: &FailoverUnit<'_>, draft: &mut ImportBuilder) -
 
 /// Generates a location score for each host.
 pub(super) fn write_priorities(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     name: &str,
     hosts: &[HostConfig],
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let sides = host_preferences(target);
-    let begins = initial_master(&sides);
-    let best: Vec<&str> = highest_priority_hosts(&sides)
+    let preferences = host_preferences(unit);
+    let master = initial_master(&preferences);
+    let best: Vec<&str> = highest_priority_hosts(&preferences)
         .iter()
-        .map(|side| side.host)
+        .map(|preference| preference.host)
         .collect();
     if best.len() > 1 {
-        let text = match begins {
+        let text = match master {
             Some(host) => format!(
                 "the priorities of {} are equal: {host}, whose state is MASTER, gets 1 extra \
                  point and starts with the address",
@@ -192,51 +214,64 @@ pub(super) fn write_priorities(
                 best.join(" and ")
             ),
         };
-        for side in sides.iter().filter(|side| best.contains(&side.host)) {
-            draft.note_converted(
-                side.at,
-                format!("priority {}", side.priority),
+        for preference in preferences
+            .iter()
+            .filter(|preference| best.contains(&preference.host))
+        {
+            builder.note_converted(
+                preference.at,
+                format!("priority {}", preference.priority),
                 text.as_str(),
             );
         }
     }
-    for (host, it) in target.instances() {
-        let Some((at, is_master)) = &it.state else {
+    for (host, instance) in unit.instances() {
+        let Some((at, is_master)) = &instance.state else {
             continue;
         };
         let what = format!("state {}", if *is_master { "MASTER" } else { "BACKUP" });
-        if begins.is_some() && best.contains(&host.name.as_str()) {
+        if master.is_some() && best.contains(&host.name.as_str()) {
             let new = "a score higher by 1 for the initial master, since the priorities are equal";
-            draft.note_converted(at, what, new);
+            builder.note_converted(at, what, new);
         } else if best.len() == 1 {
-            draft.note_not_needed(at, what, "the priorities determine the initial master");
+            builder.note_not_needed(at, what, "the priorities determine the initial master");
         } else {
-            draft.note_not_needed(
+            builder.note_not_needed(
                 at,
                 what,
                 "the priorities are equal, and the initial master is undefined",
             );
         }
     }
-    for side in &sides {
-        let score = side.priority + i32::from(begins == Some(side.host));
+    for preference in &preferences {
+        let score = preference.priority + i32::from(master == Some(preference.host));
         let is_mixed = hosts.iter().any(|host| host.is_mixed);
-        match side.waits_s.filter(|_| !is_mixed) {
+        match preference.preempt_delay_s.filter(|_| !is_mixed) {
             Some(s) => {
-                let location = unique_id(&format!("{name}-on-{}", side.host), draft);
-                let (host, settled) = (value_text(side.host), uptime_attribute_name(s));
+                let location = unique_id(&format!("{name}-on-{}", preference.host), builder);
+                let (host, settled) = (value_text(preference.host), uptime_attribute_name(s));
                 let rule = format!("rule {score}: {settled} eq 1 and #uname eq {host}");
-                draft.add_statement(side.at, &format!("location {location} {name} {rule}"))?;
+                builder
+                    .add_statement(preference.at, &format!("location {location} {name} {rule}"))?;
             }
-            None => write_location(side.at, name, side.host, &score.to_string(), draft)?,
+            None => write_location(
+                preference.at,
+                name,
+                preference.host,
+                &score.to_string(),
+                builder,
+            )?,
         }
     }
     // Ban the target from hosts whose file lacks this instance.
     for host in hosts {
-        if !sides.iter().any(|side| side.host == host.name) {
+        if !preferences
+            .iter()
+            .any(|preference| preference.host == host.name)
+        {
             let text = format!("never on {}, whose file does not define it", host.name);
-            draft.note_converted(target.at, target.name, text);
-            write_location(target.at, name, &host.name, "-inf", draft)?;
+            builder.note_converted(unit.at, unit.name, text);
+            write_location(unit.at, name, &host.name, "-inf", builder)?;
         }
     }
     Ok(())
@@ -247,11 +282,11 @@ fn write_location(
     name: &str,
     host: &str,
     score: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let location = unique_id(&format!("{name}-on-{host}"), draft);
+    let location = unique_id(&format!("{name}-on-{host}"), builder);
     let host = value_text(host);
-    draft.add_statement(at, &format!("location {location} {name} {score}: {host}"))
+    builder.add_statement(at, &format!("location {location} {name} {score}: {host}"))
 }
 
 /// Returns the name of the node attribute that is 1 once a host has been online for `s` seconds.
@@ -262,25 +297,25 @@ fn uptime_attribute_name(s: u32) -> String {
 /// Generates the resources that maintain these attributes: checks that always succeed and count
 /// results from their start.
 pub(super) fn write_uptime_checks(
-    targets: &[FailoverUnit<'_>],
+    units: &[FailoverUnit<'_>],
     hosts: &[HostConfig],
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     if hosts.iter().any(|host| host.is_mixed) {
         return Ok(());
     }
-    let mut waits: BTreeMap<u32, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
-    for target in targets {
-        for side in host_preferences(target) {
-            if let Some(s) = side.waits_s {
-                let (_, on) = waits.entry(s).or_insert((side.at, Vec::new()));
-                if !on.contains(&side.host) {
-                    on.push(side.host);
+    let mut by_delay: BTreeMap<u32, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
+    for unit in units {
+        for preference in host_preferences(unit) {
+            if let Some(s) = preference.preempt_delay_s {
+                let (_, on_hosts) = by_delay.entry(s).or_insert((preference.at, Vec::new()));
+                if !on_hosts.contains(&preference.host) {
+                    on_hosts.push(preference.host);
                 }
             }
         }
     }
-    for (s, (at, on)) in waits {
+    for (s, (at, on_hosts)) in by_delay {
         let attribute = uptime_attribute_name(s);
         // The first check runs immediately, so one more than fits into the delay is needed.
         let interval_s = s.min(10);
@@ -289,8 +324,8 @@ pub(super) fn write_uptime_checks(
             "ocf:systole:check params command=\"/bin/true\" attribute={attribute} first=bad rise={rise} op start interval=0 \
              timeout=20s op stop interval=0 timeout=20s op monitor interval={interval_s}s timeout=20s"
         );
-        let name = unique_id(&attribute, draft);
-        check::write_resource_on_hosts(at, &name, &body, &on, hosts, draft)?;
+        let name = unique_id(&attribute, builder);
+        check::write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
     }
     Ok(())
 }

@@ -17,8 +17,8 @@ use super::{FailoverUnit, unique_id};
 pub(super) fn write(
     hosts: &[HostConfig],
     placed: &[(&FailoverUnit<'_>, String)],
-    told: &mut MailSubjects,
-    draft: &mut ImportBuilder,
+    subjects: &mut MailSubjects,
+    builder: &mut ImportBuilder,
 ) -> Result<Vec<String>, BlockSyntaxError> {
     let mut names: Vec<&str> = Vec::new();
     for server in hosts.iter().flat_map(|host| &host.servers) {
@@ -30,27 +30,29 @@ pub(super) fn write(
     for name in names {
         let has =
             |host: &'_ HostConfig| host.servers.iter().position(|server| server.name == *name);
-        let sides: Vec<(&HostConfig, &VirtualServerBlock)> = hosts
+        let per_host: Vec<(&HostConfig, &VirtualServerBlock)> = hosts
             .iter()
             .filter_map(|host| Some((host, &host.servers[has(host)?])))
             .collect();
-        clones.push(write_virtual_server(&sides, hosts, placed, told, draft)?);
+        clones.push(write_virtual_server(
+            &per_host, hosts, placed, subjects, builder,
+        )?);
     }
     Ok(clones)
 }
 
 fn write_virtual_server(
-    sides: &[(&HostConfig, &VirtualServerBlock)],
+    per_host: &[(&HostConfig, &VirtualServerBlock)],
     hosts: &[HostConfig],
     placed: &[(&FailoverUnit<'_>, String)],
-    told: &mut MailSubjects,
-    draft: &mut ImportBuilder,
+    subjects: &mut MailSubjects,
+    builder: &mut ImportBuilder,
 ) -> Result<String, BlockSyntaxError> {
-    let (_, first) = sides[0];
+    let (_, first) = per_host[0];
     let at = &first.at;
     let without: Vec<&str> = hosts
         .iter()
-        .filter(|host| !sides.iter().any(|(has, _)| has.name == host.name))
+        .filter(|host| !per_host.iter().any(|(has, _)| has.name == host.name))
         .map(|host| host.name.as_str())
         .collect();
     if !without.is_empty() {
@@ -59,19 +61,19 @@ fn write_virtual_server(
              define it",
             without.join(", ")
         );
-        draft.note_no_equivalent(at, first.name.as_str(), text);
+        builder.note_no_equivalent(at, first.name.as_str(), text);
     }
     // Hosts without their own definition use that of the first host.
     let params: Vec<(&str, Params)> = hosts
         .iter()
         .map(|host| {
-            let own = sides.iter().find(|(has, _)| has.name == host.name);
-            let (from, server) = own.unwrap_or(&sides[0]);
+            let own = per_host.iter().find(|(has, _)| has.name == host.name);
+            let (from, server) = own.unwrap_or(&per_host[0]);
             (host.name.as_str(), parameters(from, server))
         })
         .collect();
-    let name = unique_id(&first.name, draft);
-    draft.add_statement(
+    let name = unique_id(&first.name, builder);
+    builder.add_statement(
         at,
         &format!(
             "primitive {name} ocf:systole:VirtualServer {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op \
@@ -79,27 +81,27 @@ fn write_virtual_server(
             format_per_host(&params)
         ),
     )?;
-    let clone = unique_id(&format!("{name}-all"), draft);
-    draft.add_statement(at, &format!("clone {clone} {name}"))?;
-    told.add_virtual_server(&name, first);
-    let addresses: BTreeSet<_> = sides
+    let clone = unique_id(&format!("{name}-all"), builder);
+    builder.add_statement(at, &format!("clone {clone} {name}"))?;
+    subjects.add_virtual_server(&name, first);
+    let addresses: BTreeSet<_> = per_host
         .iter()
         .flat_map(|(_, server)| &server.addresses)
         .collect();
-    let mut is_tied = false;
-    for (target, vip) in placed {
-        let mut instances = target.instances();
+    let mut has_address = false;
+    for (unit, vip) in placed {
+        let mut instances = unit.instances();
         // A firewall mark does not identify an address, so it may belong to any target.
-        let is_its = addresses.is_empty()
+        let is_related = addresses.is_empty()
             || instances.any(|(_, it)| {
                 it.addresses
                     .iter()
                     .any(|address| addresses.contains(&address.ip))
             });
-        if !is_its {
+        if !is_related {
             continue;
         }
-        is_tied = true;
+        has_address = true;
         // The IPVS table is set up before the address starts, but later failures of the checks do
         // not move the address. It leaves a node that sees too few real servers only if another
         // node sees enough: a negative score would stop it when no node does.
@@ -108,11 +110,11 @@ fn write_virtual_server(
             format!("colocation {vip}-beside-{name} inf: {vip} {clone}"),
             format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
         ] {
-            draft.add_statement(at, &line)?;
+            builder.add_statement(at, &line)?;
         }
     }
-    if !is_tied {
-        draft.note_no_equivalent(
+    if !has_address {
+        builder.note_no_equivalent(
             at,
             first.name.as_str(),
             "no vrrp_instance has its address; if another resource provides it, colocate the two: \
@@ -124,14 +126,14 @@ fn write_virtual_server(
 
 fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {
     let mut params = vec![
-        ("address", server.fronts.join(", ")),
+        ("address", server.frontends.join(", ")),
         ("config", server_text(&server.config)),
     ];
     let globals = &host.globals;
     // This agent separates user and group with a space.
     let user = globals.user.as_ref().map(|user| user.replace(':', " "));
     params.extend(user.map(|user| ("user", user)));
-    if !globals.balancing.contains_key("network_namespace") {
+    if !globals.lvs_params.contains_key("network_namespace") {
         params.extend(
             globals
                 .namespace
@@ -141,7 +143,7 @@ fn parameters(host: &HostConfig, server: &VirtualServerBlock) -> Params {
     }
     params.extend(
         globals
-            .balancing
+            .lvs_params
             .iter()
             .map(|(name, value)| (*name, value.clone())),
     );

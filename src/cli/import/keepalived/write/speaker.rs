@@ -21,76 +21,82 @@ const MAX_WEIGHTED_CHECKS: usize = 4;
 
 /// Generates the speakers of a target. Returns the top-level resource name and the speakers' names.
 pub(super) fn write_speakers(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
     // Use a different name than in non-mixed mode, because a running resource cannot change its
     // agent.
-    let name = unique_id(&format!("{}{SPEAKER_SUFFIX}", target.name), draft);
+    let name = unique_id(&format!("{}{SPEAKER_SUFFIX}", unit.name), builder);
     let mut speakers: Vec<(&Router<'_>, String)> = Vec::new();
-    for router in &target.routers {
-        let own = match target.routers.len() {
+    for router in &unit.routers {
+        let speaker = match unit.routers.len() {
             1 => name.clone(),
-            _ => unique_id(&format!("{name}-{}", router.first().name), draft),
+            _ => unique_id(&format!("{name}-{}", router.first().name), builder),
         };
-        speakers.push((router, own));
+        speakers.push((router, speaker));
     }
-    let all: Vec<String> = speakers.iter().map(|(_, own)| own.clone()).collect();
+    let all: Vec<String> = speakers
+        .iter()
+        .map(|(_, speaker)| speaker.clone())
+        .collect();
     // The speaker handles preemption by other routers; among cluster nodes, the scores decide.
-    let stickiness = placement::stickiness(target, draft);
-    for (router, own) in &speakers {
-        for (host, it) in &router.sides {
-            note_unsupported_settings(host, it, draft);
+    let stickiness = placement::stickiness(unit, builder);
+    for (router, speaker) in &speakers {
+        for (host, it) in &router.per_host {
+            note_unsupported_settings(host, it, builder);
         }
-        for (ip, sides) in vip::distinct_addresses(router) {
+        for (ip, per_host) in vip::distinct_addresses(router) {
             if !written.insert(ip) {
                 let text = "another instance already has this address, and two speakers must not hold it \
                      at the same time";
-                draft.note_no_equivalent(&sides[0].2.at, ip.to_string(), text);
+                builder.note_no_equivalent(&per_host[0].2.at, ip.to_string(), text);
             }
         }
-        note_mismatched_settings(router, draft);
+        note_mismatched_settings(router, builder);
         let priority = cluster_priority(router);
-        let (good, bad) = weighted_priorities(target, router, priority, draft);
-        let sides = router.sides.iter();
+        let (base_priority, degraded_params) = weighted_priorities(unit, router, priority, builder);
+        let per_host = router.per_host.iter();
         let together: Vec<&str> = all
             .iter()
-            .filter(|it| *it != own)
+            .filter(|it| *it != speaker)
             .map(String::as_str)
             .collect();
-        let is_last = all.last() == Some(own);
-        let params: Vec<(&str, Params)> = sides
+        let is_last = all.last() == Some(speaker);
+        let params: Vec<(&str, Params)> = per_host
             .map(|(host, it)| {
-                let mut params = speaker_params(host, it, good);
+                let mut params = speaker_params(host, it, base_priority);
                 if !together.is_empty() {
                     params.push(("together", together.join(" ")));
                 }
-                params.extend(notify_params(target, host, it, is_last, draft));
+                params.extend(notify_params(unit, host, it, is_last, builder));
                 (host.name.as_str(), params)
             })
             .collect();
-        let body = format!("ocf:systole:vrrp {}{bad}", format_per_host(&params));
-        let alone = match all.len() {
+        let body = format!(
+            "ocf:systole:vrrp {}{degraded_params}",
+            format_per_host(&params)
+        );
+        let stickiness_meta = match all.len() {
             1 => format!(" resource-stickiness={stickiness}"),
             _ => String::new(),
         };
         let line = format!(
-            "primitive {own} {body} op start interval=0 timeout=20s op stop interval=0 timeout=20s \
-             op monitor interval=2s timeout=20s meta allow-migrate=true{alone}"
+            "primitive {speaker} {body} op start interval=0 timeout=20s op stop interval=0 timeout=20s \
+             op monitor interval=2s timeout=20s meta allow-migrate=true{stickiness_meta}"
         );
-        draft.add_statement(&router.first().at, &line)?;
+        builder.add_statement(&router.first().at, &line)?;
     }
     if all.len() > 1 {
         let line = format!(
             "group {name} {} meta resource-stickiness={stickiness}",
             all.join(" ")
         );
-        draft.add_statement(target.at, &line)?;
+        builder.add_statement(unit.at, &line)?;
     }
-    for (router, own) in &speakers {
+    for (router, speaker) in &speakers {
         if let Some((at, body)) = vip::routes_resource_body(router) {
-            write_master_only_resource(at, own, &body, draft)?;
+            write_master_only_resource(at, speaker, &body, builder)?;
         }
     }
     Ok((name, all))
@@ -99,21 +105,21 @@ pub(super) fn write_speakers(
 /// Returns the notification scripts that a speaker calls. A group's scripts are called by its last
 /// speaker, since members change state together.
 fn notify_params(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     host: &HostConfig,
     it: &Instance,
     is_last: bool,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Params {
-    if target.kind == "GROUP" {
-        let mut sides = target.sides.iter();
-        let group = sides.find(|(known, ..)| known.name == host.name);
+    if unit.kind == "GROUP" {
+        let mut per_host = unit.per_host.iter();
+        let group = per_host.find(|(known, ..)| known.name == host.name);
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
-            for (word, program) in &it.notify.commands {
+            for (word, script) in &it.notify.commands {
                 let text = "its speaker calls only the group's scripts: call this one from them";
-                draft.note_no_equivalent(&program.at, *word, text);
+                builder.note_no_equivalent(&script.at, *word, text);
             }
-            return alert::speaker_notify_params(host, notify, target.kind, target.name);
+            return alert::speaker_notify_params(host, notify, unit.kind, unit.name);
         }
     }
     alert::speaker_notify_params(host, &it.notify, "INSTANCE", &it.name)
@@ -124,11 +130,11 @@ fn write_master_only_resource(
     at: &SourceLocation,
     speaker: &str,
     body: &str,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    let name = unique_id(&format!("{speaker}-routes"), draft);
-    draft.add_statement(at, &format!("primitive {name} {body}"))?;
-    draft.add_statement(
+    let name = unique_id(&format!("{speaker}-routes"), builder);
+    builder.add_statement(at, &format!("primitive {name} {body}"))?;
+    builder.add_statement(
         at,
         &format!("location {name}-with-master {name} rule -inf: vrrp-{speaker} ne master"),
     )
@@ -136,13 +142,13 @@ fn write_master_only_resource(
 
 /// Reports VRRP settings that differ between hosts: routers drop mismatched adverts, and all of
 /// them become master.
-fn note_mismatched_settings(router: &Router<'_>, draft: &mut ImportBuilder) {
+fn note_mismatched_settings(router: &Router<'_>, builder: &mut ImportBuilder) {
     let all = |it: &Instance| -> BTreeSet<IpAddr> {
-        let told = it.addresses.iter().filter(|address| !address.is_excluded);
-        told.map(|address| address.ip).collect()
+        let advertised = it.addresses.iter().filter(|address| !address.is_excluded);
+        advertised.map(|address| address.ip).collect()
     };
-    let (first_host, first) = router.sides[0];
-    for (host, it) in &router.sides[1..] {
+    let (first_host, first) = router.per_host[0];
+    for (host, it) in &router.per_host[1..] {
         let mut differ = Vec::new();
         if it.router_id != first.router_id {
             differ.push("virtual_router_id");
@@ -158,7 +164,7 @@ fn note_mismatched_settings(router: &Router<'_>, draft: &mut ImportBuilder) {
             "auth_pass",
             "group",
         ] {
-            if it.spoken.get(name) != first.spoken.get(name) {
+            if it.vrrp_params.get(name) != first.vrrp_params.get(name) {
                 differ.push(name);
             }
         }
@@ -169,7 +175,7 @@ fn note_mismatched_settings(router: &Router<'_>, draft: &mut ImportBuilder) {
                  either host",
                 first_host.name, host.name
             );
-            draft.note_no_equivalent(&it.at, differ.join(", "), text);
+            builder.note_no_equivalent(&it.at, differ.join(", "), text);
         }
     }
 }
@@ -178,8 +184,8 @@ fn note_mismatched_settings(router: &Router<'_>, draft: &mut ImportBuilder) {
 /// of the importing host, which migrates first, or else the lowest. This way the import moves
 /// nothing.
 fn cluster_priority(router: &Router<'_>) -> i32 {
-    let here = router.sides.iter().find(|(host, _)| host.is_here);
-    let lowest = router.sides.iter().min_by_key(|(_, it)| it.priority.1);
+    let here = router.per_host.iter().find(|(host, _)| host.is_local);
+    let lowest = router.per_host.iter().min_by_key(|(_, it)| it.priority.1);
     here.or(lowest).map_or(100, |(_, it)| it.priority.1)
 }
 
@@ -211,15 +217,15 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
         .is_some_and(|address| address.ip.is_ipv6());
     let has_passwords = !is_v6
         && it
-            .spoken
+            .vrrp_params
             .get("version")
             .is_none_or(|version| version == "2");
-    for (name, value) in &it.spoken {
+    for (name, value) in &it.vrrp_params {
         let name = match *name {
             // keepalived also ignores these if the protocol version has no authentication.
             "auth_type" | "auth_pass" if !has_passwords => continue,
-            "group4" if !is_v6 && !it.spoken.contains_key("group") => "group",
-            "group6" if is_v6 && !it.spoken.contains_key("group") => "group",
+            "group4" if !is_v6 && !it.vrrp_params.contains_key("group") => "group",
+            "group6" if is_v6 && !it.vrrp_params.contains_key("group") => "group",
             "group4" | "group6" => continue,
             name => name,
         };
@@ -242,8 +248,8 @@ fn format_address(address: &Address, it: &Instance) -> String {
 }
 
 /// Reports settings that a speaker does not support, and required settings that are missing.
-fn note_unsupported_settings(host: &HostConfig, it: &Instance, draft: &mut ImportBuilder) {
-    for (is_missing, what, where_it_is) in [
+fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut ImportBuilder) {
+    for (is_missing, what, hint) in [
         (
             it.nic.is_none(),
             "interface",
@@ -256,10 +262,10 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, draft: &mut Impor
         ),
     ] {
         if is_missing {
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 &it.at,
                 what,
-                format!("the VRRP speaker cannot start without it: {where_it_is}"),
+                format!("the VRRP speaker cannot start without it: {hint}"),
             );
         }
     }
@@ -273,32 +279,35 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, draft: &mut Impor
         for (_, word) in more.iter().filter(|(has, _)| *has) {
             let text = "the VRRP speaker sets the address without it; it takes effect when you import \
                  again without --mixed";
-            draft.note_no_equivalent(&address.at, *word, text);
+            builder.note_no_equivalent(&address.at, *word, text);
         }
     }
     if let Some(namespace) = &host.globals.namespace {
         let text = "the VRRP speaker runs in the daemon's network namespace: stop keepalived first, then \
              import without --mixed";
-        draft.note_no_equivalent(&it.at, format!("net_namespace {namespace}"), text);
+        builder.note_no_equivalent(&it.at, format!("net_namespace {namespace}"), text);
     }
 }
 
 /// Returns the priority while all checks pass, and a parameter set for each combination of failed
 /// checks. The last matching set wins, so sets with more failed checks come later.
 fn weighted_priorities(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     router: &Router<'_>,
     priority: i32,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> (i32, String) {
-    let own = target.sides.iter().flat_map(|(_, tracks, _)| tracks.iter());
-    let mut tests: Vec<&Track> = Vec::new();
-    for track in own.chain(router.sides.iter().flat_map(|(_, it)| &it.tracks)) {
-        if track.weight == 0 || tests.iter().any(|known| known.test == track.test) {
+    let own = unit
+        .per_host
+        .iter()
+        .flat_map(|(_, tracks, _)| tracks.iter());
+    let mut checks: Vec<&Track> = Vec::new();
+    for track in own.chain(router.per_host.iter().flat_map(|(_, it)| &it.tracks)) {
+        if track.weight == 0 || checks.iter().any(|known| known.check == track.check) {
             continue;
         }
-        let is_number = matches!(track.test, TrackedCheck::File(..));
-        if is_number || tests.len() == MAX_WEIGHTED_CHECKS {
+        let is_number = matches!(track.check, TrackedCheck::File(..));
+        if is_number || checks.len() == MAX_WEIGHTED_CHECKS {
             let text = match is_number {
                 true => "a tracked file moves the VRRP speaker between cluster nodes but does not \
                      affect its priority"
@@ -309,14 +318,14 @@ fn weighted_priorities(
                     )
                 }
             };
-            draft.note_no_equivalent(
+            builder.note_no_equivalent(
                 &track.at,
-                track.test.name(),
+                track.check.name(),
                 format!("{text}; hosts that run keepalived do not see it"),
             );
             continue;
         }
-        tests.push(track);
+        checks.push(track);
     }
     // Success adds a positive weight, failure adds a negative one, and `reverse` inverts the sign.
     let signed = |track: &Track| {
@@ -326,17 +335,17 @@ fn weighted_priorities(
             track.weight
         }
     };
-    let good: i32 = tests
+    let bonus: i32 = checks
         .iter()
         .filter(|it| it.weight > 0)
         .map(|it| signed(it))
         .sum();
-    let mut sets: Vec<u32> = (1..1 << tests.len()).collect();
+    let mut sets: Vec<u32> = (1..1 << checks.len()).collect();
     sets.sort_by_key(|set| set.count_ones());
     let mut text = String::new();
     for set in sets {
-        let bad: Vec<&Track> = (0..)
-            .zip(&tests)
+        let failed: Vec<&Track> = (0..)
+            .zip(&checks)
             .filter(|(at, _)| set & (1 << at) != 0)
             .map(|(_, track)| *track)
             .collect();
@@ -347,20 +356,20 @@ fn weighted_priorities(
                 signed(track)
             }
         };
-        let changed = priority + good + bad.iter().map(change).sum::<i32>();
-        let rule: Vec<String> = bad
+        let changed = priority + bonus + failed.iter().map(change).sum::<i32>();
+        let rule: Vec<String> = failed
             .iter()
-            .map(|track| format!("{} eq 0", result_attribute(&track.test)))
+            .map(|track| format!("{} eq 0", result_attribute(&track.check)))
             .collect();
         let params = format_pairs(&[("priority", changed.clamp(1, 254).to_string())]);
         text.push_str(&format!(" params rule {} {params}", rule.join(" and ")));
     }
-    ((priority + good).clamp(1, 254), text)
+    ((priority + bonus).clamp(1, 254), text)
 }
 
 /// Warns that exclusive ownership of an address cannot be guaranteed in mixed mode.
-pub(super) fn warn_mixed_mode(at: &SourceLocation, draft: &mut ImportBuilder) {
-    draft.note_no_equivalent(
+pub(super) fn warn_mixed_mode(at: &SourceLocation, builder: &mut ImportBuilder) {
+    builder.note_no_equivalent(
         at,
         "--mixed",
         "an address is never active on two cluster nodes, but this cannot be guaranteed with a \

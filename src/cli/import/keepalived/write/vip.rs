@@ -14,33 +14,33 @@ use super::{FailoverUnit, operations, placement, unique_id};
 /// Generates the resources of a target. Returns the top-level resource name and the primitives'
 /// names.
 pub(super) fn write_vip_resources(
-    target: &FailoverUnit<'_>,
+    unit: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
-    draft: &mut ImportBuilder,
+    builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
-    let name = unique_id(target.name, draft);
+    let name = unique_id(unit.name, builder);
     let mut parts: Vec<(&SourceLocation, String, String)> = Vec::new();
-    for router in &target.routers {
-        let base = match target.routers.len() {
+    for router in &unit.routers {
+        let base = match unit.routers.len() {
             1 => name.clone(),
-            _ => unique_id(&format!("{name}-{}", router.first().name), draft),
+            _ => unique_id(&format!("{name}-{}", router.first().name), builder),
         };
         let mut number = 0;
-        for (ip, sides) in distinct_addresses(router) {
-            let at = &sides[0].2.at;
+        for (ip, per_host) in distinct_addresses(router) {
+            let at = &per_host[0].2.at;
             if !written.insert(ip) {
                 let text = "another instance already has this address, and two hosts must not hold it at \
                      the same time";
-                draft.note_no_equivalent(at, ip.to_string(), text);
+                builder.note_no_equivalent(at, ip.to_string(), text);
                 continue;
             }
-            note_partial_address(router, &sides, draft);
+            note_partial_address(router, &per_host, builder);
             number += 1;
-            let params: Vec<(&str, Params)> = sides
+            let params: Vec<(&str, Params)> = per_host
                 .iter()
                 .map(|(host, it, address)| (host.name.as_str(), vip_params(address, it, host)))
                 .collect();
-            let interval_s = (!sides.iter().any(|(.., address)| address.no_track)).then_some(10);
+            let interval_s = (!per_host.iter().any(|(.., address)| address.no_track)).then_some(10);
             let body = format!(
                 "ocf:systole:IPaddr2 {} {}",
                 format_per_host(&params),
@@ -56,23 +56,23 @@ pub(super) fn write_vip_resources(
         let text = format!(
             "{name}, a dummy resource: the instance has no address, so only its placement matters"
         );
-        draft.note_converted(target.at, target.name, text);
+        builder.note_converted(unit.at, unit.name, text);
         let body = "ocf:systole:Dummy op monitor interval=10s timeout=20s".to_owned();
-        parts.push((target.at, format!("{name}-place"), body));
+        parts.push((unit.at, format!("{name}-place"), body));
     }
     let meta = format!(
         "meta resource-stickiness={}",
-        placement::stickiness(target, draft)
+        placement::stickiness(unit, builder)
     );
     if let [(at, _, body)] = parts.as_slice() {
-        draft.add_statement(at, &format!("primitive {name} {body} {meta}"))?;
+        builder.add_statement(at, &format!("primitive {name} {body} {meta}"))?;
         return Ok((name.clone(), vec![name]));
     }
     for (at, id, body) in &parts {
-        draft.add_statement(at, &format!("primitive {id} {body}"))?;
+        builder.add_statement(at, &format!("primitive {id} {body}"))?;
     }
     let ids: Vec<String> = parts.into_iter().map(|(_, id, _)| id).collect();
-    draft.add_statement(target.at, &format!("group {name} {} {meta}", ids.join(" ")))?;
+    builder.add_statement(unit.at, &format!("group {name} {} {meta}", ids.join(" ")))?;
     Ok((name, ids))
 }
 
@@ -82,10 +82,10 @@ type AddressDefinitions<'m> = Vec<(&'m HostConfig, &'m Instance, &'m Address)>;
 /// Returns the distinct addresses of a router.
 pub(super) fn distinct_addresses<'m>(router: &Router<'m>) -> Vec<(IpAddr, AddressDefinitions<'m>)> {
     let mut found: Vec<(IpAddr, AddressDefinitions<'m>)> = Vec::new();
-    for (host, instance) in router.sides.iter().copied() {
+    for (host, instance) in router.per_host.iter().copied() {
         for address in &instance.addresses {
             match found.iter_mut().find(|(known, _)| *known == address.ip) {
-                Some((_, sides)) => sides.push((host, instance, address)),
+                Some((_, per_host)) => per_host.push((host, instance, address)),
                 None => found.push((address.ip, vec![(host, instance, address)])),
             }
         }
@@ -96,11 +96,11 @@ pub(super) fn distinct_addresses<'m>(router: &Router<'m>) -> Vec<(IpAddr, Addres
 /// Reports that an address defined on only some of an instance's hosts will also run on the others.
 fn note_partial_address(
     router: &Router<'_>,
-    sides: &AddressDefinitions<'_>,
-    draft: &mut ImportBuilder,
+    per_host: &AddressDefinitions<'_>,
+    builder: &mut ImportBuilder,
 ) {
-    let has = |name: &str| sides.iter().any(|(host, ..)| host.name == name);
-    let without = router.sides.iter().map(|(host, _)| host.name.as_str());
+    let has = |name: &str| per_host.iter().any(|(host, ..)| host.name == name);
+    let without = router.per_host.iter().map(|(host, _)| host.name.as_str());
     let without: Vec<&str> = without.filter(|name| !has(name)).collect();
     if !without.is_empty() {
         let text = format!(
@@ -108,8 +108,8 @@ fn note_partial_address(
              define it",
             without.join(", ")
         );
-        let address = sides[0].2;
-        draft.note_no_equivalent(&address.at, address.ip.to_string(), text);
+        let address = per_host[0].2;
+        builder.note_no_equivalent(&address.at, address.ip.to_string(), text);
     }
 }
 
@@ -137,17 +137,20 @@ fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Para
 
 /// Returns the gratuitous ARP parameters of an instance.
 pub(super) fn garp_params(instance: &Instance, host: &HostConfig) -> Params {
-    let (own, usual) = (&instance.announcing, &host.globals.announcing);
-    let again_ms = own.again_s.or(usual.again_s).map(|s| u64::from(s) * 1000);
+    let (own, global) = (&instance.garp, &host.globals.garp);
+    let again_ms = own
+        .repeat_delay_s
+        .or(global.repeat_delay_s)
+        .map(|s| u64::from(s) * 1000);
     let all = [
         ("arp_again", again_ms.map(|ms| ms.to_string())),
         (
             "arp_count",
-            own.count.or(usual.count).map(|n| n.to_string()),
+            own.count.or(global.count).map(|n| n.to_string()),
         ),
         (
             "arp_refresh",
-            own.refresh_s.or(usual.refresh_s).map(|s| s.to_string()),
+            own.refresh_s.or(global.refresh_s).map(|s| s.to_string()),
         ),
     ];
     all.into_iter()
@@ -159,23 +162,29 @@ pub(super) fn garp_params(instance: &Instance, host: &HostConfig) -> Params {
 pub(super) fn routes_resource_body<'m>(
     router: &Router<'m>,
 ) -> Option<(&'m SourceLocation, String)> {
-    let sides = router.sides.iter().copied();
-    let params: Vec<(&str, Params)> = sides
+    let per_host = router.per_host.iter().copied();
+    let params: Vec<(&str, Params)> = per_host
         .clone()
         .map(|(host, it)| {
-            let of = |parameter: &'static str| {
-                let words = it.paths.iter().filter(|path| path.parameter == parameter);
-                let words: Vec<String> = words.map(|path| format_route(path, it)).collect();
+            let param_for = |parameter: &'static str| {
+                let words = it
+                    .routes
+                    .iter()
+                    .filter(|route| route.parameter == parameter);
+                let words: Vec<String> = words.map(|route| format_route(route, it)).collect();
                 (!words.is_empty()).then(|| (parameter, words.join(", ")))
             };
             (
                 host.name.as_str(),
-                of("routes").into_iter().chain(of("rules")).collect(),
+                param_for("routes")
+                    .into_iter()
+                    .chain(param_for("rules"))
+                    .collect(),
             )
         })
         .collect();
-    let mut paths = sides.flat_map(|(_, it)| &it.paths);
-    let first = paths.next()?;
+    let mut routes = per_host.flat_map(|(_, it)| &it.routes);
+    let first = routes.next()?;
     let body = format!(
         "ocf:systole:Routes {} {}",
         format_per_host(&params),
@@ -185,17 +194,19 @@ pub(super) fn routes_resource_body<'m>(
 }
 
 /// Formats a route. One without a gateway or device uses the interface of its instance.
-fn format_route(path: &RouteOrRule, instance: &Instance) -> String {
-    let names_a_way = |word: &str| {
+fn format_route(route: &RouteOrRule, instance: &Instance) -> String {
+    let is_next_hop_keyword = |word: &str| {
         matches!(
             word,
             "via" | "dev" | "oif" | "nexthop" | "blackhole" | "unreachable" | "prohibit" | "throw"
         )
     };
     match &instance.nic {
-        Some(nic) if path.parameter == "routes" && !path.words.split(' ').any(names_a_way) => {
-            format!("{} dev {nic}", path.words)
+        Some(nic)
+            if route.parameter == "routes" && !route.words.split(' ').any(is_next_hop_keyword) =>
+        {
+            format!("{} dev {nic}", route.words)
         }
-        _ => path.words.clone(),
+        _ => route.words.clone(),
     }
 }
