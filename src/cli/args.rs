@@ -626,7 +626,8 @@ pub struct ExplainArgs {
     /// Explain why the resource can, or can't, run on this node
     #[arg(short, long)]
     pub node: Option<String>,
-    /// Explain each action of the current plan, or of a saved one (NUMBER, pe-warn-NUMBER or a file)
+    /// Explain each action of the current plan, or of a saved one (NUMBER, pe-warn-NUMBER or a
+    /// file)
     #[arg(short, long, value_name = "NUMBER|FILE", num_args = 0..=1, default_missing_value = "")]
     pub transition: Option<String>,
     /// Show each resource's score on each node, and what contributes to it

@@ -53,7 +53,7 @@ impl ShellCompleter {
         Self { level, names }
     }
 
-    /// Returns the completions of the prefix `prefix`.
+    /// Returns the completions of `prefix` after the words in `before`.
     fn matching(&self, before: &[&str], prefix: &str) -> Vec<Candidate> {
         matching(self.candidates(before, prefix), prefix)
     }

@@ -168,7 +168,8 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     let cgi = name == "crm_mon.cgi";
     let name = if cgi { "crm_mon" } else { name };
     let (name, run) = TOOLS.iter().find(|(known, _)| *known == name)?;
-    // `--help` already shows everything. Clients use `--help-all` to detect a tool's features.
+    // Treat `--help-all` as `--help`, which lists all options. Clients use `--help-all` to detect a
+    // tool's features.
     let normalize_help = |word: &String| {
         if word == "--help-all" {
             "--help".to_owned()

@@ -17,13 +17,13 @@ use crate::{
     xml::Element,
 };
 
-// Public because that path is released.
+// Public because this is a released library path.
 #[doc(hidden)]
 pub use crate::ops::configuration::ConfigSession;
 
 /// A crm shell session.
 pub struct Shell {
-    /// The cluster.
+    /// The connection to the cluster, or the CIB file in use.
     pub access: Box<dyn Access>,
     /// Standard output.
     pub out: OutputWriter,
@@ -39,13 +39,13 @@ pub struct Shell {
     pub person: bool,
     /// Whether all prompts are answered with no.
     pub declines: bool,
-    /// The history comment for this line's changes.
+    /// The comment recorded in the configuration history for the current command's changes.
     pub comment: Option<String>,
     /// Whether changes wait for a commit, as in the interactive shell and in command files.
     pub deferred: bool,
     /// The configuration being edited, loaded on first use.
     pub session: Option<ConfigSession>,
-    /// The shadow CIB used instead of the cluster.
+    /// The name of the shadow CIB in use instead of the cluster, if any.
     pub copy: Option<String>,
     /// The filters for `crm history`.
     pub past: HistoryFilter,

@@ -62,7 +62,8 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
     }
 }
 
-/// Restores an earlier configuration, keeping the current nodes.
+/// Restores an earlier configuration, keeping the current nodes. `reverted` holds the keys of
+/// agent-written state to restore as well; other such state keeps its current value.
 pub(super) fn revert_to(
     shell: &mut Shell,
     previous: Element,

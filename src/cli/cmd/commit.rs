@@ -25,7 +25,7 @@ use crate::{
 pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
-    // `ms` creates a promotable clone in the current schema.
+    // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     let result = report_findings(shell, validate::validate_changes(&old, &new), force)
         .and_then(|()| preview_and_write(shell, &old, &new, options));

@@ -176,7 +176,7 @@ fn define_object(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result
     apply_statement(shell, &join_statement(keyword, &words))
 }
 
-/// Returns whether a statement may overwrite existing objects.
+/// Returns the mode for new statements: only `--force` may overwrite existing objects.
 fn overwrite_mode(shell: &Shell) -> Mode {
     if shell.force {
         Mode::Update
@@ -388,7 +388,8 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 }
 
 fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
-    // Nothing runs from a shadow CIB or a file, and committing it later shows a preview.
+    // Only a live cluster has running resources to protect. Changes to a shadow CIB or a file are
+    // previewed when they are committed.
     if !shell.force && shell.access.live() {
         let cib = shell.cib()?;
         let facts = facts_of(&cib);

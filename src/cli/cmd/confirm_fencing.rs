@@ -17,7 +17,7 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Purpose of the confirmation.
+/// The reason why an operator confirms that a node is off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConfirmationPurpose {
     /// Recover the node's resources.
@@ -37,7 +37,7 @@ enum Decision {
     Confirmed,
 }
 
-/// Sends the confirmation to the cluster.
+/// Confirms manually that a node is off, after prompting an interactive user.
 pub(crate) fn confirm(
     shell: &mut Shell,
     node: String,
@@ -85,7 +85,7 @@ fn decide(
     }
     let (cib, status) = shell.access.whole()?;
     let facts = facts_of(&cib);
-    // The daemon rejects an unknown node and lists the known ones.
+    // Send the request anyway: the daemon's error for an unknown node lists the known ones.
     let Some(at) = facts.node_by_name(node) else {
         return Ok(default_decision);
     };

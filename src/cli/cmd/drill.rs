@@ -117,7 +117,7 @@ fn as_text(result: &DrillResult) -> String {
     out
 }
 
-/// When recovery begins, for the resources that need it.
+/// Formats when recovery begins for the resources that move or are promoted.
 fn takeover_delays_text(result: &DrillResult) -> String {
     let mut by_delay: std::collections::BTreeMap<TakeoverDelay, Vec<&str>> = Default::default();
     for (rsc, outcome) in &result.fates {

@@ -8,7 +8,7 @@ use crate::{
     waiting::ForegroundChildGuard,
 };
 
-/// Edits these objects, or all if `ids` is empty.
+/// Edits the objects in `ids`, or all objects if it is empty.
 pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let session = shell.session()?;
     if let Some(missing) = ids.iter().find(|id| session.document.find(id).is_none()) {
@@ -71,7 +71,7 @@ fn edit_until_valid(
     }
 }
 
-/// Replaces these objects, or all, with the new text.
+/// Replaces the objects in `ids` (all objects if it is empty) with those defined in `new`.
 pub(super) fn apply_edited_text(
     shell: &mut Shell,
     ids: &[String],

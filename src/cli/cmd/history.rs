@@ -1,5 +1,5 @@
-//! `crm history`: lists the transitions started by coordinators, oldest first. Their actions are
-//! not stored but recomputed from the saved inputs.
+//! `crm history`: lists the transitions that the DCs started, oldest first. Their actions are not
+//! stored but recomputed from the saved scheduler inputs.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub fn run(shell: &mut Shell, history: HistoryArgs) -> Result<(), Failure> {
     }
 }
 
-/// Returns the names of the inputs saved on this node, oldest first.
+/// Returns the names of the scheduler inputs saved on this node, oldest first.
 pub(super) fn saved_input_names() -> Result<Vec<scheduler_inputs::InputName>, Failure> {
     saved_input_names_in(&Paths::from_env().data)
 }

@@ -102,7 +102,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (what, rest) = match words.as_slice() {
         [what @ ("log" | "save" | "tags" | "showdot"), rest @ ..] => (*what, rest),
-        // The explanation includes the details that crmsh shows besides the actions.
+        // Without a keyword, explain the transition; that covers the details that crmsh shows.
         rest => ("", rest),
     };
     let input = named_or_newest_input(rest.first().map(|word| (*word).to_owned()))?;
@@ -140,7 +140,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// Returns the start time of the following transition.
+/// Returns the start time of the transition that follows `input`.
 fn next_transition_time(input: &str) -> Option<i64> {
     let data = &Paths::from_env().data;
     let name = scheduler_inputs::meant(data, input)?;

@@ -182,7 +182,7 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
 /// Formats the manual steps and notes as configuration comments.
 fn as_comments(imported: &ImportResult) -> String {
     let mut out = String::new();
-    // The steps come first, because there is a note for every input line.
+    // The steps come first, so that the many per-line notes do not bury them.
     if !imported.steps.is_empty() {
         out.push_str("# Run once before loading:\n");
         for step in &imported.steps {

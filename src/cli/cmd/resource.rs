@@ -196,7 +196,8 @@ fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Resu
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let request = parse_move_request(shell, &cib, words, prefer)?;
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
-    // In a CIB file, every node appears offline.
+    // Warn that the move is delayed only on a live cluster: in a CIB file, every node appears
+    // offline.
     if let Some(why) = outcome.waits.filter(|_| shell.access.live()) {
         shell.warn(&why);
     }
@@ -211,7 +212,8 @@ fn clear(shell: &mut Shell, id: &str, node: Option<&str>) -> Result<(), Failure>
     let cib = shell.cib()?;
     let resolved = node.and_then(|node| moves::node_named(&cib, node));
     let changed = moves::clear(&mut *shell.access, id, resolved.as_deref().or(node))?;
-    // Constraints for a node that has left the cluster can be cleared too.
+    // An unknown node is an error only if nothing was cleared, since constraints may name a node
+    // that has left the cluster.
     if let Some(node) = node.filter(|_| !changed && resolved.is_none()) {
         return Err(unknown_node_error(cib.root(), node));
     }

@@ -108,7 +108,8 @@ fn set_secret_reference(shell: &mut Shell, id: &str, param: &str) -> Result<(), 
     shell.edit(|root| put_pair(root, AttributeSetKind::Params, id, param, Some(REFERENCE)))
 }
 
-/// Distributes the value to all online nodes before any resource is started with it.
+/// Sends a secret to all online members. Call it before changing the CIB, so that no resource is
+/// started with a reference to a missing secret.
 fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Result<(), Failure> {
     let secret = Secret {
         rsc: file.rsc.clone(),
@@ -180,7 +181,7 @@ fn print_manual_copy_hint(shell: &mut Shell, file: &SecretFile, nodes: &[String]
     }
 }
 
-/// Deletes the secret on all reachable nodes. Offline nodes keep an unused file.
+/// Deletes a secret on all reachable nodes. On offline nodes the file remains, unused.
 fn delete_secret(shell: &mut Shell, file: &SecretFile) -> Result<(), Failure> {
     if !shell.access.live() {
         return secrets::remove(&file.dir, &file.rsc, &file.param).map_err(|error| {

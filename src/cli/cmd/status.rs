@@ -192,7 +192,8 @@ pub(crate) fn format_status(
     page.into_text()
 }
 
-/// Lists how each node is stopped before its resources are recovered.
+/// Lists what guarantees that each node, if lost, has stopped its resources before they are
+/// recovered.
 fn protection_section(cib: &Cib, facts: &Facts) -> PageEntry {
     let lines = show::protections(cib, facts).into_iter().map(|protection| {
         let proof = protection

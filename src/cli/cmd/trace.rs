@@ -116,7 +116,8 @@ fn inherited_operations(root: &Element, element: &Element) -> Vec<Element> {
     inherited
 }
 
-/// Returns the key by which a resource's operation overrides a template's.
+/// Returns the name and role of an operation. A resource's operation overrides the template
+/// operations with the same key.
 fn override_key(op: &Element) -> (String, String) {
     let role = op.get("role").unwrap_or_default().to_ascii_lowercase();
     let plain = matches!(role.as_str(), "" | "started" | "unpromoted" | "slave");
@@ -158,7 +159,8 @@ fn set_trace_parameters(
             let exists = operations
                 .children()
                 .any(|op| op.get("name") == Some(name) && is_selected(op));
-            // An unconfigured recurring operation does not run, so it is not traced.
+            // Add a missing operation to hold the parameters. A monitor is added only if it was
+            // named: one that is not configured does not recur.
             if !exists && (name != "monitor" || trace.op.is_some()) {
                 let interval = trace.interval.as_deref().unwrap_or("0");
                 operations.push(

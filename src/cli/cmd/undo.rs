@@ -17,7 +17,8 @@ use crate::{
 
 use super::cib::revert_to;
 
-/// Prefix of the history comment of a revert; followed by the number of the reverted change.
+/// Prefix of the history comment of a revert; followed by the number of the reverted change. It is
+/// stored in the configuration history and parsed from there, so it must not change.
 const REVERT_COMMENT_PREFIX: &str = "takes back change ";
 
 /// Reverts the last change.
@@ -27,7 +28,8 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
         let before = previous_entry(shell, change)?;
         let previous = configuration_after(&before)?;
         let after = configuration_after(&fetch_entry(&mut *shell.access, change.number)?)?;
-        // Agents and handlers write through Pacemaker's tools, as root like an operator.
+        // Skip changes that only hold state written by agents or fence handlers. These run as root
+        // like an operator, but use Pacemaker's tools, so the client name tells them apart.
         let by_operator = matches!(change.client.as_str(), "crm" | "web");
         if !by_operator && agent_state::is_only_difference(&previous, &after) {
             continue;

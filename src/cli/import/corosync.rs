@@ -434,8 +434,8 @@ fn read_totem(
     Ok(())
 }
 
-/// Maps a token timeout to a timing profile. Corosync's default is 1 s or 3 s, so other values are
-/// deliberate.
+/// Maps a token timeout to a timing profile. Corosync's defaults (1 s or 3 s) map to `normal`; a
+/// much shorter or longer timeout was chosen on purpose.
 fn profile_for_token(token_ms: u64) -> &'static str {
     match token_ms {
         0..=999 => "fast",

@@ -23,7 +23,7 @@ pub(super) struct ImportBuilder {
     files: Vec<String>,
     /// Ids and names of the nodes in the imported configuration.
     nodes: Vec<(String, String)>,
-    /// Nodes whose addresses are known.
+    /// Nodes that already have an `init` or `join` step.
     nodes_with_steps: BTreeSet<String>,
     /// Location of the first object; errors about the whole configuration are reported there.
     first: Option<SourceLocation>,

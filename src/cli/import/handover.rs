@@ -1,7 +1,8 @@
-//! Hands addresses over between a VRRP speaker and plain address resources, after the last
-//! keepalived host has joined or in the reverse direction. Two resources with the same address
-//! would conflict, so the old one stops first. It stays in the configuration until the operator
-//! deletes it, because a resource deleted while running is stopped without ordering.
+//! Hands addresses over between a VRRP speaker (the `vrrp` agent) and `IPaddr2` resources, in
+//! either direction, for example once the last keepalived host has joined the cluster. Two
+//! resources with the same address would conflict, so the old one stops first. It stays in the
+//! configuration until the operator deletes it, because a resource deleted while running is stopped
+//! without ordering.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -55,8 +56,8 @@ fn is_stopped(element: &Element) -> bool {
         .any(|pair| pair.get("name") == Some("target-role") && pair.get("value") == Some("Stopped"))
 }
 
-/// Adds the objects. Resources that hold the same addresses with the other agent are stopped before
-/// the new ones start; returns their names.
+/// Adds the objects to the configuration. Existing resources that hold the same addresses with the
+/// other agent (`vrrp` or `IPaddr2`) are stopped before the new ones start; returns their names.
 pub(super) fn add_with_handover(
     document: &mut Document,
     objects: &[Object],

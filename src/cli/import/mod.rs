@@ -89,11 +89,11 @@ pub(crate) fn import(
     for source in all(ImportFormat::Crm) {
         crm::read(source, &mut builder)?;
     }
-    // Read after the configurations above, which map its node ids to names.
+    // Read corosync.conf after the CIBs and crm files, which map its node ids to names.
     for source in all(ImportFormat::Corosync) {
         corosync::read(source, &mut builder)?;
     }
-    // Each of these files applies to one node; together they form one configuration.
+    // Each keepalived file applies to one node; together they form one configuration.
     let keepalived: Vec<&Source> = all(ImportFormat::Keepalived).collect();
     if let (true, true, Some(source)) = (context.is_mixed, keepalived.is_empty(), sources.first()) {
         let text = "--mixed is for hosts that still run keepalived, but none of these files is a \

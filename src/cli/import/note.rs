@@ -7,11 +7,11 @@ pub(crate) use crate::blocks::{BlockSyntaxError, SourceLocation};
 /// The conversion result of an item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConversionResult {
-    /// It was converted to this.
+    /// The item was converted; the text describes the result.
     Became(String),
-    /// It is not needed, for this reason.
+    /// The item is not needed; the text gives the reason.
     NotNeeded(String),
-    /// It has no equivalent; the text says what to do instead.
+    /// The item has no equivalent; the text says what to do instead.
     NoEquivalent(String),
 }
 

@@ -252,7 +252,8 @@ fn missing_name_error() -> Failure {
     Failure::usage("no attribute specified").cure("specify -n NAME")
 }
 
-/// One line per node. Agents `eval` it, so what a shell would expand between double quotes is escaped.
+/// Prints one line per node. Agents `eval` the output, so characters that a shell would expand
+/// between double quotes are escaped.
 fn show(tool: &mut Tool, name: &str, values: &[(NodeName, String)]) -> Result<(), Failure> {
     for (host, value) in values {
         tool.element(
@@ -332,7 +333,8 @@ fn resolve_target_node(
     resolve_node(root, &uname)
 }
 
-/// `--utilization`: the attribute manager holds only instance attributes, so this uses the CIB.
+/// Handles `--utilization` directly in the CIB, since the attribute manager holds only instance
+/// attributes.
 fn run_on_utilization(
     tool: &mut Tool,
     command: AttrdAction,

@@ -80,7 +80,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
     let found = validate::validate_offline(&root, !live, has_status);
     if verbose && !quiet {
-        // The cluster accepts these, so they are only warnings.
+        // The cluster accepts unparsable values, so they are only warnings.
         for finding in validate::unparsable_values(&root, None, !live) {
             tool.error(&format!("warning: {}", finding.text));
         }
@@ -100,7 +100,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if !quiet {
         tool.error("Configuration invalid");
         if !(verbose || tool.is_xml()) {
-            // pcs matches this line and replaces it with a hint at its own option.
+            // pcs matches this line and replaces it with a hint about its own option.
             tool.error("-V may provide more details");
         }
     }

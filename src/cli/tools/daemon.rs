@@ -79,7 +79,7 @@ fn run(
             tool.line("<?xml version=\"1.0\"?>")?;
             tool.line(write::pretty(&element).trim_end())
         }
-        // Clients parse the third word.
+        // Clients parse the third word as the version.
         Some("version") => tool.line(&format!(
             "CRM Version: 3.0.2 (Systole {})",
             env!("CARGO_PKG_VERSION")

@@ -67,7 +67,7 @@ impl<'a> OptionParser<'a> {
     }
 
     /// Marks options (declared without a value in `spec`) as taking an optional value, which
-    /// `optional` returns.
+    /// `take_optional` returns.
     pub(crate) fn with_optional(mut self, names: &'a [&'a str]) -> Self {
         self.may_have_value = names;
         self

@@ -28,7 +28,8 @@ fn permission_name(permission: AccessLevel) -> &'static str {
     }
 }
 
-/// Renders the elements at `index_paths` with their permissions; with `no_children`, without their children.
+/// Renders the elements at `index_paths` with their permissions; with `no_children`, without their
+/// children.
 pub(super) fn render(
     root: &Element,
     user: &str,

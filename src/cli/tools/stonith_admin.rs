@@ -201,7 +201,7 @@ impl StonithAdminArgs {
                 self.params.insert(value.to_owned(), found);
             }
             "device" => self.devices.push(value.to_owned()),
-            // A non-numeric index becomes an invalid level, which is reported later with the
+            // A non-numeric index becomes an invalid level, so that the later error can name the
             // target.
             "index" => self.index = value.parse().unwrap_or(u32::MAX),
             "timeout" => self.timeout_ms = ms(value)?,

@@ -93,8 +93,9 @@ impl<'c> ComparisonCase<'c> {
             .collect()
     }
 
-    /// Returns the ordering constraint behind `pseudo_event clone-one-or-more:ord-1 ...`, or behind
-    /// the same event for one of its sets.
+    /// Returns the ordering constraint that created a pseudo-action such as `pseudo_event
+    /// clone-one-or-more:ord-1 ...`. The id is that of the constraint or of one of its resource
+    /// sets.
     pub(super) fn ordering_constraint_of(&self, action: &str) -> Option<&Element> {
         let key = action.split(' ').nth(1)?;
         let (_, id) = key.split_once("one-or-more:")?;

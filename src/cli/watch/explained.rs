@@ -62,9 +62,9 @@ impl ComparisonCase<'_> {
         None
     }
 
-    /// Whether the results match apart from `touched`. With `ties`, a resource is also excluded if
-    /// both sides have the same scores for it but pick different best nodes: the tie is broken by
-    /// the number of resources per node, which depends on all earlier placements.
+    /// Whether the results match apart from the resources in `touched`. With `ties`, a resource is
+    /// also excluded if both schedulers give it the same scores but pick different best nodes: the
+    /// tie is broken by the number of resources per node, which depends on all earlier placements.
     /// (rules/placement §4.2)
     fn matches_except(&self, touched: &TopLevelIds, ties: bool) -> bool {
         let mut touched = self.with_linked(touched);
@@ -72,7 +72,7 @@ impl ComparisonCase<'_> {
             let rest = |result: &SchedulerResult| SchedulerResult {
                 summary: self.filter_lines(&result.summary, &touched, summary_line_resource),
                 scores: self.filter_lines(&result.scores, &touched, |line| line.split(' ').next()),
-                // Additional dependencies on probes may occur as well.
+                // Ignore dependencies on probes, which may differ in any case.
                 graph: without_probes(&self.filter_graph(&result.graph, &touched)),
             };
             let (theirs, ours) = (rest(&self.theirs), rest(&self.ours));
@@ -82,7 +82,8 @@ impl ComparisonCase<'_> {
             if !ties {
                 return false;
             }
-            // Colocated resources then have different scores; the resource's own must match.
+            // A different tie-break changes the scores of colocated resources, so only the tied
+            // resource's own scores must match.
             let has_same_scores = |rsc: &str| {
                 let [their_scores, our_scores] =
                     [&theirs, &ours].map(|result| scores_of(rsc, &result.scores));

@@ -1,4 +1,5 @@
-//! Removes graph rows that exist in only one of Pacemaker 2.1 and 3.0 and have no other effect.
+//! Removes graph rows that exist in only one of Pacemaker 2.1 and 3.0 and have no other effect. A
+//! row is one action of a transition graph with its inputs, as text: `ACTION <- [INPUT; INPUT]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@ use crate::xml::Element;
 pub(super) struct KnownChange {
     pub(super) what: &'static str,
     pub(super) rule: &'static str,
-    /// Returns the resources that it may affect in a case.
+    /// Returns the top-level resources that the change may affect in a case.
     pub(super) affected: fn(&ComparisonCase<'_>) -> TopLevelIds,
 }
 
@@ -210,7 +210,7 @@ fn with_expiring_failures(case: &ComparisonCase<'_>) -> TopLevelIds {
 }
 
 /// Returns the clones of which Pacemaker moves an instance and Systole does not. If no instance can
-/// run, this shows only in which instance probes a node.
+/// run, the only sign of a move is that a different instance probes the node.
 fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
     let clones: TopLevelIds = case
         .clones()

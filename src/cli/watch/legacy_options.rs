@@ -5,7 +5,8 @@
 use crate::cib::config::options::OPTIONS;
 use crate::xml::Element;
 
-/// Returns the CIB with options renamed to their legacy names; `None` if no option has one.
+/// Returns the CIB with cluster options renamed to their legacy (Pacemaker 2.1) names; `None` if no
+/// option has one.
 #[must_use]
 pub fn in_older_words(cib: &Element) -> Option<Element> {
     let mut new = cib.clone();

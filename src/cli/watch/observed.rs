@@ -5,7 +5,7 @@
 //! ```text
 //! CIB 1: vip on n1, n1 in standby     we would move it to n2
 //! CIB 2: vip nowhere                  in transit, consistent with our decision
-//! CIB 3: vip on n3                    reported until vip leaves n3, or we would also place it there
+//! CIB 3: vip on n3                    reported until it leaves n3, or we would also place it there
 //! ```
 
 use std::collections::BTreeMap;
@@ -22,7 +22,8 @@ pub(crate) struct PlacementObserver {
 }
 
 impl PlacementObserver {
-    /// Compares the actual placement (`now`) with ours (`desired`). Returns the current differences.
+    /// Compares the actual placement (`now`) with ours (`desired`). Returns the current
+    /// differences.
     pub(crate) fn observe(&mut self, now: PlacementMap, desired: PlacementMap) -> Vec<Difference> {
         if let Some((before, ours)) = self.before.take() {
             for (rsc, nodes) in &now {

@@ -50,8 +50,8 @@ fn name_without_value(word: &str) -> Option<&str> {
     (!name.is_empty() && !name.contains(['=', '"', '\''])).then_some(name)
 }
 
-/// Deletes the names from this set, or from all sets without a rule. Returns the names that were
-/// not found.
+/// Deletes the names from the attribute set with the id `set`, or else from all sets without a
+/// rule. Returns the names that were not found.
 fn delete<'n>(
     session: &mut ConfigSession,
     keyword: &str,

@@ -279,7 +279,7 @@ fn report(
         Some(ms) => format!("{node} was fenced, which took {}.", span::readable(ms)),
     };
     out.push_str(" Downtime per service:\n");
-    // The forecast starts when the node's loss is proven.
+    // The expected downtime excludes fencing: it counts from when the node is known to be off.
     let suffix = if fenced_ms.is_some() {
         " after the fencing"
     } else {

@@ -80,7 +80,8 @@ pub(super) enum UsageError {
     UnexpectedArgument(String),
 }
 
-/// Long option names, their short forms, and whether they take a value.
+/// Long option names, their short forms, and whether they take a value. Control characters stand in
+/// for options without a short form.
 const LONG_OPTIONS: [(&str, char, bool); 38] = [
     ("xml-file", 'x', true),
     ("xml-pipe", 'p', false),

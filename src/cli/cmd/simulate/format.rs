@@ -7,7 +7,7 @@ use crate::policy::{NodeIdx, Outcome};
 use crate::terms::Role;
 use crate::xml::Element;
 
-/// The transition summary, its columns aligned.
+/// Formats the transition summary with aligned columns.
 pub(super) fn summary_lines(outcome: &Outcome) -> Vec<String> {
     let width = |of: fn(&SummaryLine) -> usize| outcome.summary.iter().map(of).max().unwrap_or(0);
     let id_width = width(|line| match line {
@@ -37,7 +37,7 @@ pub(super) fn summary_lines(outcome: &Outcome) -> Vec<String> {
     outcome.summary.iter().map(text).collect()
 }
 
-/// Score lines, utilization lines, or both.
+/// Formats placement scores, utilization, or both.
 pub(super) fn score_lines(outcome: &Outcome, scores: bool, utilization: bool) -> Vec<String> {
     let shown = selected_scores(outcome, scores, utilization);
     shown.map(|line| line.text(&outcome.facts)).collect()

@@ -161,7 +161,8 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
     Ok(LoadedCib {
         cib,
         notes,
-        // Inputs saved by a coordinator are complete, so that its decision is reproducible.
+        // Other inputs may have had private parameters removed. Those saved by a coordinator are
+        // complete, so its decision can be reproduced.
         sanitized: scheduler_inputs::transition_of(bytes).is_none(),
     })
 }

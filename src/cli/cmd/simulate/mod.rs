@@ -158,7 +158,7 @@ fn report_exit(result: Result<CrmExit, SimulateError>, errors: &mut dyn Write) -
     })
 }
 
-/// Runs with the parsed options. XML output includes `request`.
+/// Runs with the parsed options. `request` is the command line, which XML output echoes.
 fn run_with_options(
     options: &Options,
     request: &str,

@@ -157,7 +157,8 @@ impl Report {
             return;
         }
         self.section(title, &[]);
-        // Quirk: messages logged by the policy engine appear inside the requested output.
+        // Quirk of `crm_simulate`: notices about changed private parameters appear among the
+        // scores.
         for line in &outcome.plan.private_changes {
             self.page.line(line);
         }

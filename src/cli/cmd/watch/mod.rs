@@ -257,7 +257,8 @@ fn compare_with_pacemaker(
     })
 }
 
-/// Checks whether Pacemaker agrees once options are given their legacy names.
+/// Returns an explanation if Pacemaker agrees with Systole once the cluster options have their
+/// legacy names.
 fn check_legacy_option_names(
     peer: &PacemakerSimulator,
     snapshot: &CibSnapshot,

@@ -26,7 +26,7 @@ pub(super) enum RequestedOutput {
 /// Pacemaker's `crm_simulate`.
 pub(super) struct PacemakerSimulator {
     program: PathBuf,
-    /// Whether it is Pacemaker 2, whose semantics differ from the current ones.
+    /// Whether the simulator is from Pacemaker 2, which schedules differently from 3.0.
     is_version_2: bool,
     /// Private directory, removed on drop.
     dir: ScratchDir,
@@ -128,7 +128,7 @@ impl PacemakerSimulator {
             copy.display().to_string(),
             options.to_owned(),
         ]);
-        // Make sure that it can access only the copy.
+        // Point `crm_simulate` at the copy, so that it cannot access the live CIB.
         let env = [
             ("CIB_file", copy.display().to_string()),
             ("CIB_shadow_dir", self.dir.0.display().to_string()),

@@ -27,7 +27,7 @@ const READ_ONLY_OPTIONS: &[&str] = &[
     "--node",
 ];
 
-/// One CIB.
+/// A CIB as read from a source at one point in time.
 #[derive(Debug)]
 pub(super) struct CibSnapshot {
     /// Name of the source.

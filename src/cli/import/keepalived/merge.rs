@@ -68,8 +68,8 @@ pub(super) fn merge_routers(hosts: &[HostConfig]) -> Vec<Router<'_>> {
     routers
 }
 
-/// Matches by name, unless router id and addresses both differ: some pairs name the first instance
-/// on each host VI_1.
+/// Matches instances by name, unless their router ids and addresses both differ: in some
+/// active/active pairs, each host calls its own primary instance VI_1.
 fn matches_by_name(a: &Instance, b: &Instance) -> bool {
     let other_id = a.router_id.is_some() && b.router_id.is_some() && a.router_id != b.router_id;
     let both = !a.addresses.is_empty() && !b.addresses.is_empty();

@@ -5,7 +5,8 @@
 //! Side effects: none; pure.
 //!
 //! ```text
-//! text -> tree (lines, blocks, @host, $NAME, include) -> model per host -> merge matching instances -> statements
+//! text -> tree (lines, blocks, @host, $NAME, include) -> model per host
+//!      -> merge matching instances -> statements
 //! ```
 
 mod merge;

@@ -25,8 +25,8 @@ pub(super) struct HostConfig {
 }
 
 impl HostConfig {
-    /// Finds the definition of a check. A tracked file is matched by name, regardless of its
-    /// factor.
+    /// Finds the definition of a check. A tracked file is matched by name, regardless of the weight
+    /// it is tracked with.
     pub(super) fn script(&self, check: &TrackedCheck) -> Option<&Script> {
         self.scripts
             .iter()
@@ -117,7 +117,7 @@ pub(super) struct Address {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct RouteOrRule {
     pub(super) at: SourceLocation,
-    /// The parameter of our agent: `routes` or `rules`.
+    /// The parameter of `ocf:systole:Routes` that the line belongs to: `routes` or `rules`.
     pub(super) parameter: &'static str,
     pub(super) words: String,
 }
@@ -247,7 +247,7 @@ pub(super) struct VirtualServerBlock {
     pub(super) name: String,
     /// Each entry is `ADDRESS PORT` or `fwmark N`.
     pub(super) frontends: Vec<String>,
-    /// The IP addresses in `fronts`.
+    /// The IP addresses in `frontends`.
     pub(super) addresses: BTreeSet<IpAddr>,
     /// The content of its block.
     pub(super) config: Vec<Item>,

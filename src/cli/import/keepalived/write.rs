@@ -2,7 +2,7 @@
 //! the rest under a rule that selects the host.
 //!
 //! ```text
-//! instance, sync group   a primitive, or a group of several; a location with the priority of each host
+//! instance, sync group   a primitive, or a group of several; a location with each host's priority
 //!                        in mixed mode: a VRRP speaker, which sets the addresses itself
 //! script, interface      a clone that maintains a node attribute; a location rule on it
 //! virtual server         a clone, started before the address
@@ -122,9 +122,9 @@ fn failover_units<'m>(
 struct FailoverUnit<'m> {
     at: &'m SourceLocation,
     name: &'m str,
-    /// The type passed to notification scripts.
+    /// `GROUP` or `INSTANCE`, as passed to notification scripts.
     kind: &'static str,
-    /// Each host's settings for the target as a whole.
+    /// Each host's tracked checks and notification scripts for the unit as a whole.
     per_host: Vec<(&'m HostConfig, &'m [Track], &'m Notify)>,
     routers: Vec<&'m Router<'m>>,
 }
@@ -137,7 +137,7 @@ impl<'m> FailoverUnit<'m> {
             .flat_map(|router| router.per_host.iter().copied())
     }
 
-    /// Returns the hosts that can run it, in file order.
+    /// Returns the hosts that can run the unit, in file order.
     fn hosts(&self) -> Vec<&'m str> {
         let mut names: Vec<&str> = Vec::new();
         for (host, _) in self.instances() {

@@ -138,7 +138,7 @@ fn run_with_presets(
 
 /// `crm_master`: the promotion score of the calling agent's resource.
 pub fn master(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    // Quirk: the attribute is permanent unless `-l reboot` is given, as agents do.
+    // Quirk of `crm_master`: the attribute is permanent by default. Agents pass `-l reboot`.
     let options = AttributeArgs {
         promotion: true,
         lifetime: Some("forever".to_owned()),
@@ -261,9 +261,9 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
     }
 }
 
-/// Handles a transient attribute through the attribute manager, which alone knows private ones.
-/// Returns false if the CIB must be used instead: for a file, or to query a value that is already
-/// in the CIB.
+/// Handles a transient attribute through the attribute manager, the only place where private
+/// attributes exist. Returns false if the CIB must be used instead: for a file, or to query a value
+/// that is already in the CIB.
 fn try_attribute_manager(
     tool: &mut Tool,
     options: &AttributeArgs,

@@ -105,7 +105,7 @@ pub(super) const LEGACY_RETURN_CODES: &[(i32, &str, &str)] = &[
 ];
 
 /// Standard return codes; positive values are errno values.
-/// Gap: the names of the three newest codes are unknown.
+/// The names of the three newest codes are unknown.
 pub(super) const RETURN_CODES: &[(i32, &str, &str)] = &[
     (-1043, "Unknown", "Error"),
     (-1042, "Unknown", "Error"),

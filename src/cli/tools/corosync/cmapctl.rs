@@ -116,7 +116,7 @@ fn entries(membership: &MembershipView) -> Vec<CmapEntry> {
     add("quorum.provider".into(), "str", "systole_raft".into());
     let this = status.me.to_string();
     add("runtime.votequorum.this_node_id".into(), "u32", this);
-    // No node waits for all the others before voting.
+    // Corosync's `wait_for_all` is always reported as off.
     add(
         "runtime.votequorum.wait_for_all_status".into(),
         "u8",

@@ -33,7 +33,7 @@ pub(super) struct ExternalNotifier {
 }
 
 impl ExternalNotifier {
-    /// Creates a watcher. Events already present at the first poll are not reported.
+    /// Creates a notifier. Events already present at the first poll are not reported.
     pub(super) fn new(program: &str, recipient: &str, fencing_only: bool) -> Self {
         ExternalNotifier {
             program: program.to_owned(),
@@ -118,8 +118,8 @@ impl ExternalNotifier {
                     "{id} {} {} {} {} {:?}",
                     entry.op, entry.call_id, entry.rc, entry.status, entry.last_rc_change_s
                 );
-                // The last failure is recorded twice until a newer operation replaces the last
-                // entry.
+                // Deduplicate: a failure appears as both the last operation and the last failure
+                // until a newer operation is recorded.
                 let is_old = self.seen.as_ref().is_none_or(|seen| seen.contains(&key));
                 if current.insert(key) && !is_old {
                     events.push((node.to_owned(), entry));

@@ -130,7 +130,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         _ => {}
     }
     if options.daemonize {
-        // The document goes to the file, so print none to the caller.
+        // The status goes to the output file, so do not also print an XML envelope to the caller.
         tool.set_output_format("text")?;
     }
     if options.daemonize && !options.foreground {

@@ -127,7 +127,7 @@ pub(super) fn collect_local(
 async fn command_output(program: &Path, words: &[&str]) -> Result<String, String> {
     let args = words.iter().skip(1);
     let mut spec = args.fold(ProcessSpec::new(program), |spec, word| spec.arg(*word));
-    // The binary selects the tool by its invocation name, and the file may have any tool's name.
+    // Set `argv[0]`: the multi-call binary selects the tool by it, whatever the file is named.
     spec.called = words.first().map(Into::into);
     for name in ["SYSTOLE_DIR", "CIB_file", "TZ"] {
         if let Some(value) = std::env::var_os(name) {
@@ -182,8 +182,8 @@ impl ReportBuilder<'_> {
         }
     }
 
-    /// Adds the scheduler inputs in the time range. One with masked values is rewritten without the
-    /// DC's marker that it is complete.
+    /// Adds the scheduler inputs in the time range. An input with masked values is rewritten
+    /// without the marker by which the DC declares it unsanitized.
     fn add_scheduler_inputs(&mut self, data: &Path) {
         let names = match scheduler_inputs::list(data) {
             Ok(names) => names,

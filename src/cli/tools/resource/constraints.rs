@@ -99,7 +99,8 @@ impl ColocationWalk<'_> {
         (!entries.is_empty()).then(|| PageEntry::List("Locations".into(), entries))
     }
 
-    /// What is colocated with the resource, or (`upward`) what the resource is colocated with.
+    /// Lists the resources colocated with `rsc` or, with `upward`, those that `rsc` is colocated
+    /// with.
     fn colocations(&mut self, rsc: RscIdx, upward: bool) -> Option<PageEntry> {
         self.visited.insert(rsc);
         let name = self.id(rsc).to_owned();

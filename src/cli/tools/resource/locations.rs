@@ -62,8 +62,8 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
     }
 }
 
-/// Returns the node that a move would vacate and the number of current nodes; for a promotable
-/// clone, those where it is promoted. No node is vacated unless there is exactly one.
+/// Returns the node that a move would vacate, and the number of nodes where the resource is active
+/// (for a promotable clone: promoted). A node is returned only if there is exactly one.
 fn vacated_node(
     facts: &Facts,
     id: &str,

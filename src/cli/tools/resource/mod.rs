@@ -114,7 +114,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 )]
 struct CrmResourceArgs {
     command: &'static str,
-    /// The value of the command's own option.
+    /// The argument of the command option, such as NAME in `--get-parameter NAME`.
     argument: String,
     rsc: Option<String>,
     node: Option<String>,

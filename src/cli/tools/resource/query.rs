@@ -57,7 +57,7 @@ pub(super) fn list_raw(tool: &mut Tool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `<list>` with its count.
+/// Builds a `<list>` element with a `count` attribute and one child per item.
 pub(super) fn item_list(name: &str, items: &[String], item: impl Fn(&str) -> Element) -> Element {
     Element::new("list")
         .with("name", name)

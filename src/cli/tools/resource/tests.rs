@@ -27,7 +27,7 @@ const CIB: &str = r##"<cib crm_feature_set="3.19.0" validate-with="pacemaker-4.0
   <date_expression id="d" operation="lt" end="2001-01-01 00:00:00Z"/></rule></rsc_location>
 </constraints></configuration><status/></cib>"##;
 
-/// Both nodes run an instance of the clone.
+/// Returns a CIB in which both nodes run an instance of the clone.
 fn running() -> String {
     let node = |id: &str| {
         format!(
@@ -42,7 +42,7 @@ fn running() -> String {
     CIB.replace("<status/>", &status)
 }
 
-/// Exit code, output and the configuration afterwards.
+/// Runs `crm_resource` and returns its exit code, its output and the resulting CIB.
 fn crm_resource(line: &str) -> (i32, String, Element) {
     crm_resource_on(CIB, line)
 }
@@ -100,7 +100,7 @@ fn clear_expired_removes_only_expired_constraints() {
     assert!(after.find_id("b1").is_some());
     let (_, output, _) = crm_resource("-U -r a --expired");
     assert_eq!(output, "");
-    // Without a resource it covers all of them, limited to one node if given.
+    // Without a resource, `--expired` covers all resources, limited to one node if given.
     let (_, output, after) = crm_resource("-U --expired");
     assert_eq!(output, "Removing constraint: cli-ban-b-on-n2\n");
     assert!(after.find_id("cli-prefer-a").is_some());
@@ -186,7 +186,7 @@ fn locate_reverses_instances_and_ban_needs_one_node() {
         output,
         "resource c is running on: n2\nresource c is running on: n1\n"
     );
-    // Where a single instance is required, the shared name selects the first.
+    // Where a single instance is required, the id of the cloned primitive selects the first.
     let (exit, _, configuration) = crm_resource_on(&running, "-B -r m");
     assert_eq!(exit, 0);
     assert!(configuration.find_id("cli-ban-m-on-n1").is_some());

@@ -1,5 +1,5 @@
-//! Reads `vrrp_instance` and `vrrp_sync_group`. Protocol keywords are kept for the VRRP speaker,
-//! which exists only in mixed mode.
+//! Reads `vrrp_instance` and `vrrp_sync_group`. VRRP protocol keywords become parameters of the
+//! speaker (`ocf:systole:vrrp`), which exists only in mixed mode (`--mixed`).
 
 use crate::blocks::Item;
 use crate::import::draft::ImportBuilder;
@@ -125,7 +125,8 @@ pub(super) fn read_speaker_keyword(
             PEER_ADDRESSES_REASON,
         ),
         "check_unicast_src" | "unicast_fault_no_peer" => {
-            // A speaker with peers ignores other senders, and reports it if it has no peers.
+            // Neither needs a parameter: a unicast speaker always ignores senders other than its
+            // peers, and reports an empty peer list.
             let why = "adverts from hosts other than its peers are ignored";
             builder.note_not_needed(
                 &line.at,
@@ -179,7 +180,7 @@ fn read_instance_line(
         return Ok(());
     }
     match word {
-        // The effect of these is known only after all hosts have been read.
+        // Notes for these three are added later, since their effect depends on all hosts' files.
         "state" => instance.state = Some((line.at.clone(), value(line)? == "MASTER")),
         "nopreempt" => instance.nopreempt = Some(line.at.clone()),
         "preempt_delay" => {

@@ -144,7 +144,8 @@ enum AddressRangeError {
     TooLong,
 }
 
-/// `192.0.2.1`, `192.0.2.1-10`, `192.0.2.1-192.0.2.10`, `192.0.2.0/28`.
+/// Expands an address or range: `192.0.2.1`, `192.0.2.1-10`, `192.0.2.1-192.0.2.10` or
+/// `192.0.2.0/28`.
 fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
     let number = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => u128::from(u32::from(ip)),
@@ -276,7 +277,7 @@ fn drop_rejected_lines(
     builder: &mut ImportBuilder,
 ) -> Option<Vec<Item>> {
     loop {
-        // Errors about the whole block are reported at the first line.
+        // The parser reports errors about the whole block at line 1, so leave that line empty.
         let mut text = "\n".to_owned();
         let mut paths = vec![Vec::new()];
         write_item_lines(&config, &mut Vec::new(), &mut text, &mut paths);

@@ -20,7 +20,7 @@ pub(super) const BFD_ALTERNATIVE: &str = "BFD is not supported: a node failure i
 /// The valid weight range; keepalived allows one more for files and processes.
 const WEIGHT_RANGE: (i32, i32) = (-254, 254);
 
-/// `weight N [reverse]`.
+/// Reads a `weight N [reverse]` line. Returns what it was converted to.
 fn read_weight(
     line: &Item,
     script: &mut Script,
@@ -240,9 +240,8 @@ impl RequiredProcesses {
         {
             return format!("pidof {name}");
         }
-        // Further arguments are allowed only if configured.
-        // The kernel truncates process names to 15 characters, and without -f only those are
-        // compared.
+        // Match further arguments only if `param_match` allows them. Without -f, pgrep compares
+        // process names, which the kernel truncates to 15 characters.
         let limit = if is_plain { 15 } else { usize::MAX };
         let text: String = self.words.join(" ").chars().take(limit).collect();
         let pattern = format!(
@@ -259,7 +258,7 @@ impl RequiredProcesses {
             .map_or(String::new(), |limit| format!(" -a $n -le {limit}"));
         format!(
             "sh -c 'n=$(pgrep {flags} -- \"$1\"); test $n -ge {}{limit}' sh {}",
-            // The requirement may be that no process runs.
+            // `quorum_max 0` requires that no such process runs.
             if self.max_count == Some(0) {
                 0
             } else {

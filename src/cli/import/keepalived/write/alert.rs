@@ -45,8 +45,8 @@ fn alert_params(host: &HostConfig, notify: &Notify) -> Params {
     params
 }
 
-/// Returns the scripts as parameters of a VRRP speaker, which calls them itself because alerts on
-/// its attribute run on only one node.
+/// Returns the notification scripts as parameters of a VRRP speaker. The speaker calls them itself,
+/// because an alert on its state attribute would run on only one node.
 pub(super) fn speaker_notify_params(
     host: &HostConfig,
     notify: &Notify,
@@ -149,7 +149,7 @@ pub(super) struct MailSubjects {
 }
 
 impl MailSubjects {
-    /// Sends mail when the target starts, stops or fails.
+    /// Adds a failover unit, so that mail is sent when it starts, stops or fails.
     pub(super) fn add_unit(&mut self, unit: &FailoverUnit<'_>, ids: &[String]) {
         let Some(last) = ids.last() else { return };
         let kind = if unit.kind == "GROUP" {
@@ -170,7 +170,8 @@ impl MailSubjects {
         }
     }
 
-    /// Sends mail when the virtual server loses or regains its quorum of real servers.
+    /// Adds a virtual server, so that mail is sent when it loses or regains its quorum of real
+    /// servers.
     pub(super) fn add_virtual_server(&mut self, name: &str, server: &VirtualServerBlock) {
         let protocol = server.config.iter().find(|line| line.is("protocol"));
         let protocol = protocol

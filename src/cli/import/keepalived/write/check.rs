@@ -56,8 +56,8 @@ fn rules(track: &Track) -> Vec<(&'static str, String)> {
 }
 
 impl<'m> Checks<'m> {
-    /// Generates the location rules of a target. Checks that are identical on all its hosts need no
-    /// host condition.
+    /// Generates the location rules of a failover unit. Checks that are identical on all its hosts
+    /// need no host condition.
     pub(super) fn write_location_rules(
         &mut self,
         unit: &FailoverUnit<'m>,
@@ -219,7 +219,7 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
-    // The agent multiplies the value that it reads, but not the initial value.
+    // The agent applies the factor to the value in the file but not to `first`, so apply it here.
     let multiplier = match check {
         TrackedCheck::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,

@@ -10,7 +10,7 @@ use crate::language::value_text;
 
 use super::{FailoverUnit, check, unique_id};
 
-/// One host's settings for a target.
+/// One host's placement settings for a failover unit.
 struct HostPreference<'m> {
     host: &'m str,
     at: &'m SourceLocation,
@@ -89,7 +89,7 @@ fn highest_priority_hosts<'s, 'm>(
     best.collect()
 }
 
-/// Breaks a priority tie: the host whose state is MASTER starts with the target.
+/// Breaks a priority tie: returns the host whose state is MASTER, if there is exactly one.
 fn initial_master<'m>(preferences: &[HostPreference<'m>]) -> Option<&'m str> {
     let best = highest_priority_hosts(preferences);
     let mut masters = best.iter().filter(|preference| preference.is_master);
@@ -99,7 +99,8 @@ fn initial_master<'m>(preferences: &[HostPreference<'m>]) -> Option<&'m str> {
     }
 }
 
-/// Returns the `resource-stickiness` of a target.
+/// Returns the `resource-stickiness` of a failover unit, and adds notes for its `nopreempt` and
+/// `preempt_delay` lines.
 pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -> &'static str {
     let preferences = host_preferences(unit);
     let best = highest_priority_hosts(&preferences);
@@ -263,7 +264,7 @@ pub(super) fn write_priorities(
             )?,
         }
     }
-    // Ban the target from hosts whose file lacks this instance.
+    // Ban the unit from hosts whose file lacks this instance.
     for host in hosts {
         if !preferences
             .iter()
@@ -294,8 +295,8 @@ fn uptime_attribute_name(s: u32) -> String {
     format!("settled-{s}")
 }
 
-/// Generates the resources that maintain these attributes: checks that always succeed and count
-/// results from their start.
+/// Generates the resources that maintain the uptime attributes for `preempt_delay`. Each is a check
+/// that always succeeds, and sets its attribute after enough consecutive results.
 pub(super) fn write_uptime_checks(
     units: &[FailoverUnit<'_>],
     hosts: &[HostConfig],
@@ -317,7 +318,7 @@ pub(super) fn write_uptime_checks(
     }
     for (s, (at, on_hosts)) in by_delay {
         let attribute = uptime_attribute_name(s);
-        // The first check runs immediately, so one more than fits into the delay is needed.
+        // The first check runs at time 0, so the delay spans one more check than it has intervals.
         let interval_s = s.min(10);
         let rise = s.div_ceil(interval_s) + 1;
         let body = format!(

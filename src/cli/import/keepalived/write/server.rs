@@ -12,8 +12,8 @@ use super::alert::MailSubjects;
 use super::params::{Params, format_per_host};
 use super::{FailoverUnit, unique_id};
 
-/// Generates all virtual servers. `placed` holds the targets with their resource names. Returns the
-/// clones.
+/// Generates all virtual servers. `placed` holds the failover units with their resource names.
+/// Returns the names of the clones.
 pub(super) fn write(
     hosts: &[HostConfig],
     placed: &[(&FailoverUnit<'_>, String)],
@@ -91,7 +91,7 @@ fn write_virtual_server(
     let mut has_address = false;
     for (unit, vip) in placed {
         let mut instances = unit.instances();
-        // A firewall mark does not identify an address, so it may belong to any target.
+        // A firewall mark does not identify an address, so it may belong to any failover unit.
         let is_related = addresses.is_empty()
             || instances.any(|(_, it)| {
                 it.addresses
@@ -102,9 +102,10 @@ fn write_virtual_server(
             continue;
         }
         has_address = true;
-        // The IPVS table is set up before the address starts, but later failures of the checks do
-        // not move the address. It leaves a node that sees too few real servers only if another
-        // node sees enough: a negative score would stop it when no node does.
+        // The IPVS table is set up before the address starts, but later failures of the health
+        // checks do not stop the address. The positive score moves it off a node that reaches too
+        // few real servers only if another node reaches enough; a negative score would stop it when
+        // no node does.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),
             format!("colocation {vip}-beside-{name} inf: {vip} {clone}"),

@@ -1,5 +1,6 @@
-//! Generates a target for mixed mode, where a host still runs keepalived: one VRRP speaker for the
-//! whole cluster, which sets the addresses itself while it is master.
+//! Generates the resources of a failover unit in mixed mode, where some host still runs keepalived.
+//! The whole cluster acts as one VRRP router through a speaker (`ocf:systole:vrrp`), which sets the
+//! addresses itself while it is master.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -19,7 +20,8 @@ const SPEAKER_SUFFIX: &str = "-vrrp";
 /// Maximum number of weighted checks in a priority; each one doubles the number of parameter sets.
 const MAX_WEIGHTED_CHECKS: usize = 4;
 
-/// Generates the speakers of a target. Returns the top-level resource name and the speakers' names.
+/// Generates the speakers of a failover unit. Returns the top-level resource name and the speakers'
+/// names.
 pub(super) fn write_speakers(
     unit: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
@@ -180,9 +182,8 @@ fn note_mismatched_settings(router: &Router<'_>, builder: &mut ImportBuilder) {
     }
 }
 
-/// Returns the cluster's priority. The cluster is one router with one priority on every node: that
-/// of the importing host, which migrates first, or else the lowest. This way the import moves
-/// nothing.
+/// Returns the VRRP priority that the cluster advertises from every node: that of the importing
+/// host, which migrates first, or else the lowest. This way the import moves no address.
 fn cluster_priority(router: &Router<'_>) -> i32 {
     let here = router.per_host.iter().find(|(host, _)| host.is_local);
     let lowest = router.per_host.iter().min_by_key(|(_, it)| it.priority.1);

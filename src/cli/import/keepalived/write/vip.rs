@@ -1,4 +1,5 @@
-//! Generates the address and route resources of a target when no host runs keepalived any more.
+//! Generates the address and route resources of a failover unit when no host runs keepalived any
+//! more.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,8 +12,8 @@ use crate::import::note::{BlockSyntaxError, SourceLocation};
 use super::params::{Params, format_per_host};
 use super::{FailoverUnit, operations, placement, unique_id};
 
-/// Generates the resources of a target. Returns the top-level resource name and the primitives'
-/// names.
+/// Generates the resources of a failover unit. Returns the top-level resource name and the
+/// primitives' names.
 pub(super) fn write_vip_resources(
     unit: &FailoverUnit<'_>,
     written: &mut BTreeSet<IpAddr>,
