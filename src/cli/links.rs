@@ -140,14 +140,14 @@ mod tests {
 
     #[test]
     fn creates_links_and_leaves_foreign_files_alone() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let at = |name: &str| dir.path().join(name);
         let program = Path::new("/opt/new/systole");
         std::fs::write(at("crm_mon"), "theirs").expect("a file");
-        std::fs::create_dir(at("crm_node")).expect("a folder");
+        std::fs::create_dir(at("crm_node")).expect("create a temporary directory");
         symlink("/bin/sh", at("crm")).expect("a link");
         symlink("/opt/old/systole", at("cibadmin")).expect("a link");
-        let report = make(dir.path(), program, false).expect("they are made");
+        let report = make(dir.path(), program, false).expect("the links are created");
         let left: Vec<_> = report.left.iter().map(|(path, _)| path.clone()).collect();
         assert_eq!(left, [at("crm"), at("crm_mon"), at("crm_node")]);
         assert_eq!(report.links, names().count() - 3);
@@ -159,13 +159,13 @@ mod tests {
             "theirs"
         );
 
-        let report = make(dir.path(), program, true).expect("they are made");
+        let report = make(dir.path(), program, true).expect("the links are created");
         assert_eq!(report.kept, [at("crm.saved"), at("crm_mon.saved")]);
         assert_eq!(report.left, [(at("crm_node"), DIRECTORY_LABEL.to_owned())]);
         assert_eq!(target("crm_mon").as_deref(), Some(program));
-        let saved = std::fs::read_to_string(at("crm_mon.saved")).expect("it is kept");
+        let saved = std::fs::read_to_string(at("crm_mon.saved")).expect("the backup exists");
         assert_eq!(saved, "theirs");
-        let again = make(dir.path(), program, false).expect("they are there");
+        let again = make(dir.path(), program, false).expect("existing links are accepted");
         assert_eq!((again.links, again.kept), (names().count() - 1, Vec::new()));
 
         // Alternate between two binary names while `crm.saved` is already taken.
@@ -174,15 +174,17 @@ mod tests {
             std::fs::write(program, "").expect("a file");
         }
         let [one, two] = &programs;
-        make(dir.path(), one, true).expect("they are made");
+        make(dir.path(), one, true).expect("the links are created");
         for (program, saved) in [(two, 2), (one, 3), (two, 2), (one, 3)] {
-            let report = make(dir.path(), program, true).expect("they are made");
+            let report = make(dir.path(), program, true).expect("the links are created");
             let saved = at(&format!("crm.saved.{saved}"));
             assert!(report.kept.contains(&saved), "{:?}", report.kept);
             assert_eq!(target("crm").as_ref(), Some(program));
         }
-        let hidden = std::fs::read_dir(dir.path()).expect("a folder").flatten();
+        let hidden = std::fs::read_dir(dir.path())
+            .expect("create a temporary directory")
+            .flatten();
         let hidden = hidden.filter(|entry| entry.file_name().to_string_lossy().starts_with('.'));
-        assert_eq!(hidden.count(), 0, "nothing half-done is left");
+        assert_eq!(hidden.count(), 0, "no temporary link remains");
     }
 }

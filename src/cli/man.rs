@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn converts_help_to_man_page() {
         let help = "tool - does it\n\nUsage: tool [OPTIONS]\n\nOptions:\n  -x, --file=FILE  Read\n                   it\n  --all\n";
-        let text = page_from_help("tool", help).expect("memory takes it");
+        let text = page_from_help("tool", help).expect("writing to memory cannot fail");
         let text = String::from_utf8(text).expect("text");
         for part in [
             "tool \\- does it",

@@ -200,7 +200,7 @@ mod tests {
         let filter = HistoryFilter {
             from_s: Some(10),
             to_s: Some(20),
-            excluded: vec![Regex::new("^Start").expect("it is one")],
+            excluded: vec![Regex::new("^Start").expect("a valid regex")],
             max_actions: None,
         };
         assert!(filter.shows_time(10) && filter.shows_time(20));

@@ -15,7 +15,7 @@ fn session(lines: &[&str]) -> String {
 
 /// Like `session`, but on the given CIB.
 fn session_on(cib: &str, lines: &[&str]) -> String {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let file = dir.path().join("cib.xml");
     std::fs::write(&file, cib).expect("a file is written");
     let mut output = String::new();
@@ -92,19 +92,19 @@ fn passwords_are_masked_and_a_mask_keeps_the_stored_value() {
 
 #[test]
 fn batch_file_error_shows_the_invalid_word() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let (file, commands) = (dir.path().join("cib.xml"), dir.path().join("b.crm"));
     std::fs::write(&file, write::pretty(Cib::empty().root())).expect("a file is written");
     let text = "configure\nprimitive a ocf:systole:Dummy\nprimitve b ocf:systole:Dummy\n";
     std::fs::write(&commands, text).expect("a file is written");
     let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
     let failure = super::prompt::batch(&mut shell, &commands.display().to_string())
-        .expect_err("a word is wrong");
+        .expect_err("the misspelled command is rejected");
     assert_eq!(
         failure.message,
         "line 3: unrecognized subcommand 'primitve'"
     );
-    let (source, span) = failure.source.expect("its place is known");
+    let (source, span) = failure.source.expect("the error has a span");
     assert_eq!(&source[span], "primitve");
     let cib = shell.cib().expect("the file is read");
     assert!(cib.root().find_id("a").is_none(), "nothing is committed");

@@ -147,7 +147,7 @@ pub enum HistoryCommand {
     /// Show the number and time range of the stored transitions
     #[command(after_help = "Example:\n  crm history info")]
     Info,
-    /// Explain the newest transition
+    /// Show the newest transition
     #[command(after_help = "Example:\n  crm history latest")]
     Latest,
     /// List all transitions, the newest last

@@ -74,8 +74,8 @@ pub(super) fn revert_to(
     let session = shell.session()?;
     if session.is_changed() {
         return Err(
-            Failure::new(CrmExit::EXISTS, "there are changes that are not committed")
-                .cure("crm configure commit, or crm configure refresh to drop them"),
+            Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
+                .cure("run crm configure commit, or crm configure refresh to discard them"),
         );
     }
     restore_configuration(session, previous, reverted);

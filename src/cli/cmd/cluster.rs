@@ -131,7 +131,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         let path = match path {
             _ if member.id == status.me => "this node".to_owned(),
             Some((_, Some(address))) => format!("reached at {address}"),
-            Some((_, None)) => "NOT reached".to_owned(),
+            Some((_, None)) => "UNREACHABLE".to_owned(),
             None => "no path known".to_owned(),
         };
         let addresses: Vec<String> = member.addresses.iter().map(ToString::to_string).collect();

@@ -94,7 +94,7 @@ fn preview_and_write(
     let needs_preview = should_prompt || options.dry_run || options.safe || options.json;
     if patch::diff(old, new).without_versions().changes.is_empty() {
         if needs_preview && !options.json {
-            shell.say("nothing changes")?;
+            shell.say("no changes to commit")?;
         } else if options.json {
             shell.say("{}")?;
         }
@@ -140,7 +140,10 @@ fn preview_and_write(
     if options.safe && !risks.is_empty() {
         return Err(Failure::new(
             CrmExit::UNSAFE,
-            format!("nothing was changed, because of: {}", risks.join("; ")),
+            format!(
+                "nothing was changed, because --safe rejects these risks: {}",
+                risks.join("; ")
+            ),
         )
         .cure("revise the change, or omit --safe if this is intended"));
     }
@@ -200,7 +203,7 @@ fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Resul
 }
 
 fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
-    if shell.ask("Do it?")? {
+    if shell.ask("Apply this change?")? {
         Ok(())
     } else {
         Err(Failure::new(CrmExit::ERROR, "nothing was changed"))

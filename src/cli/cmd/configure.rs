@@ -395,11 +395,13 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         let facts = facts_of(&cib);
         for id in ids {
             if let Some(node) = running_on(&facts, id) {
-                return Err(
-                    Failure::new(CrmExit::UNSAFE, format!("{id:?} runs on {node}")).cure(format!(
-                        "stop it first: crm -w resource stop {id} (or delete it with --force)"
-                    )),
-                );
+                return Err(Failure::new(
+                    CrmExit::UNSAFE,
+                    format!("cannot delete {id:?}: it runs on {node}"),
+                )
+                .cure(format!(
+                    "stop it first: crm -w resource stop {id} (or delete it with --force)"
+                )));
             }
         }
     }
@@ -428,7 +430,7 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
 
 fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
     if !crate::language::is_id(new) {
-        return Err(Failure::usage(format!("{new:?} can't be an id"))
+        return Err(Failure::usage(format!("{new:?} is not a valid id"))
             .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"));
     }
     let facts = facts_of(&shell.cib()?);
@@ -436,10 +438,11 @@ fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
         && !shell.force
         && shell.access.live()
     {
-        return Err(
-            Failure::new(CrmExit::UNSAFE, format!("{old:?} runs on {node}"))
-                .cure(format!("stop it first: crm -w resource stop {old}")),
-        );
+        return Err(Failure::new(
+            CrmExit::UNSAFE,
+            format!("cannot rename {old:?}: it runs on {node}"),
+        )
+        .cure(format!("stop it first: crm -w resource stop {old}")));
     }
     apply_change(shell, |session| {
         if session.document.find(old).is_none() {
@@ -487,7 +490,7 @@ fn modgroup(
             (true, Some(_)) => {
                 return Err(Failure::new(
                     CrmExit::EXISTS,
-                    format!("{member:?} is in {group:?} already"),
+                    format!("{member:?} is already in {group:?}"),
                 ));
             }
             (false, None) => {
@@ -533,8 +536,9 @@ fn modgroup(
 fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let as_xml = words.first().is_some_and(|word| word == "xml");
     let Some((file, ids)) = words[usize::from(as_xml)..].split_first() else {
-        return Err(Failure::usage("the name of the file is missing")
-            .cure("crm configure save [xml] FILE [IDS]"));
+        return Err(
+            Failure::usage("no output file specified").cure("crm configure save [xml] FILE [IDS]")
+        );
     };
     let session = shell.session()?;
     let mut selectors: Vec<String> = if as_xml {

@@ -96,12 +96,14 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
         });
         match done {
             Some(true) => Ok(()),
-            Some(false) => Err(
-                Failure::new(CrmExit::NO_SUCH, format!("{id} has no {name}")).cure(
-                    "set only changes existing values; add new ones with crm resource param \
+            Some(false) => {
+                Err(
+                    Failure::new(CrmExit::NO_SUCH, format!("{id} has no attribute {name:?}")).cure(
+                        "set only changes existing values; add new ones with crm resource param \
                          or meta",
-                ),
-            ),
+                    ),
+                )
+            }
             None => Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {id:?}"))
                     .cure("crm configure show lists all objects"),
@@ -143,15 +145,18 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
     for time in std::iter::once(interval).chain(timeout) {
         span::parse_ms(time).map_err(|_| {
             Failure::usage(format!("{time:?} is not a valid duration"))
-                .cure("write for example 10s:20s")
+                .cure("use INTERVAL[:TIMEOUT], for example 10s:20s")
         })?;
     }
     edit(shell, |root| {
         let (element, _) = object::find_resource_element(root, id)
             .ok_or_else(|| unknown_resource_error(root, id))?;
         if !element.is("primitive") {
-            return Err(Failure::usage(format!("{id} is a {}", element.tag()))
-                .cure("only primitives are monitored"));
+            return Err(Failure::usage(format!(
+                "cannot add a monitor: {id} is a {}",
+                element.tag()
+            ))
+            .cure("only primitives are monitored"));
         }
         let mut op_id = format!("{id}-monitor-{interval}");
         op_id.extend(role.map(|role| format!("-{role}")));
@@ -178,9 +183,9 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
             false => Ok(()),
             true => Err(Failure::new(
                 CrmExit::EXISTS,
-                format!("{id} is monitored every {interval} already"),
+                format!("{id} already has a monitor with interval {interval}"),
             )
-            .cure(format!("crm configure edit {id}"))),
+            .cure(format!("to change it, run crm configure edit {id}"))),
         }
     })
 }
@@ -274,7 +279,8 @@ pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result
 /// Pipes text through a shell command and returns its output.
 fn pipe_through(program: &str, text: String) -> Result<String, Failure> {
     let failed = |why: String| {
-        Failure::new(CrmExit::ERROR, format!("{program:?}: {why}")).cure("nothing was changed")
+        Failure::new(CrmExit::ERROR, format!("filter {program:?} failed: {why}"))
+            .cure("nothing was changed")
     };
     let mut spec = ProcessSpec::new("/bin/sh")
         .arg("-c")
@@ -310,7 +316,8 @@ mod tests {
 
     #[test]
     fn filter_program_rewrites_text() {
-        let new = pipe_through("sed s/a/b/", "primitive a\n".to_owned()).expect("it runs");
+        let new =
+            pipe_through("sed s/a/b/", "primitive a\n".to_owned()).expect("the filter succeeds");
         assert_eq!(new, "primitive b\n");
         assert!(pipe_through("exit 3", String::new()).is_err());
     }

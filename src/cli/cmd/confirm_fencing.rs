@@ -199,7 +199,7 @@ mod tests {
             let at = facts.node_by_name(name).expect("configured");
             describe_confirmation(&cib, &facts, at, None, purpose)
         };
-        let recovery = describe("b", ConfirmationPurpose::Recovery).expect("it is lost");
+        let recovery = describe("b", ConfirmationPurpose::Recovery).expect("the node is lost");
         assert!(recovery.contains("You confirm that b is off"), "{recovery}");
         assert!(recovery.contains("vip"), "{recovery}");
         assert!(
@@ -207,11 +207,11 @@ mod tests {
             "{recovery}"
         );
         assert!(!recovery.contains("from the cluster"), "{recovery}");
-        let removal = describe("b", ConfirmationPurpose::Removal).expect("it is lost");
+        let removal = describe("b", ConfirmationPurpose::Removal).expect("the node is lost");
         assert!(removal.contains("Removing b from the cluster"), "{removal}");
         for (name, why) in [("a", "is up"), ("c", "is known to be off")] {
-            let reason =
-                describe(name, ConfirmationPurpose::Removal).expect_err("nothing hangs on it");
+            let reason = describe(name, ConfirmationPurpose::Removal)
+                .expect_err("no confirmation is needed");
             assert!(reason.contains(why), "{reason}");
         }
     }

@@ -61,7 +61,10 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
     }
     Err(Failure::new(
         CrmExit::UNSATISFIED,
-        format!("services are lost with {}", fatal.join(", ")),
+        format!(
+            "services would be lost by a failure of {}",
+            fatal.join(", ")
+        ),
     )
     .cure("crm explain RESOURCE --node NODE shows why it cannot run on another node"))
 }
@@ -112,7 +115,9 @@ fn as_text(result: &DrillResult) -> String {
         out.push_str("  no resources are running\n");
     }
     for (node, what, left, all) in &result.capacity {
-        out.push_str(&format!("  left on {node}: {what} {left} of {all}\n"));
+        out.push_str(&format!(
+            "  capacity left on {node}: {what} {left} of {all}\n"
+        ));
     }
     out
 }

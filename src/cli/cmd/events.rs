@@ -88,9 +88,9 @@ pub(super) fn run(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> 
     if shown.is_empty() {
         let about = match words.as_slice() {
             [] => String::new(),
-            words => format!(" about {}", words.join(", ")),
+            words => format!(" for {}", words.join(", ")),
         };
-        let text = format!("nothing is recorded{about}");
+        let text = format!("no events are recorded{about}");
         return Err(Failure::new(CrmExit::NO_SUCH, text)
             .cure(journalctl_command(from_s, query.to_s.or(shell.past.to_s))));
     }

@@ -18,9 +18,9 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
     let words: Vec<&str> = explain.what.iter().map(String::as_str).collect();
     match (&explain.transition, words.as_slice()) {
         (Some(_), [_, ..]) => Err(Failure::usage(
-            "a transition is explained as a whole, without a resource",
+            "--transition cannot be combined with a resource or node",
         )
-        .cure("give --transition [NUMBER] alone, or a resource alone")),
+        .cure("specify either --transition [NUMBER] or a resource")),
         (Some(name_or_path), []) if name_or_path.is_empty() => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
             print_explanation(

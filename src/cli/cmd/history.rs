@@ -34,9 +34,12 @@ fn saved_input_names_in(data: &Path) -> Result<Vec<scheduler_inputs::InputName>,
     let dir = scheduler_inputs::folder(data);
     let names = scheduler_inputs::list(data).map_err(|error| {
         let failure = Failure::from(error);
-        let text = format!("{}: {failure}", dir.display());
+        let text = format!(
+            "failed to list the transitions in {}: {failure}",
+            dir.display()
+        );
         Failure::new(failure.exit, text).cure(
-            "transitions are saved on the coordinator (see crm status) and are readable only by \
+            "transitions are saved on the DC (see crm status) and are readable only by \
              root",
         )
     })?;
@@ -53,8 +56,7 @@ pub(super) fn no_inputs_error() -> Failure {
 fn no_inputs_error_in(data: &Path) -> Failure {
     let dir = scheduler_inputs::folder(data);
     let text = format!("no transition is saved in {}", dir.display());
-    Failure::new(CrmExit::NO_SUCH, text)
-        .cure("transitions are saved on the coordinator; see crm status")
+    Failure::new(CrmExit::NO_SUCH, text).cure("transitions are saved on the DC; see crm status")
 }
 
 /// Prints the latest transitions that match the session's filters.

@@ -290,7 +290,7 @@ fn parse_time_s(text: &str) -> Result<i64, Failure> {
     let date = DateTime::parse(text, now);
     date.map(DateTime::epoch_s).map_err(|_| {
         Failure::usage(format!("{text:?} is not a valid date and time"))
-            .cure("write for example \"2026-11-27 10:00:00Z\"")
+            .cure("use a format like \"2026-11-27 10:00:00Z\"")
     })
 }
 
@@ -349,7 +349,9 @@ mod tests {
             parse("dot p.svg svg"),
             Ok((GraphFormat::Svg, file("p.svg")))
         );
-        let hint = parse("dot p.png png").expect_err("no picture").to_string();
+        let hint = parse("dot p.png png")
+            .expect_err("png is unsupported")
+            .to_string();
         assert!(hint.contains("png"), "{hint}");
     }
 }

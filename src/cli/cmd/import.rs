@@ -26,7 +26,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     if !applies && (options.yes || options.ask || options.safe || options.confirm_within.is_some())
     {
         return Err(Failure::usage("nothing is committed without --apply")
-            .cure("add --apply, or leave --yes, --ask, --safe and --confirm-within out"));
+            .cure("add --apply, or omit --yes, --ask, --safe and --confirm-within"));
     }
     let mut sources = Vec::new();
     for word in &import.files {

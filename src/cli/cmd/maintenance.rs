@@ -54,7 +54,7 @@ fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Fa
             CrmExit::UNSAFE,
             format!("{id} is managed by the cluster, which would undo this action"),
         )
-        .cure(format!("crm maintenance on {id} first, or crm -F")));
+        .cure(format!("run crm maintenance on {id} first, or use crm -F")));
     }
     let task = match action {
         "monitor" => AgentTask::Check,

@@ -92,8 +92,9 @@ fn full_name(agent: &str) -> Result<String, Failure> {
     match provider {
         Some(provider) => Ok(format!("ocf:{provider}:{agent}")),
         None => Err(
-            Failure::new(CrmExit::NO_SUCH, format!("there is no OCF agent {agent:?}"))
-                .cure("crm ra list CLASS lists agents; name others as CLASS:TYPE"),
+            Failure::new(CrmExit::NO_SUCH, format!("there is no OCF agent {agent:?}")).cure(
+                "crm ra list CLASS lists agents; specify agents of other classes as CLASS:TYPE",
+            ),
         ),
     }
 }

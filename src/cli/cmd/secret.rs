@@ -31,7 +31,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
         .any(|name| name.contains('/') || name.starts_with('.'))
     {
         return Err(Failure::usage(format!(
-            "{id:?} or {param:?} can't be the name of a file"
+            "invalid secret name {id:?}, {param:?}: names must not contain / or start with a dot"
         )));
     }
     let root = shell.cib()?.into_root();
@@ -52,17 +52,18 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
             }
             Ok(())
         }
-        ("set", None) => Err(Failure::usage("a value is missing")
+        ("set", None) => Err(Failure::usage("no value specified for the secret")
             .cure("crm resource secret RESOURCE set PARAMETER VALUE")),
         (_, Some(word)) => {
-            Err(Failure::usage(format!("{word:?} is not expected")).cure("only set has a value"))
+            Err(Failure::usage(format!("unexpected argument {word:?}"))
+                .cure("only set takes a value"))
         }
         ("stash", None) => {
             let value = current.ok_or_else(|| not_set_error(id, param))?;
             if value == REFERENCE {
                 return Err(Failure::new(
                     CrmExit::EXISTS,
-                    format!("{param} of {id} is a secret already"),
+                    format!("{param} of {id} is already a secret"),
                 )
                 .cure("crm resource secret RESOURCE check PARAMETER"));
             }
@@ -88,7 +89,10 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
                 Some(REFERENCE) => Ok(()),
                 Some(_) => Err(Failure::new(
                     CrmExit::CONFIG,
-                    format!("{param} of {id} has a secret, and another value in the configuration"),
+                    format!(
+                        "{param} of {id} has a secret file, but the configuration holds a plain \
+                         value instead"
+                    ),
                 )
                 .cure(
                     "crm resource secret RESOURCE stash PARAMETER stores that value as the secret",
@@ -154,7 +158,7 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
         .collect();
     if !unreachable.is_empty() {
         shell.warn(&format!(
-            "not reached: {}; the secret is delivered on rejoin",
+            "unreachable nodes: {}; they receive the secret when they rejoin",
             unreachable.join(", ")
         ));
     }
@@ -196,7 +200,10 @@ fn delete_secret(shell: &mut Shell, file: &SecretFile) -> Result<(), Failure> {
     };
     for response in broadcast_request(shell, request)? {
         if let Some(why) = response.why {
-            shell.warn(&format!("{} still has the file: {why}", response.node));
+            shell.warn(&format!(
+                "failed to delete the secret file on {}: {why}",
+                response.node
+            ));
         }
     }
     Ok(())
@@ -242,7 +249,8 @@ impl SecretFile {
         let sign = std::fs::read_to_string(sign).map_err(missing)?;
         if sign.split_whitespace().next() != Some(digest::bytes(&value).as_str()) {
             let text = format!("{} does not match its signature", path.display());
-            return Err(Failure::new(CrmExit::DIGEST, text).cure("set it again"));
+            return Err(Failure::new(CrmExit::DIGEST, text)
+                .cure("set it again: crm resource secret RESOURCE set PARAMETER VALUE"));
         }
         Ok(String::from_utf8_lossy(&value)
             .trim_end_matches('\n')
@@ -256,7 +264,7 @@ mod tests {
 
     #[test]
     fn executor_reads_stored_secret() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let file = SecretFile::new(dir.path(), "db", "pw");
         let secret = Secret {
             rsc: "db".into(),

@@ -34,7 +34,7 @@ pub(crate) fn create_shadow(
             "empty" => empty = true,
             "force" | "withstatus" => {}
             other => {
-                return Err(Failure::usage(format!("{other:?} is not expected"))
+                return Err(Failure::usage(format!("unexpected argument {other:?}"))
                     .cure("crm cib new NAME [empty] [force]"));
             }
         }
@@ -59,7 +59,7 @@ pub(crate) fn switch_cib(shell: &mut Shell, name: Option<&str>) -> Result<(), Fa
     if !shell.deferred {
         return Err(
             Failure::usage("this setting only lasts for an interactive session").cure(format!(
-                "at a prompt: crm, then cib use {name}; for one command: CIB_shadow={name} crm ..."
+                "run crm, then cib use {name}; or, for a single command: CIB_shadow={name} crm ..."
             )),
         );
     }
@@ -90,8 +90,8 @@ fn reject_uncommitted_changes(shell: &mut Shell) -> Result<(), Failure> {
         .is_some_and(|session| session.is_changed())
     {
         return Err(
-            Failure::new(CrmExit::EXISTS, "there are changes that are not committed")
-                .cure("configure commit, or configure refresh to drop them"),
+            Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
+                .cure("run configure commit, or configure refresh to discard them"),
         );
     }
     shell.session = None;
@@ -135,8 +135,11 @@ pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
 pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     for name in names {
         if shell.copy.as_deref() == Some(name) {
-            return Err(Failure::new(CrmExit::UNSAFE, format!("{name} is in use"))
-                .cure("cib use live first"));
+            return Err(Failure::new(
+                CrmExit::UNSAFE,
+                format!("cannot delete shadow CIB {name}: it is in use"),
+            )
+            .cure("switch to the live CIB first: cib use live"));
         }
         let file = access::shadow_file(OsStr::new(name));
         if !file.exists() {
@@ -252,7 +255,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
             CrmExit::EXISTS,
             format!("shadow CIB {name:?} already exists"),
         )
-        .cure("crm -F replaces it; or give another name after the input"));
+        .cure("use crm -F to replace it, or choose another name: crm cib import INPUT NAME"));
     }
     let mut root = cib.into_root();
     // Drop the saved evaluation time, so that the copy behaves like any other configuration.
@@ -262,5 +265,8 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
     }
     access::store_atomically(&copy, &write::pretty(&root))?;
     activate_shadow(shell, name)?;
-    shell.say(&format!("{name}: copy of {}", file.display()))
+    shell.say(&format!(
+        "{name}: shadow CIB created from {}",
+        file.display()
+    ))
 }

@@ -454,8 +454,8 @@ mod tests {
                 ..ClusterStatus::default()
             })
         };
-        assert_eq!(warning_for(40), None, "every disk is busy now and then");
-        let warning = warning_for(12_000).expect("too long");
+        assert_eq!(warning_for(40), None, "a short delay is not reported");
+        let warning = warning_for(12_000).expect("a warning");
         assert!(
             warning.contains("DISK HANGS") && warning.contains("12s"),
             "{warning}"
@@ -482,7 +482,7 @@ mod tests {
             })
         };
         assert_eq!(warning_for(&[]), None);
-        let warning = warning_for(&["a_start_0 on n1", "b", "c", "d", "e"]).expect("something");
+        let warning = warning_for(&["a_start_0 on n1", "b", "c", "d", "e"]).expect("a warning");
         assert!(
             warning.contains("a_start_0 on n1, b, c and 2 more"),
             "{warning}"

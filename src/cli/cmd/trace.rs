@@ -35,8 +35,10 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
             .ok_or_else(|| unknown_resource_error(root, id))?;
         ensure_known_operation(element, id, trace)?;
         if !element.is("primitive") {
-            return Err(Failure::usage(format!("{id} is a {}", element.tag()))
-                .cure("specify a primitive: only primitives have agents"));
+            return Err(
+                Failure::usage(format!("cannot trace {id}: it is a {}", element.tag()))
+                    .cure("specify a primitive: only primitives have agents"),
+            );
         }
         let inherited = inherited_operations(root, element);
         object::with_resource(root, id, &mut |element| {
@@ -277,7 +279,7 @@ mod tests {
             </resources></configuration></cib>";
         let root =
             crate::xml::parse(text.as_bytes(), &crate::xml::Limits::CIB).expect("well-formed");
-        let before = root.find_id("a").expect("it is there").clone();
+        let before = root.find_id("a").expect("the item exists").clone();
         let trace = TraceArgs {
             id: "a".into(),
             op: Some("monitor".into()),

@@ -79,7 +79,7 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     ),
     (
         "cluster rename",
-        "nothing depends on the cluster name",
+        "the name is an ordinary cluster option, and nothing depends on it",
         "crm configure property cluster-name=NAME",
     ),
     (

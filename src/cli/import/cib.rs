@@ -55,7 +55,7 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
     }
     let Some(configuration) = new.child("configuration") else {
         return Err(
-            BlockSyntaxError::new(file, old.line(), "it has no <configuration>")
+            BlockSyntaxError::new(file, old.line(), "the CIB has no <configuration>")
                 .cure("import a whole CIB, as cibadmin --query prints it"),
         );
     };

@@ -15,7 +15,7 @@ pub(super) fn source(file: &str, text: &str) -> Source {
 }
 
 fn no_includes(_: &str, pattern: &str) -> Result<Vec<IncludedFile>, String> {
-    Err(format!("{pattern} is not there"))
+    Err(format!("{pattern} does not exist"))
 }
 
 pub(super) fn default_context() -> ImportContext<'static> {
@@ -48,8 +48,8 @@ pub(super) fn import_error(text: &str, kind: ImportFormat) -> String {
         ..source("f", text)
     };
     let result = import(&[source], &default_context()).and_then(|import| import.text());
-    let error = result.expect_err("it is broken");
-    assert!(error.cure.is_some(), "no cure: {error}");
+    let error = result.expect_err("the import fails");
+    assert!(error.cure.is_some(), "no hint: {error}");
     error.to_string()
 }
 
@@ -209,7 +209,7 @@ fn nodes_that_did_not_join_are_left_out() {
 fn cib_errors_report_line_numbers() {
     for (text, expected) in [
         ("<cib>\n<configuration>\n</cib>", "f:3: "),
-        ("<cib/>", "f:1: it has no <configuration>"),
+        ("<cib/>", "f:1: the CIB has no <configuration>"),
         ("<html/>", "f:1: <html> is not a CIB element"),
         (
             "<cib validate-with='pacemaker-3.0' admin_epoch='0' epoch='0' num_updates='0'>\n<configuration>\n\

@@ -44,11 +44,14 @@ fn set_and_monitor_change_single_values() {
     }
     let invalid = run(&["configure set a.nothing 7", "configure set z.delay 7"]);
     assert!(
-        invalid.contains("a has no nothing") && invalid.contains("no object \"z\""),
+        invalid.contains("a has no attribute \"nothing\"") && invalid.contains("no object \"z\""),
         "{invalid}"
     );
     let twice = run(&["configure monitor a 10s"]);
-    assert!(twice.contains("monitored every 10s already"), "{twice}");
+    assert!(
+        twice.contains("already has a monitor with interval 10s"),
+        "{twice}"
+    );
 }
 
 #[test]

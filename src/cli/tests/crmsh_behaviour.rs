@@ -51,9 +51,12 @@ fn conflicting_attributes_are_removed_or_reported() {
     let above = last_output(&["resource unmanage g", "resource maintenance b off"]);
     assert!(above.contains("g stays unmanaged"), "{above}");
     let own = last_output(&["resource unmanage g", "resource manage b"]);
-    assert_eq!(own, "", "its own word counts before that of its group");
+    assert_eq!(own, "", "a member's setting overrides its group's");
     let quiet = last_output(&[on, "resource unmanage a"]);
-    assert_eq!(quiet, "", "who wants it left alone has it");
+    assert_eq!(
+        quiet, "",
+        "no warning: the resource is unmanaged as requested"
+    );
     for forced in [
         "-F resource manage a",
         "-F resource unmanage a",

@@ -43,11 +43,12 @@ impl Cluster<'_> {
             } else {
                 ("true", "online")
             };
-            write!(text, r#"<node_state id="{id}" uname="{node}" in_ccm="{member}" crmd="{daemon}" join="member" expected="member">"#).expect("a string takes all");
+            write!(text, r#"<node_state id="{id}" uname="{node}" in_ccm="{member}" crmd="{daemon}" join="member" expected="member">"#).expect("writing to a String cannot fail");
             if node == "h1" {
                 text.push_str(self.h1_transient);
             }
-            write!(text, r#"<lrm id="{id}"><lrm_resources>"#).expect("a string takes all");
+            write!(text, r#"<lrm id="{id}"><lrm_resources>"#)
+                .expect("writing to a String cannot fail");
             let mut all: Vec<&str> = self.running.iter().map(|(rsc, _)| *rsc).collect();
             all.push("fence");
             all.dedup();
@@ -65,7 +66,7 @@ impl Cluster<'_> {
                 } else {
                     r#"class="ocf" provider="systole" type="Dummy""#
                 };
-                write!(text, r#"<lrm_resource id="{rsc}" {agent}><lrm_rsc_op id="{rsc}_last_0" operation_key="{rsc}_{task}_0" operation="{task}" transition-key="1:1:{rc}:u" transition-magic="0:{rc};1:1:{rc}:u" call-id="1" rc-code="{rc}" op-status="0" interval="0" op-digest="{DIGEST}"/>"#).expect("a string takes all");
+                write!(text, r#"<lrm_resource id="{rsc}" {agent}><lrm_rsc_op id="{rsc}_last_0" operation_key="{rsc}_{task}_0" operation="{task}" transition-key="1:1:{rc}:u" transition-magic="0:{rc};1:1:{rc}:u" call-id="1" rc-code="{rc}" op-status="0" interval="0" op-digest="{DIGEST}"/>"#).expect("writing to a String cannot fail");
                 if node == "h1" && rsc == "db" {
                     text.push_str(self.h1_history);
                 }
@@ -267,12 +268,12 @@ fn explains_saved_transition() {
         resources: DB,
         ..Cluster::default()
     };
-    let cib = parse(cluster.text(), &Limits::CIB).expect("it is XML");
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let cib = parse(cluster.text(), &Limits::CIB).expect("well-formed XML");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let file = dir.path().join("pe-input-7.bz2");
     std::fs::write(
         &file,
-        scheduler_inputs::pack(&cib, 3, 1_600_000_000).expect("memory takes all"),
+        scheduler_inputs::pack(&cib, 3, 1_600_000_000).expect("writing to memory cannot fail"),
     )
     .expect("a file");
     let shown = file.display().to_string();
@@ -670,7 +671,7 @@ fn status_and_transition_use_same_sentences() {
     let sentence = first_line(&output)
         .split(". `crm")
         .next()
-        .expect("it has a beginning");
+        .expect("split yields at least one part");
     assert!(
         output.contains(&format!("  * {sentence}; details: crm explain db\n")),
         "{output}"

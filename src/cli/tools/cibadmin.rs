@@ -56,26 +56,26 @@ Usage: cibadmin [COMMAND] [OPTIONS]
 
 Commands:
   -Q, --query          Show the CIB or a part of it (the default)
-  -C, --create         Add what is not there yet
-  -M, --modify         Merge into what is there (-c: create what is missing)
-  -R, --replace        Put the input in place of what is there
+  -C, --create         Create an element that does not exist yet
+  -M, --modify         Merge the input into an existing element (-c: create it if missing)
+  -R, --replace        Replace an existing element with the input
   -D, --delete         Remove the first match
   -d, --delete-all     Remove all matches of an XPath (needs --force)
   -P, --patch          Apply a patch
-  -E, --erase          Drop everything (needs --force)
-  -B, --bump           Raise the epoch
-  -u, --upgrade        Rewrite for the newest schema (needs --force)
+  -E, --erase          Erase the configuration (needs --force)
+  -B, --bump           Increment the epoch
+  -u, --upgrade        Upgrade to the latest schema (needs --force)
   -a, --empty          Print an empty CIB
-  -5, --md5-sum        Digest of the input as on disk
-  -6, --md5-sum-versioned   Digest of the input as on the wire
+  -5, --md5-sum        Print the on-disk digest of the input
+  -6, --md5-sum-versioned   Print the on-the-wire digest of the input
 
 Input:
   -x, --xml-file=FILE  -X, --xml-text=TEXT  -p, --xml-pipe
 
-Where:
+Target:
   -o, --scope=SECTION  -A, --xpath=PATH
 
-Further:
+Other options:
   -f, --force  -c, --allow-create  --score  -n, --no-children  -l, --local
 
 Examples:
@@ -377,7 +377,9 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
         }
     }
     match parser.free.first() {
-        Some(word) => Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help")),
+        Some(word) => {
+            Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"))
+        }
         None => Ok(Some(options)),
     }
 }

@@ -51,7 +51,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if let Some(word) = parser.free.first() {
-        return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"));
     }
     match command {
         Some(("nodes", kinds)) => print_nodes(tool, &kinds, quiet, export),

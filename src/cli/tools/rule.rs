@@ -44,7 +44,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if !check {
-        return Err(Failure::usage("No mode operation given").cure("say --check"));
+        return Err(Failure::usage("No mode operation given").cure("specify --check"));
     }
     if rules.is_empty() {
         return Err(Failure::usage("--check requires use of --rule="));

@@ -142,7 +142,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     if value.as_ref().is_some_and(|value| value != "0") {
         // Fail counts are incremented only by real failures; operators can only clear them.
-        return Err(Failure::usage("a count can only be set to 0"));
+        return Err(Failure::usage("a fail count can only be set to 0"));
     }
     let node = match node {
         Some(node) => node,

@@ -113,7 +113,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let (command, given) =
-        command.ok_or_else(|| Failure::usage("no command").cure("see --help"))?;
+        command.ok_or_else(|| Failure::usage("no command specified").cure("see --help"))?;
     match command {
         "fence" => fence(tool, &options, given, Action::Off),
         "reboot" => fence(tool, &options, given, Action::Reboot),
@@ -229,7 +229,7 @@ impl StonithAdminArgs {
 
     fn agent(&self, command: &str) -> Result<String, Failure> {
         self.agent.clone().ok_or_else(|| {
-            Failure::usage(format!("{command} needs an agent")).cure("say --agent=AGENT")
+            Failure::usage(format!("{command} needs an agent")).cure("specify --agent=AGENT")
         })
     }
 }

@@ -114,7 +114,7 @@ mod tests {
         assert!(observer.observe(on("n1"), on("n2")).is_empty());
         assert!(
             observer.observe(nowhere(), on("n2")).is_empty(),
-            "it is on its way"
+            "a move in progress is not a difference"
         );
         let found = observer.observe(on("n3"), on("n2"));
         assert_eq!(found.len(), 1);
@@ -123,11 +123,11 @@ mod tests {
         assert_eq!(
             observer.observe(on("n3"), on("n2")),
             found,
-            "it is still so"
+            "the difference persists"
         );
         assert!(
             observer.observe(on("n3"), on("n3")).is_empty(),
-            "we would have it there now"
+            "both placements now agree"
         );
     }
 
@@ -147,6 +147,9 @@ mod tests {
         assert!(observer.observe(on.clone(), on.clone()).is_empty());
         let found = observer.observe(placement(&[]), on.clone());
         assert_eq!(found[0].theirs, ["Stopped on n1"]);
-        assert!(observer.observe(on.clone(), on).is_empty(), "it is back");
+        assert!(
+            observer.observe(on.clone(), on).is_empty(),
+            "the resource is running again"
+        );
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn run(
     if !plan::is_settled(cib) && !shell.force {
         return Err(
             Failure::new(CrmExit::NOT_YET, "nothing was done: the cluster is busy")
-                .cure("crm cluster wait, or --force"),
+                .cure("run crm cluster wait first, or use --force"),
         );
     }
     if (shell.person || drill.ask) && !drill.yes && !shell.force {
@@ -69,8 +69,10 @@ pub(super) fn run(
         }
     }
     if in_standby(cib, &node) {
-        let text = format!("nothing was done: {node} is in standby already");
-        return Err(Failure::new(CrmExit::EXISTS, text).cure(format!("crm node online {node}")));
+        let text = format!("nothing was done: {node} is already in standby");
+        return Err(
+            Failure::new(CrmExit::EXISTS, text).cure(format!("run crm node online {node} first"))
+        );
     }
     let expected = expected_downtime(cib, result, &node, drill.fence)?;
     let start = Mono::now();
@@ -113,8 +115,13 @@ fn expected_downtime(
     let mut root = cib.root().clone();
     put_standby(&mut root, node, true);
     let input = clock::input_at(clock::wall_s());
-    let report = forecast::forecast(cib.root(), std::slice::from_ref(&root), &input)
-        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
+    let report =
+        forecast::forecast(cib.root(), std::slice::from_ref(&root), &input).map_err(|error| {
+            Failure::new(
+                CrmExit::SOFTWARE,
+                format!("failed to forecast the downtime: {error}"),
+            )
+        })?;
     Ok(report.interruptions)
 }
 
@@ -301,7 +308,7 @@ fn report(
         let observed = match observed {
             None => format!("less than {}", span::readable(as_ms(POLL_INTERVAL))),
             Some((_, ms, true)) => span::readable(*ms),
-            Some((.., false)) => "IT DID NOT COME BACK".to_owned(),
+            Some((.., false)) => "DID NOT RECOVER".to_owned(),
         };
         out.push_str(&format!("  {rsc:width$}  {observed} ({expected})\n"));
     }

@@ -288,7 +288,7 @@ Events to inject:
   -i, --op-inject=SPEC       An operation had this result
   -F, --op-fail=SPEC         An operation of the simulation fails
   -t, --set-datetime=DATE    The time that rules see (ISO 8601)
-  -q, --quorum=BOOL          Whether there is quorum (with another of these)
+  -q, --quorum=BOOL          Whether there is quorum (needs another injected event)
   -w, --watchdog=BOOL        Whether there is a watchdog
   -g, --ticket-grant=TICKET  -r, --ticket-revoke=TICKET
   -b, --ticket-standby=TICKET  -e, --ticket-activate=TICKET
@@ -298,18 +298,18 @@ Events to inject:
 What to save:
   -G, --save-graph=FILE      The transition graph (XML)
   -D, --save-dotfile=FILE    The transition graph (Graphviz)
-      --save-svg=FILE        The transition graph (a picture: nodes are lanes, time goes right)
+      --save-svg=FILE        The transition graph (SVG: one lane per node, time left to right)
   -a, --all-actions          Include optional actions in the Graphviz graph
   -I, --save-input=FILE      The CIB as the policy engine saw it
   -O, --save-output=FILE     The CIB after the simulation
 
       --output-as=FORMAT     text, xml or none
-      --output-to=FILE       Write there instead of standard output
+      --output-to=FILE       Write to FILE instead of standard output
 
 Examples:
   systole simulate -LS                                  what the cluster is about to do
   systole simulate -S -x cib.xml -f node1               ... if node1 were lost
-  systole simulate -R -x pe-input-7.bz2 --save-svg=7.svg   what was done then
+  systole simulate -R -x pe-input-7.bz2 --save-svg=7.svg   draw a saved transition
   systole simulate -S -x cib.xml -i vip_monitor_10000@node1=7
 ";
 
@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn short_options_combine_and_accept_attached_values() {
         let options = parse("-x in.xml -G out -sSQ -dn1 -d n2 --node-up=n3 -t 2005-020T12:30");
-        let options = options.expect("good options");
+        let options = options.expect("the options are valid");
         assert_eq!(options.source, Source::File("in.xml".into()));
         assert!(options.scores && options.simulate && options.quiet && !options.in_place);
         assert_eq!(options.injections.down, ["n1", "n2"]);
@@ -340,11 +340,13 @@ mod tests {
     #[test]
     fn usage_errors_name_the_argument() {
         assert_eq!(
-            parse("-Z").expect_err("wrong"),
+            parse("-Z").expect_err("a usage error"),
             UsageError::Unknown("-Z".into())
         );
         assert_eq!(
-            parse("--save-graph").expect_err("wrong").to_string(),
+            parse("--save-graph")
+                .expect_err("a usage error")
+                .to_string(),
             "Missing argument for --save-graph"
         );
         assert!(parse("file.xml").is_err());

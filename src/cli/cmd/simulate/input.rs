@@ -141,7 +141,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
         };
         let named = cib.get("validate-with").unwrap_or_default();
         notes.push(format!(
-            "{name} is not valid for the schema {named} that it names, but for {schema}"
+            "{name} is not valid for the schema {named} that it declares; using {schema} instead"
         ));
         cib.set("validate-with", &schema);
     }

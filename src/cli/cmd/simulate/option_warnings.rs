@@ -16,7 +16,7 @@ pub(super) fn collect_warnings(options: &Options, facts: &Facts, wall_s: i64) ->
         && DateTime::parse(date, DateTime::from_epoch(wall_s)).is_err()
     {
         warnings.push(format!(
-            "--set-datetime {date}: invalid date, using the current time; write for example \
+            "--set-datetime {date}: invalid date, using the current time; use a format like \
              \"2026-11-27 10:00:00Z\""
         ));
     }

@@ -23,15 +23,15 @@ fn run_command(cib: &str, words: &str, dir: &Path) -> (CrmExit, String, String) 
 }
 
 fn written(words: &str) -> String {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let (exit, _, errors) = run_command(CIB, words, dir.path());
     assert_eq!(exit, CrmExit::OK, "{errors}");
-    std::fs::read_to_string(dir.path().join("out")).expect("it was written")
+    std::fs::read_to_string(dir.path().join("out")).expect("the output file exists")
 }
 
 #[test]
 fn invalid_cib_is_not_scheduled() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let invalid = CIB.replace(
         "<constraints/>",
         "<constraints><rsc_odd id=\"x\"/></constraints>",
@@ -50,7 +50,7 @@ fn invalid_cib_is_not_scheduled() {
 
 #[test]
 fn falls_back_to_newer_schema_that_validates() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("create a temporary directory");
     let tags = "<constraints/><tags><tag id=\"t\"><obj_ref id=\"a\"/></tag></tags>";
     let newer = CIB.replace("<constraints/>", tags);
     let newer = newer.replace("pacemaker-4.0", "pacemaker-1.0");
@@ -83,7 +83,7 @@ fn verbose_adds_action_numbers_to_graphs() {
 #[test]
 fn warns_about_unknown_names_and_invalid_values() {
     let warnings_for = |options: &str| {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         run_command(CIB, options, dir.path()).2
     };
     for (options, expected) in [
@@ -117,7 +117,7 @@ fn every_option_in_help_is_accepted() {
             .expect("split yields at least one part");
         let given = OsString::from(format!("--{name}=1"));
         if let Err(UsageError::Unknown(name)) = Options::parse(&[given]) {
-            panic!("{name} is in the help only");
+            panic!("{name} is in the help but not accepted");
         }
     }
 }

@@ -172,8 +172,12 @@ impl Watcher {
         cib: &Element,
         input: &Input,
     ) -> Result<SchedulerComparison, Failure> {
-        let simulation = forecast::simulate_until_stable(cib, input)
-            .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
+        let simulation = forecast::simulate_until_stable(cib, input).map_err(|error| {
+            Failure::new(
+                CrmExit::SOFTWARE,
+                format!("failed to simulate the CIB: {error}"),
+            )
+        })?;
         let actions = simulation
             .rounds
             .first()
@@ -189,13 +193,13 @@ impl Watcher {
     fn exit_result(&self) -> Result<(), Failure> {
         match (self.unexplained, self.explained) {
             (0, 0) if self.failed > 0 => {
-                let text = format!("{} could not be compared", self.failed);
+                let text = format!("{} CIBs could not be compared", self.failed);
                 Err(Failure::new(CrmExit::DATA, text))
             }
             (0, 0) => Ok(()),
             (0, _) => Err(Failure::new(
                 CrmExit(2),
-                "the decisions differ, for known reasons",
+                "the decisions differ only by known changes between Pacemaker 2.1 and 3.0",
             )),
             _ => Err(Failure::new(CrmExit::ERROR, "the decisions differ")),
         }

@@ -117,8 +117,14 @@ impl SnapshotReader {
 }
 
 fn empty_directory_error(dir: &Path) -> Result<Option<CibSnapshot>, Failure> {
-    Err(Failure::new(CrmExit::NO_INPUT, format!("there is no CIB in {}", dir.display()))
-        .cure("name the folder with pe-input-N.bz2, usually /var/lib/pacemaker/pengine, or wait for one without --once"))
+    Err(Failure::new(
+        CrmExit::NO_INPUT,
+        format!("there is no CIB in {}", dir.display()),
+    )
+    .cure(
+        "specify the directory with the pe-input-N.bz2 files, usually \
+             /var/lib/pacemaker/pengine, or omit --once to wait for one",
+    ))
 }
 
 /// Hashes a CIB, so that changes can be detected without keeping megabytes of text.
@@ -214,10 +220,10 @@ fn parse_command(line: &str) -> Result<Vec<String>, Failure> {
             .filter(|word| word.starts_with('-'))
             .find(|word| !READ_ONLY_OPTIONS.contains(&word.split('=').next().unwrap_or_default()));
         if let Some(word) = writes {
-            return Err(
-                Failure::usage(format!("{word} may change the other cluster"))
-                    .cure("only queries are made: --command '/usr/sbin/cibadmin --query --local'"),
-            );
+            return Err(Failure::usage(format!(
+                "the cibadmin option {word} may change the watched cluster"
+            ))
+            .cure("only queries are allowed: --command '/usr/sbin/cibadmin --query --local'"));
         }
     }
     Ok(words)
@@ -231,14 +237,14 @@ fn command_output(words: &[String]) -> Result<Vec<u8>, Failure> {
             CrmExit::DISCONNECTED,
             format!("{} exited with {code}: {}", words.join(" "), out.trim()),
         )
-        .cure("is the cluster running here? A file can be read with --file")),
+        .cure("check that Pacemaker is running on this host, or read a file with --file")),
     }
 }
 
 /// Runs a program to completion. Returns its exit code and output, including standard error on
 /// failure.
 pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, String), Failure> {
-    let (program, args) = words.split_first().expect("a command has a first word");
+    let (program, args) = words.split_first().expect("a command is not empty");
     let mut spec = args.iter().fold(
         ProcessSpec::new(program).timeout(COMMAND_TIMEOUT),
         ProcessSpec::arg,
@@ -274,7 +280,7 @@ pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, Stri
             COMMAND_TIMEOUT.as_secs()
         ))),
         ProcessExit::CannotExec(_, why) => {
-            Err(failed(why).cure("name the program of Pacemaker by its full path"))
+            Err(failed(why).cure("specify the absolute path of Pacemaker's program"))
         }
     }
 }
@@ -303,7 +309,7 @@ mod tests {
 
     #[test]
     fn directory_files_are_read_in_order_and_once() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000);
         for (name, later) in [
             ("pe-input-10.xml", 0),
@@ -316,7 +322,7 @@ mod tests {
             let file = std::fs::File::options()
                 .write(true)
                 .open(&path)
-                .expect("there");
+                .expect("the file exists");
             file.set_modified(time + Duration::from_secs(later))
                 .expect("writable");
         }

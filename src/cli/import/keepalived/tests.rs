@@ -184,14 +184,14 @@ fn files_are_included() {
         ..default_context()
     };
     let source = keepalived_source(None, "k.conf", "include conf.d/*.conf\n");
-    let read = import(&[source], &context).expect("it is read");
+    let read = import(&[source], &context).expect("the import succeeds");
     let text = text(&read);
     assert!(text.contains("location A-on-here A 100: here"), "{text}");
     let note = read
         .notes
         .iter()
         .find(|note| note.what == "10.0.0.1")
-        .expect("it is told");
+        .expect("the address has a note");
     assert_eq!(note.at.to_string(), "conf.d/a.conf:3");
 }
 
@@ -252,7 +252,7 @@ fn errors_report_line_numbers() {
         keepalived_source(Some("n"), "b", "vrrp_instance A {\n}\n"),
     ];
     let message = import(&both, &default_context())
-        .expect_err("one node has one file")
+        .expect_err("two files for one node are rejected")
         .to_string();
     assert!(message.contains("both a and this file"), "{message}");
 }
@@ -353,7 +353,9 @@ fn each_host_has_its_own_notify_scripts() {
 fn preemption_maps_to_stickiness() {
     let stickiness = |lines: &str| {
         let (text, read) = two_hosts(lines);
-        let at = text.find("resource-stickiness=").expect("it is said");
+        let at = text
+            .find("resource-stickiness=")
+            .expect("the stickiness is set");
         let value = text[at..].split(['=', '\n', ' ']).nth(1).expect("a value");
         (value.to_owned(), verdicts(&read, "nopreempt"))
     };
@@ -480,7 +482,7 @@ fn reports_include_without_matches() {
         ..default_context()
     };
     let source = keepalived_source(Some("n"), "k.conf", "include conf.d/*.conf\n");
-    let read = import(&[source], &context).expect("it is read");
+    let read = import(&[source], &context).expect("the import succeeds");
     assert_eq!(
         verdicts(&read, "include conf.d/*.conf"),
         ["1 no equivalent"]

@@ -128,7 +128,7 @@ fn run_with_presets(
         }
     }
     if let Some(word) = parser.free.first() {
-        return Err(Failure::usage(format!("{word:?} is not expected")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"));
     }
     match options.list.take() {
         Some(kind) => list::list_options(tool, &kind, options.all),
@@ -164,7 +164,7 @@ impl NameSelector {
                 .filter(|name| !name.is_empty())
                 .ok_or_else(|| {
                     Failure::usage("no resource specified, and OCF_RESOURCE_INSTANCE is not set")
-                        .cure("say --promotion=RESOURCE")
+                        .cure("specify --promotion=RESOURCE")
                 })?;
             return Ok(NameSelector::Exact(format!("master-{instance}")));
         }
@@ -179,7 +179,7 @@ impl NameSelector {
             (None, Some(name)) => Ok(NameSelector::Exact(name.clone())),
             // A query without a name lists all attributes.
             (None, None) if options.query || (options.value.is_none() && !options.delete) => Ok(
-                NameSelector::Pattern(Regex::new("").expect("it matches everything")),
+                NameSelector::Pattern(Regex::new("").expect("the empty regex is valid")),
             ),
             (None, None) => Err(Failure::usage("no attribute specified").cure("specify -n NAME")),
         }

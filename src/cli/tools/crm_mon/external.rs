@@ -203,7 +203,7 @@ mod tests {
         let start = op("d_last_0", "start", 3, 0, 0);
         assert!(
             notifier.new_operations(&cib(&start)).is_empty(),
-            "it was there before"
+            "operations before the first poll are not reported"
         );
         assert!(
             notifier
@@ -223,20 +223,23 @@ mod tests {
     #[test]
     fn passes_operation_details_to_the_program() {
         use std::os::unix::fs::PermissionsExt;
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let (program, env_dump) = (dir.path().join("agent"), dir.path().join("told"));
         let text = format!(
             "#!/bin/sh\nenv | grep ^CRM_notify | sort > {}\n",
             env_dump.display()
         );
         std::fs::write(&program, text).expect("a file");
-        std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
+        std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755))
+            .expect("set the permissions");
         let mut notifier = ExternalNotifier::new(&program.display().to_string(), "me", false);
         let fencing = FencingHistoryView::default();
-        notifier.poll(&cib(""), &fencing).expect("nothing is new");
+        notifier
+            .poll(&cib(""), &fencing)
+            .expect("the first poll succeeds");
         let errors = notifier.poll(&cib(&op("d_last_0", "start", 3, 1, 0)), &fencing);
-        assert_eq!(errors.expect("it can be run"), Vec::<String>::new());
-        let env_dump = std::fs::read_to_string(env_dump).expect("it was called");
+        assert_eq!(errors.expect("the poll succeeds"), Vec::<String>::new());
+        let env_dump = std::fs::read_to_string(env_dump).expect("the agent ran");
         for line in [
             "CRM_notify_node=n1",
             "CRM_notify_rc=1",

@@ -110,20 +110,20 @@ mod tests {
     fn a_key_pressed_twice_changes_nothing() {
         for (key, _) in KEYS {
             let (mut display, mut changes) = (DisplayOptions::default(), Vec::new());
-            let before = Selection::new(false, &changes).expect("sections that exist");
-            toggle(*key, &mut display, &mut changes).expect("it is a key");
-            let between = Selection::new(false, &changes).expect("sections that exist");
+            let before = Selection::new(false, &changes).expect("the section names are valid");
+            toggle(*key, &mut display, &mut changes).expect("the key is bound");
+            let between = Selection::new(false, &changes).expect("the section names are valid");
             let moved = before != between
                 || format!("{display:?}") != format!("{:?}", DisplayOptions::default());
             assert!(moved, "{key}");
-            toggle(*key, &mut display, &mut changes).expect("it is a key");
+            toggle(*key, &mut display, &mut changes).expect("the key is bound");
             assert_eq!(
                 format!("{display:?}"),
                 format!("{:?}", DisplayOptions::default()),
                 "{key}"
             );
             if *key != 't' && *key != 'm' {
-                let after = Selection::new(false, &changes).expect("sections that exist");
+                let after = Selection::new(false, &changes).expect("the section names are valid");
                 assert_eq!(before, after, "{key}");
             }
         }

@@ -88,7 +88,7 @@ mod tests {
         let merged = merge_parts(Some(own), &parts, "n1", &period);
         let text = |name: &str| {
             let found = merged.files.iter().find(|(known, _)| known == name);
-            String::from_utf8_lossy(&found.expect("it is there").1).into_owned()
+            String::from_utf8_lossy(&found.expect("the item exists").1).into_owned()
         };
         assert_eq!(text("n1/cib.xml"), "<cib/>");
         let errors = "n1/journal.log: ERROR a\nn2/journal.log: ERROR b\n";

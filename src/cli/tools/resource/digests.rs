@@ -30,7 +30,7 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
     let rsc = require_resource(&facts, &cib, id)?;
     let node = require_node(&facts, node_name)?;
     if !facts.rscs[rsc].is_primitive() {
-        let text = format!("{id} has no parameters of its own to be hashed");
+        let text = format!("cannot compute digests: {id} is not a primitive");
         let code = CrmExit(OcfExit::UNIMPLEMENTED.0);
         return Err(Failure::new(code, text).cure("specify a primitive"));
     }

@@ -68,7 +68,7 @@ pub(super) fn read_virtual_server(
         return Ok(());
     };
     if !config.iter().any(|line| line.is("protocol")) {
-        let text = "none is given, which means UDP regardless of the real servers, and this is kept; for \
+        let text = "not specified, so it is UDP as in keepalived, regardless of the real servers; for \
              web servers and most other services, add protocol TCP;";
         builder.note_converted(&item.at, "protocol", text);
     }

@@ -109,7 +109,7 @@ fn every_keyword_is_recognized() {
                 matches!(word, "" | "}" | "global_defs") || REPORTED_ELSEWHERE.contains(&word);
             assert!(
                 is_frame || noted_lines.contains(&number),
-                "nothing is said of {number}: {line}"
+                "no note for line {number}: {line}"
             );
         }
     }

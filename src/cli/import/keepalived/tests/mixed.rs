@@ -153,16 +153,23 @@ fn addresses_are_handed_over_in_both_directions() {
     assert!(
         read(true)
             .apply_to(&mut document)
-            .expect("it fits")
+            .expect("the import applies")
             .is_empty()
     );
     for _ in 0..2 {
-        let names = read(false).apply_to(&mut document).expect("it fits");
+        let names = read(false)
+            .apply_to(&mut document)
+            .expect("the import applies");
         assert_eq!(names, ["V-vrrp", "V-vrrp-routes"]);
         assert_eq!(stopped(&document), "V-vrrp V-vrrp-routes");
         let order = document.text("V-vrrp-before-V").expect("there is an order");
         assert!(order.contains("V-vrrp:stop V:start"), "{order}");
-        assert_eq!(read(true).apply_to(&mut document).expect("it fits"), ["V"]);
+        assert_eq!(
+            read(true)
+                .apply_to(&mut document)
+                .expect("the import applies"),
+            ["V"]
+        );
         assert_eq!(stopped(&document), "V");
         assert!(
             document.find("V-before-V-vrrp").is_some()
@@ -178,7 +185,7 @@ fn rejects_mixed_mode_without_keepalived_file() {
         ..default_context()
     };
     let error = import(&[source("c.xml", "<cib><configuration/></cib>")], &context)
-        .expect_err("that makes no sense");
+        .expect_err("--mixed needs a keepalived file");
     assert!(
         error.to_string().contains("--mixed") && error.cure.is_some(),
         "{error}"

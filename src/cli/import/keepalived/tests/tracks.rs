@@ -22,7 +22,9 @@ fn tracked_process_becomes_check_command() {
         let text = single_host(&block, "track_process {\n p\n }");
         let at = text.find("command=").expect("there is a command");
         let rest = &text[at + 9..];
-        let end = rest.find("\" attribute=").expect("it ends");
+        let end = rest
+            .find("\" attribute=")
+            .expect("an attribute follows the command");
         rest[..end].replace("\\\"", "\"").replace("\\\\", "\\")
     };
     assert_eq!(command("process nginx"), "pidof nginx");

@@ -232,7 +232,7 @@ pub(super) fn write_priorities(
         };
         let what = format!("state {}", if *is_master { "MASTER" } else { "BACKUP" });
         if master.is_some() && best.contains(&host.name.as_str()) {
-            let new = "a score higher by 1 for the initial master, since the priorities are equal";
+            let new = "1 extra point in the initial master's location score, since the priorities are equal";
             builder.note_converted(at, what, new);
         } else if best.len() == 1 {
             builder.note_not_needed(at, what, "the priorities determine the initial master");

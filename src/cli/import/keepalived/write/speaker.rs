@@ -278,7 +278,7 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut Imp
             (address.preferred_lft.is_some(), "preferred_lft"),
         ];
         for (_, word) in more.iter().filter(|(has, _)| *has) {
-            let text = "the VRRP speaker sets the address without it; it takes effect when you import \
+            let text = "the VRRP speaker ignores this flag; it takes effect when you import \
                  again without --mixed";
             builder.note_no_equivalent(&address.at, *word, text);
         }
