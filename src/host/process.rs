@@ -176,7 +176,7 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
     let mut out = OutputStream::new(child.stdout.take(), spec.output_limit);
     let mut err = OutputStream::new(child.stderr.take(), spec.output_limit);
     let mut input = ChildInput::new(child.stdin.take(), spec.stdin.take().unwrap_or_default());
-    // Effectively infinite, without risk of overflow.
+    // Without a timeout, use one year: effectively infinite, without risk of overflow.
     let limit = spec
         .timeout
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
@@ -346,7 +346,8 @@ pub fn detach(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
     spawn_in_own_group(program, args, false)
 }
 
-/// Starts a detached program without output streams, so that readers of ours do not wait for it.
+/// Starts a detached program with its output on `/dev/null`, so that it does not hold this
+/// process's output pipes open.
 ///
 /// # Errors
 /// Fails if it cannot be executed.

@@ -51,7 +51,8 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         _ => {}
     }
     match place.enter_namespace() {
-        // The tables disappeared with the namespace, so any remaining process is useless.
+        // The namespace was deleted and its tables with it; only the process and its state file are
+        // left to clean up.
         Err(refusal) if action == "stop" && refusal.exit == OcfExit::NOT_INSTALLED => {
             place.kill_process();
             place.remove_record(&name);
@@ -77,7 +78,8 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
             }
             _ => Action::Monitor,
         };
-        // A new process takes over without interrupting connections.
+        // On start and reload, replace a process that runs an outdated binary. Its successor adopts
+        // the tables without interrupting connections.
         let renews = matches!(action, Action::Start | Action::Reload);
         if place.is_in_stale_namespace() || renews && place.is_outdated() {
             place.kill_process();
@@ -114,7 +116,8 @@ fn resource_name(env: &Env) -> Result<String, OcfError> {
     }
 }
 
-/// Checks that this node supports the configuration. Deviations are reported on standard error.
+/// Checks that this node supports the configuration. Unsupported features are printed as warnings,
+/// or rejected with `strict=true`.
 async fn validate(name: &str, param: &BalancerParams) -> Result<Reply, OcfError> {
     let plane = DataPlane::find(param.plane).await?;
     let mut lacks = param

@@ -14,8 +14,8 @@ use crate::terms::OcfExit;
 
 /// Response timeout, after which the process counts as hung. Agents have 20 seconds in total.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(7);
-/// Startup timeout. The previous process may use five seconds of it if no daemon accepts its final
-/// attribute updates.
+/// Startup timeout. It includes up to five seconds in which the previous process, still holding the
+/// lock, retries its final attribute updates.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// Reason reported for a process that had to be killed.
@@ -51,8 +51,8 @@ pub(super) async fn send_request(place: &StateDir, request: &Request) -> Result<
     }
 }
 
-/// Reports a successful monitor as degraded after a restart: checks were interrupted, but no
-/// recovery is needed.
+/// Marks a successful monitor as degraded if the balancer process had to be restarted: health
+/// checks were interrupted, but the resource needs no recovery.
 fn mark_degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
     let Some(what) =
         trouble.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)

@@ -1,5 +1,5 @@
 //! keepalived's global settings, which here are parameters of each virtual server with the same
-//! syntax. // spec keepalived §8.4
+//! syntax (spec keepalived §8.4).
 
 use std::net::IpAddr;
 

@@ -26,7 +26,7 @@ pub enum Protocol {
     Sctp,
 }
 
-/// Scheduling algorithm, by its IPVS name. // spec keepalived §4.2
+/// Scheduling algorithm, by its IPVS name (spec keepalived §4.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the variants are the IPVS scheduler names")]
 pub enum Scheduler {
@@ -46,7 +46,7 @@ pub enum Scheduler {
     Twos,
 }
 
-/// Forwarding method. // spec keepalived §4.3
+/// Forwarding method (spec keepalived §4.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ForwardingMethod {
     /// Destination NAT; replies return through the director.

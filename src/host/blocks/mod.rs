@@ -291,7 +291,7 @@ impl BlockParser<'_> {
             Some(name) => (name, true),
             None => (condition, false),
         };
-        // Variables are not expanded in a condition, so such a line matches no host.
+        // Variables are not expanded in a condition, so a name with `$` is not recorded as a host.
         if !name.is_empty() && !name.contains('$') {
             self.tree.hosts.entry(name.to_owned()).or_insert(at.line);
         }
@@ -301,8 +301,8 @@ impl BlockParser<'_> {
         (is_ours != is_not).then_some(rest)
     }
 
-    /// Substitutes variables up to the first multi-line one. The rest is substituted after that
-    /// one's definitions have been processed.
+    /// Substitutes variables, stopping after the first multi-line value. That value may define
+    /// variables, so the rest of the line is substituted when the caller parses the expanded lines.
     fn substitute_variables(
         &mut self,
         at: &SourceLocation,

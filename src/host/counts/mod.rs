@@ -86,7 +86,7 @@ pub static COMMIT: Histogram = Histogram::new(
     DISK_LATENCY_BUCKETS,
 );
 
-/// Log sync latency, which every step of a failover incurs.
+/// Time to sync the Raft log to disk. Every step of a failover waits for this.
 pub static DISK_SYNC: Histogram = Histogram::new(
     "systole_disk_sync_seconds",
     "Time to sync one Raft log write to this node's disk.",

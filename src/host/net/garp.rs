@@ -104,7 +104,8 @@ impl PacketSocket {
     }
 
     /// Returns the open socket. The last close of a packet socket blocks for about 10 ms (an RCU
-    /// grace period); `start` leaves that wait to the announcer.
+    /// grace period), so the `start` action passes it to the announcer process instead of closing
+    /// it.
     pub fn into_socket(self) -> OwnedFd {
         self.socket
     }

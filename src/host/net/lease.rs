@@ -6,8 +6,8 @@ use super::types::NewAddress;
 
 /// Lifetime of an address without renewal, in seconds.
 pub const LIFE_S: u32 = 2;
-/// Time after which an unrenewed address is gone: the kernel checks once a second, later under
-/// load.
+/// Upper bound on the time until the kernel removes an unrenewed address. It checks for expiry once
+/// a second, and later under load.
 pub const GONE_MS: u64 = 1000 * LIFE_S as u64 + 2000;
 /// Renewal interval, which allows three renewals to fail.
 pub const RENEW_MS: u64 = 500;

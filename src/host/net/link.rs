@@ -1,4 +1,4 @@
-//! Reads network state and applies plan steps over one netlink socket, without helper programs.
+//! Reads and changes links and addresses over one netlink socket, without helper programs.
 
 use std::fs::File;
 use std::io;
@@ -45,7 +45,8 @@ pub enum LinkError {
 /// Takes the lock that serializes address removal in this network namespace. It is held until the
 /// file is closed.
 pub fn lock() -> io::Result<File> {
-    // All processes in the namespace share this file, and it needs no creation or cleanup.
+    // Lock the namespace's own file: all its processes share it, and it needs no creation or
+    // cleanup.
     let namespace = File::open("/proc/self/ns/net")?;
     namespace.lock()?;
     Ok(namespace)
@@ -122,7 +123,7 @@ impl RouteNetlink {
         })
     }
 
-    /// Applies one step.
+    /// Applies one change.
     ///
     /// # Errors
     /// Returns the kernel's error.
@@ -255,7 +256,7 @@ fn parse_address(message: &AddressMessage) -> Option<AddressInfo> {
         prefix: message.header.prefix_len,
         label,
         broadcast,
-        // The same bit means "temporary" for IPv6.
+        // For IPv6, the kernel uses the `Secondary` bit to mean "temporary".
         secondary: ip.is_ipv4() && flags.contains(AddressFlags::Secondary),
         tentative: flags.contains(AddressFlags::Tentative),
         dad_failed: flags.contains(AddressFlags::Dadfailed),

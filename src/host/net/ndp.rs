@@ -1,5 +1,6 @@
-//! The IPv6 counterpart of gratuitous ARP: an unsolicited neighbour advertisement to all nodes of the link, with
-//! the override flag, so that caches take the new MAC at once (RFC 4861 section 7.2.6).
+//! The IPv6 counterpart of gratuitous ARP: an unsolicited neighbour advertisement to all nodes of
+//! the link, with the override flag, so that caches take the new MAC at once (RFC 4861 section
+//! 7.2.6).
 
 use std::net::Ipv6Addr;
 

@@ -131,8 +131,8 @@ impl NetworkSnapshot {
 }
 
 impl LinkInfo {
-    /// Whether addresses are announced on this link. True for Ethernet; false for point-to-point
-    /// links and InfiniBand, whose neighbours learn by asking.
+    /// Whether this is an Ethernet link, on which addresses are announced. False for point-to-point
+    /// links and InfiniBand, whose neighbours learn of a move when they next resolve the address.
     pub fn is_ethernet(&self) -> bool {
         self.broadcast && self.mac.len() == 6
     }

@@ -15,14 +15,16 @@ use super::{ProcessExit, ProcessSpec};
 
 /// The `argv[0]` that selects launcher mode.
 const LAUNCHER_ARGV0: &str = "systole-launch";
-/// A launcher that cannot execute the agent prints this and the error number, and exits with [`EXEC_FAILED_STATUS`].
+/// A launcher that cannot execute the agent prints this and the error number, and exits with
+/// [`EXEC_FAILED_STATUS`].
 const ERROR_PREFIX: &str = "systole-launch: errno ";
 const EXEC_FAILED_STATUS: u8 = 127;
 
-/// Other programs that link this library have no launcher.
+/// Whether this binary can act as the launcher. Other programs that link this library cannot.
 static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
 
-/// For `main`: acts as the launcher if called by its name, and otherwise makes it available.
+/// Call first in `main`. If invoked as the launcher, executes the agent, and returns an exit status
+/// only on failure. Otherwise records that the launcher is available.
 #[doc(hidden)]
 pub fn launch_if_called() -> Option<u8> {
     let mut args = std::env::args_os();
@@ -31,7 +33,7 @@ pub fn launch_if_called() -> Option<u8> {
         return None;
     }
     let (group, program, called) = (args.next()?, args.next()?, args.next()?);
-    // On failure the resource still runs, but does not count as contained.
+    // If joining the cgroup fails, the agent still runs, but its processes are not tracked there.
     let procs = Path::new(&group).join("cgroup.procs");
     let _ = std::fs::write(procs, std::process::id().to_string());
     #[expect(
@@ -53,13 +55,14 @@ pub fn launch_if_called() -> Option<u8> {
     Some(EXEC_FAILED_STATUS)
 }
 
-/// Rewrites a spec so that the launcher puts its program into the cgroup. False if it is unchanged.
+/// Rewrites a spec to start its program through the launcher. Returns false if the launcher cannot
+/// be used or there is no cgroup.
 pub(super) fn wrap(spec: &mut ProcessSpec) -> bool {
     let is_possible = IS_AVAILABLE.load(Ordering::Relaxed) && spec.run_as.is_none();
     let Some(group) = spec.group.take_if(|_| is_possible) else {
         return false;
     };
-    // This link also works after an upgrade has replaced the file.
+    // `/proc/self/exe` remains executable after an upgrade has replaced the binary.
     let program = std::mem::replace(&mut spec.program, "/proc/self/exe".into());
     let called = spec.called.replace(LAUNCHER_ARGV0.into());
     let called = called.unwrap_or_else(|| program.clone().into());

@@ -28,7 +28,7 @@ impl Drop for RegistrationFile {
 /// Returns a process's start time in clock ticks since boot, which guards against PID reuse.
 fn started_at(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name is in parentheses and may contain anything.
+    // Skip the command name, which is in parentheses and may contain any character.
     stat.rsplit_once(')')?
         .1
         .split_whitespace()
@@ -37,8 +37,8 @@ fn started_at(pid: i32) -> Option<u64> {
         .ok()
 }
 
-/// Kills the process groups that a crashed daemon left running, since an untracked start could
-/// complete after the probe. Returns their number.
+/// Kills the process groups that a crashed daemon left running, and returns their number. Otherwise
+/// an orphaned start could complete after the next daemon has probed the resource as stopped.
 pub fn kill_leftovers(register: &Path) -> usize {
     let mut killed = 0;
     for entry in std::fs::read_dir(register).into_iter().flatten().flatten() {
@@ -75,13 +75,14 @@ pub struct EnvMarker<'a> {
     pub each: (&'a str, Vec<&'a str>),
 }
 
-/// A condition on the environment of a process. The releases differ in how they state it.
+/// A condition on the environment of a process. This is a trait because released callers pass
+/// either a list of variables or an [`EnvMarker`].
 pub trait Marks {
     /// Whether a `/proc/PID/environ` content matches.
     fn has(&self, environ: &[u8]) -> bool;
 }
 
-/// All of these variables, with these values.
+/// Matches a process that has all of these variables, with these values.
 impl<'a, T: AsRef<[(&'a str, &'a str)]> + ?Sized> Marks for T {
     fn has(&self, environ: &[u8]) -> bool {
         self.as_ref().iter().all(|(name, value)| {

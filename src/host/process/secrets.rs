@@ -1,5 +1,5 @@
 //! CIB secrets: the parameter value `lrm://` refers to a root-only file with a digest file next to
-//! it. // rules/cluster §14.4
+//! it (rules/cluster §14.4).
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -51,7 +51,8 @@ impl Secret {
                 .unwrap_or_default();
         let mut words = time.split_whitespace();
         let since_ms = words.next().and_then(|text| text.parse().ok());
-        // The stored time does not apply if the value was overwritten later.
+        // The timestamp file includes the digest, and is stale if the value has since been
+        // overwritten.
         let same = words.next() == Some(digest.as_str());
         Some(Secret {
             rsc: rsc.to_owned(),

@@ -26,7 +26,7 @@ impl Usage {
     pub fn of(pid: &str) -> Option<Self> {
         let read = |what: &str| std::fs::read_to_string(format!("/proc/{pid}/{what}")).ok();
         let stat = read("stat")?;
-        // The name is in parentheses and may contain anything.
+        // Skip the command name, which is in parentheses and may contain any character.
         let (_, fields) = stat.rsplit_once(')')?;
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();

@@ -77,7 +77,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         refuse_duplicate(param, &seen, home)?;
     }
     if param.wanted.lease {
-        // Other addresses in the subnet must survive when the lease expires.
+        // Keep the subnet's other addresses if this one is the primary and its lease expires.
         link::promotes_secondaries(seen.link(home.link));
     }
     for step in &steps {
@@ -93,8 +93,8 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     if adds && param.wanted.ip.is_ipv6() && !param.wanted.nodad {
         await_dad(&kernel, param, home).await?;
     }
-    // Connections that an earlier move left on `lo` continue there until the address is usable
-    // here.
+    // An earlier move may have left the address on `lo` for draining. Remove it only now that it is
+    // on its interface, so that those connections survive.
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
     reclaimed
         .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
@@ -133,9 +133,10 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     let alone = link::lock()
         .map_err(|e| OcfError::error(format!("failed to wait for other agents: {e}")))?;
     remove(&kernel, param).await?;
-    // Leases are renewed under this lock, and `nft` may run longer than a lease lasts.
+    // Unlock before running `nft`: lease renewals need this lock, and `nft` may run longer than a
+    // lease lasts.
     drop(alone);
-    // A running keeper continues the connections of an earlier move, hidden from the network.
+    // If a keeper is draining connections (see `drain`), leave the address on `lo` for it.
     if drain::is_running(env, param) {
         return Ok(OcfExit::OK);
     }

@@ -6,9 +6,9 @@
 //!        ^ start sends the first        ^ the announcer sends all the rest
 //! ```
 //!
-//! Before each frame it checks that the address is still local, so that a node never claims an
-//! address that it lost. It exits when the address is gone, a newer announcer has taken over, or no
-//! announcements remain.
+//! Before each frame, the announcer checks that the address is still local, so that a node never
+//! claims an address that it lost. It exits when the address is gone, a newer announcer has taken
+//! over, or no announcements remain.
 
 use std::fs;
 use std::io;
@@ -137,8 +137,9 @@ async fn announce_once(
     }
 }
 
-/// Ownership token: a file in a private directory that names the current process. Without that
-/// directory there is no token, and bursts simply run to completion.
+/// A file that names the current helper process of an address. A helper exits once the file is
+/// removed or names a newer one. If the file cannot be written, the helper always counts as the
+/// owner.
 pub(super) struct OwnershipToken {
     file: Option<PathBuf>,
     mine: String,

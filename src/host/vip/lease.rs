@@ -1,5 +1,5 @@
 //! The holder process of a leased address. The address has a short lifetime, which the holder
-//! renews only while the node is certain to be able to stop it. // spec keepalived §9.5
+//! renews only while the node's guard is alive to remove it on lease expiry (spec keepalived §9.5).
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -45,8 +45,8 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
                         // There are further attempts before the lease expires.
                         drop(kernel.hold(&address).await);
                     } else if let Some(end) = short_lease_expiry(env) {
-                        // Expiry in the kernel takes up to four seconds, but another node takes
-                        // over sooner.
+                        // The kernel takes up to four seconds to expire the address, but another
+                        // node takes over sooner, so remove it explicitly.
                         if end <= Mono::now() {
                             let removed = super::agent::remove(&kernel, param).await;
                             return removed
@@ -61,7 +61,7 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
     }
 }
 
-/// When the address must be gone, as the guard last published it.
+/// Returns the deadline for removing the address, as last published by the guard.
 fn short_lease_expiry(env: &Env) -> Option<Mono> {
     let text = fs::read_to_string(env.get("OCF_RESKEY_CRM_meta_lease_file")?).ok()?;
     let end = text.split(' ').next()?.parse().ok();

@@ -86,8 +86,8 @@ pub(crate) fn start(
     Ok((home, steps))
 }
 
-/// Returns the steps that remove the address; none if it is absent. `promotes` tells whether a link
-/// promotes secondaries.
+/// Returns the steps that remove the address; none if it is absent. `promotes` returns whether a
+/// link has `promote_secondaries` set.
 pub(crate) fn stop(
     wanted: &AddressConfig,
     seen: &NetworkSnapshot,
@@ -199,7 +199,8 @@ pub(crate) fn describe_link_problem(link: &LinkInfo) -> String {
     }
 }
 
-/// The interface and prefix for the address: the ones given, or those of the subnet or route it belongs to.
+/// Returns the interface and prefix for the address: the configured ones, or else those of the
+/// subnet or route that contains it.
 pub(crate) fn find_placement(
     wanted: &AddressConfig,
     seen: &NetworkSnapshot,

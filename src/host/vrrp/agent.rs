@@ -64,7 +64,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
                 return Err(OcfError::error(answer.text));
             }
             None if Mono::now() >= until => {
-                // Kill our child, since it is unreachable.
+                // The speaker has no control socket to stop it through, so kill it.
                 let _ = child.kill();
                 return Err(OcfError::error(
                     "the VRRP speaker did not open its control socket".to_owned(),
@@ -144,14 +144,14 @@ async fn migrate_to(env: &Env) -> Result<(), OcfError> {
 async fn migrate_from(env: &Env) -> Result<(), OcfError> {
     let source = env.get("OCF_RESKEY_CRM_meta_migrate_source");
     let was = match source {
-        // The attribute stays until the old node's stop, which comes after this.
+        // The source node keeps its attribute until its `stop`, which runs after `migrate_from`.
         Some(node) => attribute::state_on_node(env, node).await,
         None => None,
     };
     let begun = Mono::now();
     start(env).await?;
     let param = param::parse_params(env)?;
-    // After this long, external peers have taken over, so a normal election applies.
+    // After the master-down interval, an external peer has taken over, so hold a normal election.
     let patience_ms = u64::from(param.missed) * u64::from(param.interval_ms);
     if was.as_deref() == Some("master") && Mono::now() < begun.plus(patience_ms) {
         request_speaker(env, &SpeakerRequest::Inherit).await?;

@@ -251,7 +251,8 @@ impl Machine {
             return;
         }
         if self.state == State::Master && self.has_stalled(now_us) {
-            // A peer has taken over or is about to, so listen first.
+            // This master stalled, so a peer has taken over or is about to. Return to backup and
+            // listen first.
             effects.push(Effect::Drop);
             self.become_backup(now_us, None, 1);
         }
@@ -313,7 +314,8 @@ impl Machine {
     }
 
     fn begin(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        // A master advertises within one interval, and probing covers a lost advert.
+        // On first start, wait only one interval: a master advertises within it, and the address
+        // probe covers a lost advert.
         let is_short = self.is_new && self.settings.ask;
         let intervals = if is_short { 1 } else { self.settings.missed };
         let delay_us = if self.is_new {
@@ -325,7 +327,8 @@ impl Machine {
         self.lower_us = None;
         self.master_interval_us = self.settings.interval_us;
         self.become_backup(now_us + delay_us, None, intervals);
-        // Any master has advertised by then. The sync group waits for that too.
+        // An existing master will have advertised by this time. Until then, the sync group must not
+        // take over either.
         self.obeys_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
         if self.settings.priority == u8::MAX && delay_us == 0 && self.others != SyncGroupState::Wait
         {
@@ -448,7 +451,8 @@ impl Machine {
     fn defer_to_master(&mut self, now_us: u64, master: PeerMaster) {
         self.become_backup(now_us, Some(master), self.settings.missed);
         let intervals = u64::from(self.settings.missed.min(2));
-        // The sync group is updated only a few times per second.
+        // Defer for at least 500 ms, since sync group members exchange state only a few times per
+        // second.
         self.obeys_until_us = now_us + (intervals * self.master_interval_us).max(500_000);
     }
 
@@ -527,7 +531,7 @@ impl Machine {
             return;
         }
         if self.others == SyncGroupState::Wait {
-            // Probe again before the next timeout.
+            // Another sync group member cannot be master, so stay backup and restart the timer.
             self.become_backup(now_us, None, 1);
         } else {
             self.become_master(now_us, effects);

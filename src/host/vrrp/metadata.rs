@@ -16,8 +16,8 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
     own: &["speak"],
 };
 
-/// Network identity comes first: changing those parameters restarts the speaker. The rest are
-/// reloaded without interruption.
+/// Parameters that identify the virtual router come first; changing one restarts the speaker. The
+/// rest are reloaded without interruption.
 const PARAMETERS: &[Parameter] = &[
     parameter(
         "interface",

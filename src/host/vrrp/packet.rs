@@ -2,11 +2,11 @@
 //! variants; a peer drops adverts that use the wrong one and becomes a second master.
 //!
 //! ```text
-//! IPv4 header | authentication header, where AH is used | message | password, with version 2 and IPv4
+//! IPv4 header | authentication header (AH only) | message | password (version 2 with IPv4 only)
 //! ```
 //!
-//! This module checks lengths, checksums and signatures; `hear` decides whether an advert is
-//! accepted.
+//! This module checks lengths, checksums and signatures; [`super::validate`] decides whether an
+//! advert is accepted.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -78,8 +78,8 @@ impl Auth {
     }
 }
 
-/// Checksum variant for version 3 with IPv4. All other messages have only one. // spec keepalived
-/// §2.4
+/// Checksum variant for version 3 with IPv4 (spec keepalived §2.4). All other messages have only
+/// one variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checksum {
     /// Pseudo-header and message: keepalived.
@@ -215,7 +215,7 @@ impl<'a> Datagram<'a> {
         let size = if is_v4 { 4 } else { 16 };
         let end = HEADER_LEN + usize::from(message[3]) * size;
         let expected = end + if has_password { PASSWORD_LEN } else { 0 };
-        // Ignore trailing bytes: they would only count if checksummed, which no sender does.
+        // Ignore trailing bytes; no known sender includes them in the checksum.
         let message = message
             .get(..expected)
             .ok_or(MalformedAdvert::Short(message.len()))?;
@@ -351,7 +351,7 @@ impl Ipv4HeaderFields<'_> {
     }
 }
 
-/// HMAC-MD5-96 over the packet with its mutable fields zeroed. // spec keepalived §2.5
+/// HMAC-MD5-96 over the packet with its mutable fields zeroed (spec keepalived §2.5).
 // Quirk: RFC 4302 also zeroes the TTL; keepalived does not.
 fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST_LEN] {
     let mut clean = packet.to_vec();

@@ -63,8 +63,11 @@ pub(super) struct VrrpParams {
     pub(super) missed: u32,
     pub(super) preempt: bool,
     pub(super) preempt_delay_ms: u32,
+    /// Whether to probe for the addresses before taking them.
     pub(super) ask: bool,
+    /// Whether a master answers a lower-priority advert with its own.
     pub(super) answer_lower: bool,
+    /// Whether a master sends one more advert before yielding.
     pub(super) last_word: bool,
     pub(super) startup_delay_ms: u32,
     /// Accept mode. If false, a non-owner drops packets sent to the addresses.

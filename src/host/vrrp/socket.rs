@@ -68,8 +68,8 @@ impl AdvertSocket {
             sender,
             receiver: register_fd(receiver)?,
             signed: signed.map(register_fd).transpose()?,
-            // Start from the clock: peers drop AH packets whose sequence number does not increase,
-            // even across a restart.
+            // Start the sequence number from the wall clock: peers drop AH packets whose number
+            // does not increase, even across a restart.
             number: crate::clock::wall_s() as u32,
             buffer: vec![0; 4096],
         })
@@ -91,8 +91,8 @@ impl AdvertSocket {
         ah_password: Option<&str>,
     ) -> io::Result<()> {
         let mut outcome = Ok(());
-        // Use one number for all peers. One per peer would outrun the clock, from which the next
-        // speaker starts counting.
+        // Use one sequence number for all peers. Incrementing per peer would outrun the wall clock,
+        // from which the next speaker starts counting.
         self.number = self.number.wrapping_add(1);
         for to in &self.to {
             let message = advert.message(self.from, *to, form);

@@ -293,8 +293,8 @@ impl Speaker {
             ));
         }
         self.log("ended");
-        // Dropping the receiver releases the waiting agent. In a move, clients wait too, so drop it
-        // early.
+        // Dropping the receiver lets the agent's action return. During a move, network clients are
+        // waiting for the new speaker, so drop it before the notifications.
         let asked = Some(asked).filter(|_| !self.is_moving);
         if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
             self.notify(NotifyEvent::Stop);
@@ -488,7 +488,7 @@ impl Speaker {
         }
         let source = socket::source_address(&self.param, link, &seen.addresses);
         let is_open = self.place.as_ref().is_some_and(|place| {
-            // The source address may have moved to another host.
+            // Reopen if the source address is no longer local; it may have moved to another host.
             let from = place.wire.source_ip();
             let stays = self.param.source == Some(from)
                 || source.is_none()

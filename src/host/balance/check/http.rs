@@ -74,7 +74,7 @@ where
         .await
         .map_err(|e| e.to_string())?;
     let request = build_request(target, version, url)?;
-    // Drive both in this task, so that dropping it closes the connection.
+    // Poll the request and the connection in this task, so that dropping it closes the connection.
     let talk = async {
         let answer = sender.send_request(request);
         let mut response =

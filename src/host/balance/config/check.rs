@@ -1,4 +1,4 @@
-//! Parser for health check blocks. // spec keepalived §4.5
+//! Parser for health check blocks (spec keepalived §4.5).
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -322,7 +322,8 @@ fn parse_url(item: &Item, common: &CommonOptions) -> ParseResult<UrlCheck> {
             "regex_options" => options = parse_regex_flags(line)?,
             "regex_min_offset" => from = values::parse_number(line, "0")?,
             "regex_max_offset" => to = Some(values::parse_number(line, "1000")?),
-            // The regex engine needs no stack.
+            // Accepted and ignored: it sizes PCRE's JIT stack, which this regex engine does not
+            // have.
             "regex_stack" => {}
             _ => return Err(values::unknown_keyword(line, "url", URL_KEYWORDS)),
         }
@@ -428,8 +429,8 @@ fn parse_regex_flags(line: &Item) -> ParseResult<String> {
             "dotall" => flags.push('s'),
             "extended" => flags.push('x'),
             "ungreedy" => flags.push('U'),
-            // These only affect performance, allow what is already allowed, or forbid unused
-            // syntax.
+            // Ignored: these options only affect performance, allow what is already allowed, or
+            // forbid unused syntax.
             "dollar_endonly" | "dupnames" | "never_ucp" | "never_utf" | "never_backslash_c"
             | "no_auto_capture" | "no_auto_possess" | "no_dotstar_anchor" | "no_start_optimize"
             | "ucp" | "utf" | "use_offset_limit" => {}

@@ -155,8 +155,8 @@ pub enum CheckKind {
     Tcp(CheckTarget),
     /// HTTP responses match the expectations.
     Http(CheckTarget, HttpCheck),
-    /// The SMTP handshake succeeds.
-    Smtp(CheckTarget, /* how we call ourselves */ String),
+    /// The SMTP handshake succeeds. The string is the `HELO` name.
+    Smtp(CheckTarget, String),
     /// A DNS query succeeds.
     Dns(CheckTarget, DnsCheck),
     /// The UDP port is not reported closed, or a matching reply arrives.
@@ -185,7 +185,8 @@ impl CheckKind {
         }
     }
 
-    /// Returns the number of parts, which are checked one at a time while a server recovers.
+    /// Returns the number of parts (URLs of an HTTP check). While a server recovers, one part is
+    /// checked per interval.
     pub fn parts(&self) -> usize {
         match self {
             CheckKind::Http(_, pages) if !pages.fast_recovery => pages.urls.len(),

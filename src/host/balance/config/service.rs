@@ -1,4 +1,4 @@
-//! Parser for a virtual server and its real servers. // spec keepalived §4.1, §4.4
+//! Parser for a virtual server and its real servers (spec keepalived §4.1, §4.4).
 //!
 //! Real servers inherit the virtual server's settings, and checks inherit the real server's,
 //! regardless of line order. A block's plain lines are therefore parsed before its nested blocks.
@@ -108,7 +108,7 @@ impl Defaults {
         }
     }
 
-    /// Parses a line if its keyword is valid in every block.
+    /// Parses a line if its keyword is valid in every block. Returns whether it was.
     pub(super) fn parse_line(&mut self, item: &Item) -> ParseResult<bool> {
         match item.words[0].as_str() {
             "connect_timeout" => self.connect_timeout_ms = values::parse_millis(item, 1)?,

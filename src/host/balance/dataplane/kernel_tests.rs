@@ -223,7 +223,7 @@ fn persistence_survives_changes_until_server_is_drained() {
         plane.put(&table).await.unwrap();
         let next = askers("192.0.2.100:80", 1).await.remove(0);
         assert_ne!(next, first);
-        // The persistence entry exists by now.
+        // The client is now pinned to the second server, and stays there when the first returns.
         table.servers[place.unwrap()].weight = 1;
         plane.put(&table).await.unwrap();
         assert_eq!(askers("192.0.2.100:80", 4).await, vec![next; 4]);

@@ -36,8 +36,8 @@ pub enum DataPlaneChoice {
     Nftables,
 }
 
-/// Configuration of connection synchronization between directors. `None` means the kernel default.
-/// // spec keepalived §5.4
+/// Configuration of connection synchronization between directors (spec keepalived §5.4). `None`
+/// means the kernel default.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncDaemon {
     /// Sync interface. Any host on its network can read and forge sync messages.

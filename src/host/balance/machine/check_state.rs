@@ -1,9 +1,9 @@
 //! Schedule and state of one check: intervals, retries and the resulting verdict.
 //!
 //! ```text
-//!   good    pause    bad  retry pause  bad        pause    good
+//!   pass   interval  fail retry delay  fail    interval    pass
 //!   ---------|--------|-----------------|-----------|--------|----->
-//!   good                                bad                  good        with one retry
+//!   up                                  down                 up          with one retry
 //! ```
 
 use std::sync::Arc;
@@ -36,8 +36,9 @@ pub(super) struct CheckState {
 }
 
 impl CheckState {
-    /// Creates a check. `number` staggers the first run. `was` is the previous process's result:
-    /// healthy with a weight adjustment, or unhealthy.
+    /// Creates the state of a check. `number` staggers the first run. `previous` is the previous
+    /// process's result: `None` if unknown, `Some(None)` if the server was down, and otherwise the
+    /// weight adjustment.
     pub(super) fn new(now: Mono, check: Check, number: u64, was: Option<Option<i64>>) -> Self {
         // Fibonacci hashing spreads any number of consecutive values evenly.
         let scattered = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;

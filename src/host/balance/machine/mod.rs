@@ -8,7 +8,7 @@
 //! Side effects: none; pure.
 //!
 //! ```text
-//!   results -> pulse (retries, intervals) -> pool (server health, quorum) -> table
+//!   results -> check (retries, intervals) -> pool (server health, quorum) -> table
 //!              shared by identical checks    one per virtual server
 //! ```
 
@@ -60,7 +60,7 @@ pub enum Event {
     },
     /// The local addresses changed.
     Addresses(Vec<LocalAddress>),
-    /// The deadline returned by [`Machine::wake`] has passed.
+    /// The timer expired: the deadline returned by [`Machine::wake`] has passed.
     Woke,
 }
 

@@ -1,5 +1,5 @@
 //! Notifications of real server and quorum changes: runs the configured script and writes to the
-//! FIFOs in keepalived's format. // spec keepalived §7.1
+//! FIFOs in keepalived's format (spec keepalived §7.1).
 
 use std::net::IpAddr;
 

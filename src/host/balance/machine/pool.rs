@@ -1,5 +1,5 @@
-//! State of one virtual server: real server health, quorum and the resulting table. // spec
-//! keepalived §4.6
+//! State of one virtual server: real server health, quorum and the resulting table (spec keepalived
+//! §4.6).
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,7 +23,7 @@ pub(super) struct Pool {
     /// In the order of `service.servers`.
     states: Vec<RealServerState>,
     quorum: bool,
-    /// Whether no process has reported on this virtual server yet.
+    /// Whether no balancer process has evaluated this virtual server yet.
     is_new: bool,
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
@@ -139,7 +139,7 @@ impl Pool {
             quorum_changed(name, &service, self.quorum, effects);
         }
         let wanted = (self.desired_table(name), !self.is_withheld(addresses));
-        // The contents of an unwanted table do not matter.
+        // While the table is withheld from the kernel, changes to its contents need no effect.
         let is_same = |last: &(Table, bool)| *last == wanted || !last.1 && !wanted.1;
         if !self.table.as_ref().is_some_and(is_same) {
             effects.push(Effect::Table {
@@ -194,7 +194,7 @@ impl Pool {
         self.has_address_matching(addresses, |here| !here.is_silent)
     }
 
-    /// Whether a virtual address is on an interface that satisfies `counts`.
+    /// Whether a virtual address is among the local addresses that satisfy `predicate`.
     fn has_address_matching(
         &self,
         addresses: &[LocalAddress],
@@ -213,7 +213,7 @@ impl Pool {
 
     /// Whether to withhold the table. With DR or TUN, packets keep the virtual address, so a
     /// standby director that is also a real server would forward them again if it had its own
-    /// table. // spec keepalived §9.3
+    /// table (spec keepalived §9.3).
     fn is_withheld(&self, addresses: &[LocalAddress]) -> bool {
         let is_own = |real: &RealServerConfig| {
             real.method != ForwardingMethod::Nat

@@ -71,7 +71,7 @@ async fn send_updates(news: &Attributes) -> bool {
 }
 
 fn format_updates(news: &Attributes) -> String {
-    // Attributes that rules depend on go first.
+    // Send `lb-NAME`, which location rules read, before the detailed status in `#lb-NAME`.
     let (rest, first): (Vec<_>, Vec<_>) = news.iter().partition(|(name, _)| name.starts_with('#'));
     let line = |(name, value): (&String, &Option<String>)| match value {
         // A value may contain multi-line server output.

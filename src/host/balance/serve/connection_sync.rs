@@ -37,7 +37,8 @@ pub(super) struct ConnectionSync {
 }
 
 impl ConnectionSync {
-    /// Applies the combined requests. `busy` is held until the kernel is updated.
+    /// Applies the combined requests. The background task holds `busy` to delay the exit of the
+    /// process until the kernel is updated.
     pub(super) fn apply_requests<'a>(
         &mut self,
         wishes: impl Iterator<Item = SyncRequest<'a>>,
@@ -70,7 +71,7 @@ impl ConnectionSync {
         let _ = sender.send(wanted);
     }
 
-    /// Returns the number of tasks that hold `busy` even when idle.
+    /// Returns how many references to `busy` this holds even when idle.
     pub(super) fn idle_task_count(&self) -> usize {
         usize::from(self.hand.is_some())
     }

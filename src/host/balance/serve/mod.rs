@@ -6,7 +6,8 @@
 //!
 //! Outputs: kernel tables, script invocations, node attributes.
 //!
-//! Side effects: writes its state directory; those of its background tasks.
+//! Side effects: writes its state directory. Its background tasks change kernel tables, run checks
+//! and scripts, and call `attrd_updater`.
 
 mod address_monitor;
 mod attributes;
@@ -115,7 +116,8 @@ async fn run(place: StateDir) -> io::Result<()> {
             } else {
                 UNUSED_EXIT_MS
             };
-            // While scripts run, keep the lock and continue to serve requests.
+            // Each task holds a reference to `busy`, as do this process and the attribute task.
+            // While scripts still run, keep the lock and continue to serve requests.
             let is_done = Arc::strong_count(&server.busy) <= 2 + server.sharing.idle_task_count();
             if now.since(*idle_since.get_or_insert(now)) > patience_ms && is_done {
                 break;
@@ -163,6 +165,7 @@ struct BalancerProcess {
     sharing: ConnectionSync,
     attributes: Option<watch::Sender<Attributes>>,
     sender: mpsc::Sender<LoopEvent>,
+    /// Shared with background tasks; the process exits only after they have dropped it.
     busy: Arc<()>,
     place: StateDir,
 }
@@ -250,7 +253,7 @@ impl BalancerProcess {
     fn monitor(&mut self, name: String, reply: oneshot::Sender<Reply>) {
         let Some(service) = self.services.get(&name) else {
             return match self.place.record_path(&name).exists() {
-                // Its table may still be in the kernel.
+                // The state file could not be adopted, and the table may still be in the kernel.
                 true => send_reply(reply, Err(state_lost_error(&name))),
                 false => send_reply(reply, Ok((OcfExit::NOT_RUNNING, None))),
             };
@@ -348,7 +351,8 @@ impl BalancerProcess {
             Some(service) => Arc::clone(&service.plane),
             None => self.plane(param.plane).await?,
         };
-        // Agents find it by its state file; without one it could not be stopped.
+        // Agents detect a started virtual server by its state file, so it could not be stopped
+        // without one.
         if !self.place.record_path(name).exists() {
             let record = StateRecord {
                 given: given.clone(),
@@ -366,7 +370,8 @@ impl BalancerProcess {
         // nftables cannot synchronize connections; validation has already warned about this.
         let sync = param.sync.clone().filter(|_| plane.shares());
         if (param.service.needs_addresses() || sync.is_some()) && self.eyes.is_none() {
-            // Read the addresses first: the table may have to wait for the virtual address.
+            // Read the local addresses first, since the table may be withheld until this node has
+            // the virtual address.
             if let Some(addresses) = address_monitor::query_addresses().await {
                 self.step(Event::Addresses(addresses));
             }

@@ -1,5 +1,5 @@
-//! Detailed status of one virtual server: which servers are down and since when, what this host
-//! lacks, and how many connections drained servers still have.
+//! Detailed status of one virtual server: which servers are down and since when, which features and
+//! sysctls this host lacks, and how many connections drained servers still have.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -91,7 +91,7 @@ impl StatusTracker {
         let table = self.table.clone()?;
         let drained = self.picture.servers.iter().any(|it| it.drained);
         let now = Mono::now();
-        // Probe a known duplicate every time, so that a fix shows promptly.
+        // Once a duplicate is known, probe on every query, so that the warning clears promptly.
         let is_due = self.picture.rival.is_some()
             || self
                 .asked

@@ -48,7 +48,7 @@ pub(super) enum StateNotification {
 }
 
 impl WorkerHandle {
-    /// Starts the tasks, which hold `busy` until they finish.
+    /// Starts the tasks. They hold `busy` until they finish, which delays the exit of the process.
     pub(super) fn new(plane: Arc<DataPlane>, busy: Arc<()>) -> Self {
         let (wanted, wants) = watch::channel((0, None));
         let (tell, done) = watch::channel((0, Ok(())));
@@ -128,7 +128,8 @@ async fn run_table_task(
     loop {
         let (number, table) = wants.borrow_and_update().clone();
         if let Some((table, is_wanted)) = &table {
-            // The protocol is part of an IPVS service's identity.
+            // The protocol is part of an IPVS service's identity, so changing it requires removing
+            // the old service.
             let old = held.as_ref().filter(|old| old.protocol != table.protocol);
             let cleared = match old {
                 Some(old) => plane.remove(old).await,

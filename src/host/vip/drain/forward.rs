@@ -2,8 +2,8 @@
 //! their packets are forwarded there at ingress, with only the MAC addresses rewritten. If there
 //! are several previous hosts, each gets a copy.
 //!
-//! The kernel stops forwarding when the drain time expires. The watcher only ends it earlier and is
-//! not required.
+//! The kernel stops forwarding when the drain time expires. The optional process that runs
+//! [`watch_keepers`] only ends it earlier.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,5 +1,5 @@
 //! Connection draining during a planned move: the old host keeps serving its open connections while
-//! the new host accepts all new ones. // spec keepalived §6.2
+//! the new host accepts all new ones (spec keepalived §6.2).
 //!
 //! ```text
 //! old host: migrate_to    moves the address to lo and hides it   keeper answers discovery queries

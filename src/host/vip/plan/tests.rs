@@ -6,7 +6,8 @@ use super::*;
 use crate::net::RouteInfo;
 use crate::vip::param;
 
-/// `1 lo loop`, `2 eth0 up|down|nocable`, then `2 10.0.0.1/24 [secondary] [label=L]`, `route 2 10.9.0.0/16`.
+/// Parses a kernel state from `;`-separated entries: links (`1 lo loop`, `2 eth0 up|down|nocable`),
+/// addresses (`2 10.0.0.1/24 [secondary] [label=L]`) and routes (`route 2 10.9.0.0/16`).
 fn seen(text: &str) -> NetworkSnapshot {
     let mut seen = NetworkSnapshot::default();
     for line in text.split(';').map(str::trim).filter(|l| !l.is_empty()) {

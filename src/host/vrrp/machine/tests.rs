@@ -197,7 +197,8 @@ fn new_priority_applies_to_next_advert() {
     assert!(becomes_master_at(&mut machine) > 5 * S, "90 is greater now");
 }
 
-/// "Obeyed until 2 s after its first advert, then ignored, which makes 5.8 s"; a silent master delays nothing.
+/// With `preempt_delay` 2, a backup defers to a lower-priority master for 2 s after its first
+/// advert. The delay does not apply if no master is heard.
 #[test]
 fn preemption_can_be_delayed() {
     let delayed = Settings {

@@ -98,8 +98,8 @@ fn is_v6(front: Frontend) -> bool {
     }
 }
 
-/// Returns the IPVS destination for this front end, or `None` if its packets cannot reach the
-/// server.
+/// Returns the IPVS destination for a server, or `None` if the front end's packets cannot reach it
+/// because the IP versions differ.
 pub(super) fn to_ipvs_dest(server: &Server, front: Frontend) -> Option<Dest> {
     if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, ForwardingMethod::Tunnel(_))
     {
@@ -136,7 +136,7 @@ pub(super) fn is_same_dest(a: &Dest, b: &Dest) -> bool {
     (a.ip, a.port) == (b.ip, b.port)
 }
 
-/// Returns the requests that turn `seen` into `wanted`.
+/// Returns the requests that turn the `current` services into the `desired` ones.
 pub(super) fn diff_services(
     wanted: &[ServiceWithDests],
     seen: &[ServiceWithDests],
@@ -249,7 +249,7 @@ mod tests {
         let mut new = table(&[("10.0.0.1", 1)]);
         let mut there = desired_services(&new);
         there[0].service.flags |= HASHED_FLAG;
-        // A local server.
+        // The kernel reports no forwarding method for a local server.
         there[0].dests[0].method = None;
         assert_eq!(change(&there, &new), "");
         new.persistence = Some(Persistence {

@@ -1,4 +1,4 @@
-//! Encoding and decoding of IPVS netlink messages. // spec keepalived §5.2
+//! Encoding and decoding of IPVS netlink messages (spec keepalived §5.2).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -109,7 +109,7 @@ impl Message {
     }
 
     /// Returns the real server in this message and its active connection count. Old kernels omit
-    /// the address family, which then equals that of the queried service `of`.
+    /// the address family, which then equals that of the queried `service`.
     pub(super) fn dest(&self, of: &Service) -> Option<(Dest, u32)> {
         Dest::parse(&self.nested_attributes(2)?, of)
     }

@@ -1,5 +1,5 @@
 //! Configures the kernel's IPVS sync daemons, which replicate connection state between directors so
-//! that connections survive a failover. // spec keepalived §5.4
+//! that connections survive a failover (spec keepalived §5.4).
 
 use std::net::IpAddr;
 

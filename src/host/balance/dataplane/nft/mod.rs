@@ -80,7 +80,7 @@ impl NftPlane {
         Ok(differed)
     }
 
-    /// Adds the seal that records the table's correct state.
+    /// Adds the seal: an empty chain whose name is a digest of the table (see `transaction`).
     async fn seal(&self, name: &str, part: &FamilyTable) -> Result<(), DataPlaneError> {
         let family = part.family;
         let Some(listed) = self.list(family, name).await? else {

@@ -9,8 +9,8 @@ const TABLE_SIZES: [usize; 3] = [251, 1021, 4093];
 /// Minimum number of slots for the server with the lowest weight.
 const MIN_SLOTS_PER_SERVER: u64 = 20;
 
-/// Returns a smooth weighted round-robin sequence of indexes into `weights`. Weights 3 and 1 give a
-/// a b a.
+/// Returns a smooth weighted round-robin sequence of indexes into `weights`. For example, weights 3
+/// and 1 give `[0, 0, 1, 0]`.
 pub(super) fn weighted_round_robin(weights: &[u32]) -> Vec<usize> {
     let weights = reduce_weights(weights);
     let sum: i64 = weights.iter().sum();
@@ -46,7 +46,7 @@ fn gcd(a: u32, b: u32) -> u32 {
 }
 
 /// Builds a Maglev hash table: each server claims free slots in its own permutation order. When one
-/// is removed, the others keep nearly all their slots. // spec keepalived §4.2, `mh`
+/// is removed, the others keep nearly all their slots (spec keepalived §4.2, `mh`).
 pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
     let greatest = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
     if greatest == 0 {

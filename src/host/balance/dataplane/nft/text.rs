@@ -1,4 +1,4 @@
-//! Renders a virtual server as `nft` rules. // spec keepalived §5.5
+//! Renders a virtual server as `nft` rules (spec keepalived §5.5).
 //!
 //! There are two layouts. With NAT, connection tracking keeps a connection on its server, and only
 //! the first packet is evaluated:
@@ -184,7 +184,7 @@ enum Distribution {
 }
 
 /// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so those
-/// schedulers hash instead. // spec keepalived §6.3
+/// schedulers hash instead (spec keepalived §6.3).
 fn distribution_for(table: &Table) -> Distribution {
     match table.scheduler {
         Scheduler::Rr | Scheduler::Wrr => Distribution::Turns,
@@ -361,7 +361,7 @@ impl RuleBuilder<'_> {
             lines.extend(live().map(stays));
         }
         lines.extend(self.selection_rule(verb, chain, by));
-        // The chain of a full server returns; try the others.
+        // A server's chain returns at its connection limit, so try each of the others in turn.
         if verb == "jump" && self.servers.iter().any(|s| s.upper > 0) {
             lines.extend(live().map(|s| format!("jump {}", server_object_name(chain, s))));
         }
@@ -561,7 +561,7 @@ pub(super) fn server_of_chain(chain: &str) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, port.parse().ok()?))
 }
 
-/// Describes the features that nftables approximates or ignores. // spec keepalived §5.5
+/// Describes the features that nftables approximates or ignores (spec keepalived §5.5).
 pub(in crate::balance::dataplane) fn unsupported_features(table: &Table) -> Vec<String> {
     let mut said = Vec::new();
     let direct = uses_direct_routing(table);
