@@ -299,11 +299,13 @@ async fn kill_and_reap(
             KillScope::Process => rustix::process::kill_process(pid, Signal::KILL),
         };
         if let Err(error) = killed {
-            tracing::warn!(program = %program.display(), %error, "failed to kill the process group");
+            let path = program.display();
+            tracing::warn!(%path, %error, "failed to kill {path}: {error}");
         }
     }
     if tokio::time::timeout(KILL_WAIT, child.wait()).await.is_err() {
-        tracing::warn!(program = %program.display(), "process is still running 5 s after SIGKILL");
+        let path = program.display();
+        tracing::warn!(%path, "{path} is still running 5 s after SIGKILL");
         // Reap it whenever it finally exits.
         tokio::spawn(async move { child.wait().await });
     }

@@ -63,7 +63,7 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
         let action = match action {
             "validate-all" => return validate(&name, &parse_params(&given)?).await,

@@ -59,7 +59,7 @@ pub fn main(call: &InvocationMode) -> u8 {
         InvocationMode::Serve(namespace) => match serve::main(&ocf::env(), namespace) {
             Ok(()) => 0,
             Err(error) => {
-                tracing::error!(error, "balancer process failed");
+                tracing::error!(error, "the balancer process failed: {error}");
                 1
             }
         },

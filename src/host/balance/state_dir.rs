@@ -157,12 +157,24 @@ impl StateDir {
         entries
             .filter_map(|entry| {
                 let path = entry.path();
-                let name = path.file_name()?.to_str()?.strip_suffix(".json")?.to_owned();
+                let name = path
+                    .file_name()?
+                    .to_str()?
+                    .strip_suffix(".json")?
+                    .to_owned();
                 let read = fs::read(&path).map_err(|error| error.to_string());
-                match read.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string())) {
+                match read.and_then(|bytes| {
+                    serde_json::from_slice(&bytes).map_err(|error| error.to_string())
+                }) {
                     Ok(record) => Some((name, record)),
                     Err(error) => {
-                        tracing::error!(file = %path.display(), error, "failed to read the saved state of a virtual server");
+                        tracing::error!(
+                            resource = name,
+                            path = %path.display(),
+                            error,
+                            "failed to read the state of virtual server {name} from {}: {error}",
+                            path.display()
+                        );
                         None
                     }
                 }

@@ -410,7 +410,7 @@ impl BlockParser<'_> {
     ) -> Result<(), BlockSyntaxError> {
         let Some(pattern) = words.get(1) else {
             return Err(BlockSyntaxError::at(at, "include without a file")
-                .cure("include /etc/keepalived/*.conf"));
+                .cure("use, for example, include /etc/keepalived/*.conf"));
         };
         let files = (self.include)(&at.file, pattern).map_err(|why| {
             BlockSyntaxError::at(at, format!("failed to include {pattern}: {why}"))

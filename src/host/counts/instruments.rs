@@ -218,7 +218,7 @@ mod tests {
             times.add(value);
         }
         let Value::Spread(spread) = &times.read().samples[0].value else {
-            panic!("it is a histogram");
+            panic!("expected a histogram");
         };
         assert_eq!(spread.counts, [2, 1, 1]);
         assert!((spread.sum - 3.65).abs() < 1e-5, "{}", spread.sum);
@@ -237,7 +237,7 @@ mod tests {
             LabeledMetric::histograms("t", "T.", ["agent"], &[1.0]);
         times.took(["a"], Duration::from_millis(1500));
         let Value::Spread(spread) = &times.read().samples[0].value else {
-            panic!("it is a histogram");
+            panic!("expected a histogram");
         };
         assert_eq!(spread.counts, [0, 1]);
     }

@@ -38,7 +38,8 @@ impl ControlGroup {
         let file = self.path.join("cgroup.procs");
         if let Err(error) = std::fs::write(&file, pid.as_raw_nonzero().to_string()) {
             // A process that exited immediately can no longer be moved.
-            tracing::debug!(file = %file.display(), %error, "failed to move an agent into its control group");
+            let path = self.path.display();
+            tracing::debug!(%path, %error, "failed to move an agent into cgroup {path}: {error}");
         }
     }
 

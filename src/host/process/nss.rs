@@ -211,15 +211,22 @@ mod tests {
 
     #[test]
     fn users_and_groups_are_found_by_name_and_number() {
-        let root = User::find("root").expect("everybody has one");
+        let root = User::find("root").expect("user root exists");
         assert_eq!((root.uid, root.home.to_str()), (0, Some("/root")));
         assert_eq!(User::find("0"), Some(root.clone()));
-        assert!(root.groups().contains(&group(0).expect("its group")));
+        assert!(root.groups().contains(&group(0).expect("group 0 exists")));
         assert_eq!(User::find("nobody-has-this-name"), None);
         assert_eq!(ids("root", None), Ok((0, 0)));
-        let daemon = lookup_entry("group", "daemon").expect("every system has it");
-        let gid = daemon.split(':').nth(2).expect("a number").parse();
-        assert_eq!(ids("root", Some("daemon")), Ok((0, gid.expect("a number"))));
+        let daemon = lookup_entry("group", "daemon").expect("group daemon exists");
+        let gid = daemon
+            .split(':')
+            .nth(2)
+            .expect("the entry has a GID")
+            .parse();
+        assert_eq!(
+            ids("root", Some("daemon")),
+            Ok((0, gid.expect("the GID is numeric")))
+        );
         let unknown = ids("root", Some("nobody-has-this-name"));
         assert_eq!(
             unknown.unwrap_err(),
@@ -232,12 +239,12 @@ mod tests {
         let file = "1000:x:7:8::/home/odd:/bin/sh\nann:x:1000:1000:7,ann:/home/ann:/bin/sh\n";
         assert!(
             find_entry_line(file, "7")
-                .expect("a number")
+                .expect("found by UID")
                 .starts_with("1000:")
         );
         assert!(
             find_entry_line(file, "ann")
-                .expect("a name")
+                .expect("found by name")
                 .starts_with("ann:")
         );
         assert_eq!(find_entry_line(file, "8"), None);
@@ -260,12 +267,12 @@ mod tests {
 
     #[test]
     fn resolves_host_names() {
-        let local = addresses("localhost").expect("everybody knows it");
+        let local = addresses("localhost").expect("localhost resolves");
         assert!(local.iter().all(IpAddr::is_loopback) && !local.is_empty());
         assert_eq!(
-            addresses("192.0.2.7").expect("one already"),
+            addresses("192.0.2.7").expect("an IP address needs no lookup"),
             [IpAddr::from([192, 0, 2, 7])]
         );
-        addresses("no-host.invalid").expect_err("there is none");
+        addresses("no-host.invalid").expect_err("the name does not resolve");
     }
 }

@@ -89,17 +89,17 @@ mod tests {
     fn bind_error_names_port_holder() {
         for at in ["127.0.0.1:0", "[::1]:0", "0.0.0.0:0"] {
             let Ok(held) = std::net::TcpListener::bind(at) else {
-                eprintln!("skipped: {at} can't be listened on here");
+                eprintln!("skipped: cannot listen on {at}");
                 continue;
             };
-            let mut address = held.local_addr().expect("it has one");
-            let (pid, _) = find_listener(address).expect("it is this process");
+            let mut address = held.local_addr().expect("the listener is bound");
+            let (pid, _) = find_listener(address).expect("the listener is found");
             assert_eq!(u32::try_from(pid), Ok(std::process::id()), "{at}");
             // A wildcard listener also blocks a specific address.
             if address.ip().is_unspecified() {
                 address.set_ip(Ipv4Addr::LOCALHOST.into());
             }
-            let error = std::net::TcpListener::bind(address).expect_err("it is in use");
+            let error = std::net::TcpListener::bind(address).expect_err("the port is in use");
             let said = cannot_listen(address, &error);
             assert!(said.contains(&format!("(process {pid})")), "{said}");
         }
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn missing_address_is_distinguished_from_address_in_use() {
         let address: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
-        let error = std::net::TcpListener::bind(address).expect_err("nobody has it");
+        let error = std::net::TcpListener::bind(address).expect_err("the address is not local");
         let said = cannot_listen(address, &error);
         assert!(said.contains("no interface"), "{said}");
     }

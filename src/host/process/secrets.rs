@@ -198,7 +198,7 @@ mod tests {
         assert!(resolve(dir.path(), "db", &mut unsigned).is_err());
         std::fs::write(rsc.join("pw.sign"), digest::bytes(b"s3cret\n")).expect("writable");
         let mut signed = params();
-        resolve(dir.path(), "db", &mut signed).expect("signature fits");
+        resolve(dir.path(), "db", &mut signed).expect("the digest matches");
         assert_eq!(signed[0].1, "s3cret");
         leave_out(&mut unsigned);
         assert_eq!(unsigned.len(), 1);
@@ -226,21 +226,23 @@ mod tests {
             ..secret_of_db()
         };
         whole_lines.write(dir.path()).expect("writable");
-        let read = Secret::read(dir.path(), "db", "key").expect("it is signed");
+        let read = Secret::read(dir.path(), "db", "key").expect("the digest matches");
         assert_eq!((read.value.as_str(), read.since_ms), ("a\nb", Some(7)));
         remove(dir.path(), "db", "key").expect("removable");
         let file = dir.path().join("db/pw");
-        let mode = std::fs::metadata(&file).expect("it is there").permissions();
+        let mode = std::fs::metadata(&file)
+            .expect("the file exists")
+            .permissions();
         assert_eq!(mode.mode() & 0o077, 0);
         // The secret is replaced manually.
         std::fs::write(&file, "other").expect("writable");
         assert_eq!(Secret::read(dir.path(), "db", "pw"), None);
         std::fs::write(dir.path().join("db/pw.sign"), digest::bytes(b"other")).expect("writable");
-        let other = Secret::read(dir.path(), "db", "pw").expect("it is signed");
+        let other = Secret::read(dir.path(), "db", "pw").expect("the digest matches");
         assert_eq!(other.since_ms, None);
         assert!(since_ms(dir.path(), "db", "pw") > Some(7));
         remove(dir.path(), "db", "pw").expect("removable");
-        let left = std::fs::read_dir(dir.path().join("db")).expect("a folder");
+        let left = std::fs::read_dir(dir.path().join("db")).expect("the directory exists");
         assert_eq!(left.count(), 0);
     }
 }

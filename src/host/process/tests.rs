@@ -5,7 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 fn script(dir: &Path, text: &str) -> PathBuf {
     let path = dir.join("agent");
     std::fs::write(&path, text).expect("a temporary directory is writable");
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
     path
 }
 
@@ -71,7 +72,10 @@ async fn large_output_is_truncated_without_blocking() {
         text.starts_with("first\n") && text.ends_with("last\n"),
         "head and tail are kept"
     );
-    assert!(text.contains("truncated: 99934"), "the gap is told");
+    assert!(
+        text.contains("truncated: 99934"),
+        "the truncation is marked"
+    );
 }
 
 #[tokio::test]

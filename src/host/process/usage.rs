@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn reports_usage_of_own_process() {
-        let own = Usage::own().expect("it runs");
+        let own = Usage::own().expect("/proc/self is readable");
         assert!(own.resident_bytes > 100_000.0, "{own:?}");
         assert!(own.open_files.is_some_and(|open| open > 2), "{own:?}");
         assert_eq!(Usage::of("0"), None);

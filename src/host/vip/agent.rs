@@ -38,7 +38,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
         match action {
             "start" => start(env, &param).await,
@@ -116,7 +116,8 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         .map_err(|e| OcfError::error(e.to_string()))?;
     if param.announcing.background {
         let spawned = announce::spawn(env, "announce", wire.into_socket());
-        spawned.map_err(|e| OcfError::error(format!("failed to start the announcer: {e}")))?;
+        spawned
+            .map_err(|e| OcfError::error(format!("failed to start the address announcer: {e}")))?;
     } else {
         let done = announce::announce_in_foreground(&kernel, param).await;
         done.map_err(|e| OcfError::error(e.to_string()))?;
@@ -130,8 +131,11 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     lease::stop_holder(env, param);
     // Lock so that an address that another agent removes concurrently is not restored here as a
     // lost secondary.
-    let alone = link::lock()
-        .map_err(|e| OcfError::error(format!("failed to wait for other agents: {e}")))?;
+    let alone = link::lock().map_err(|e| {
+        OcfError::error(format!(
+            "failed to lock /proc/self/ns/net before removing the address: {e}"
+        ))
+    })?;
     remove(&kernel, param).await?;
     // Unlock before running `nft`: lease renewals need this lock, and `nft` may run longer than a
     // lease lasts.
@@ -346,7 +350,7 @@ async fn await_dad(
                 continue;
             }
             Some(_) => "duplicate address detection timed out; check the link, or set nodad=true",
-            None => "it disappeared after being added",
+            None => "it disappeared during duplicate address detection",
         };
         remove(kernel, param).await?;
         return Err(OcfError::error(format!(

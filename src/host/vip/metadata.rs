@@ -27,21 +27,21 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         NONE,
         "Network interface",
-        "The interface that gets the address. When absent, the one whose subnet (or directly connected route) contains the address. Alternative names work.",
+        "The interface that gets the address. Defaults to the one whose subnet or directly connected route contains the address. Alternative interface names are accepted.",
     ),
     parameter(
         "cidr_netmask",
         "string",
         NONE,
         "Prefix length",
-        "Prefix length (24) or, for IPv4, a dotted mask. When absent, that of the subnet on the interface.",
+        "Prefix length (24) or, for IPv4, a dotted mask. Defaults to the prefix length of the matching subnet on the interface.",
     ),
     parameter(
         "broadcast",
         "string",
         NONE,
         "Broadcast address",
-        "IPv4 broadcast address; '-' for none. When absent, the last address of the subnet.",
+        "IPv4 broadcast address; '-' for none. Defaults to the last address of the subnet.",
     ),
     parameter(
         "iflabel",
@@ -105,7 +105,7 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("200"),
         "Milliseconds between announcements",
-        "Pause between two announcements of a burst. Each is an ARP request and an ARP reply, or one unsolicited neighbour advertisement.",
+        "Interval between the announcements of a burst. Each is an ARP request and an ARP reply, or one unsolicited neighbour advertisement.",
     ).reloadable(),
     parameter(
         "arp_count",
@@ -133,7 +133,7 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("5000"),
         "Milliseconds until the second burst",
-        "A second burst for switches that were not ready at the first. 0 = none.",
+        "Delay before repeating the burst, for switches that missed the first one. 0 = no second burst.",
     ).reloadable(),
     parameter(
         "arp_refresh",
@@ -168,7 +168,7 @@ const PARAMETERS: &[Parameter] = &[
         "run_arping",
         "boolean",
         Some("false"),
-        "Duplicate check",
+        "Check for a duplicate IPv4 address",
         "Before start, probe the network for 0.75 s and fail if another host has the IPv4 address.",
     ).reloadable(),
     parameter(
@@ -203,7 +203,7 @@ const PARAMETERS: &[Parameter] = &[
         "check_link_status",
         "boolean",
         Some("true"),
-        "Watch the link",
+        "Monitor the link state",
         "Monitor fails when the interface is down or has no carrier.",
     ).reloadable(),
     parameter(

@@ -272,7 +272,7 @@ fn parse_broadcast(given: Option<&str>) -> Result<Broadcast, OcfError> {
 fn parse_number<T: FromStr>(name: &str, text: &str) -> Result<T, OcfError> {
     text.parse().map_err(|_| {
         OcfError::config(format!(
-            "parameter {name}: '{text}' is not a number in its range"
+            "parameter {name}: '{text}' is not a number in the valid range"
         ))
     })
 }

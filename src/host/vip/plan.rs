@@ -160,7 +160,7 @@ pub(crate) fn check(wanted: &AddressConfig, seen: &NetworkSnapshot) -> Health {
     if here.dad_failed {
         return Health::Failed {
             reason: format!(
-                "address {}: another machine has it (duplicate detected)",
+                "address {}: in use by another host (duplicate address detection failed)",
                 wanted.ip
             ),
         };

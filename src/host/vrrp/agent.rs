@@ -23,7 +23,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| OcfError::error(format!("failed to start: {e}")))?;
+        .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
         match action {
             "start" => start(env).await.map(drop),
@@ -50,8 +50,8 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
         return answer.refusal.map_or(Ok(query_status(env).await?), Err);
     }
     await_address_expiry(&param).await?;
-    let mut child =
-        spawn(env).map_err(|e| OcfError::error(format!("failed to start the speaker: {e}")))?;
+    let mut child = spawn(env)
+        .map_err(|e| OcfError::error(format!("failed to start the VRRP speaker: {e}")))?;
     let until = Mono::now().plus(FAULT_CLEAR_WAIT_MS);
     loop {
         if let Ok(Some(_)) = child.try_wait() {
@@ -178,7 +178,9 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
         // A killed speaker leaves its rules behind.
         let opened = no_accept::remove(env).await;
         opened.map_err(|e| {
-            OcfError::error(format!("failed to remove the rules of accept=false: {e}"))
+            OcfError::error(format!(
+                "failed to remove the nftables rules for accept=false: {e}"
+            ))
         })?;
     }
     if was_here {

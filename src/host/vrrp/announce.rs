@@ -58,7 +58,10 @@ mod tests {
             refresh_ms: 60_000,
         };
         let mut bursts = AnnounceSchedule::default();
-        assert!(!bursts.is_due(u64::MAX, says), "nobody has begun");
+        assert!(
+            !bursts.is_due(u64::MAX, says),
+            "nothing is due before the schedule starts"
+        );
         bursts.begin(0, says);
         let mut said_ms = Vec::new();
         while said_ms.len() < 7 {
@@ -69,7 +72,10 @@ mod tests {
         }
         assert_eq!(said_ms, [200, 400, 5000, 5200, 5400, 60_000, 120_000]);
         bursts.begin(0, says);
-        assert!(bursts.is_due(5_300_000, says), "however many are due");
+        assert!(
+            bursts.is_due(5_300_000, says),
+            "one announcement covers all overdue ones"
+        );
         assert_eq!(bursts.next_us(), Some(5_400_000));
     }
 }

@@ -38,7 +38,7 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("2"),
         "VRRP version",
-        "2 or 3, the same on all speakers. With IPv6 it is 3 if not given.",
+        "2 or 3, the same on all speakers. Defaults to 3 with IPv6.",
     ),
     parameter(
         "source",
@@ -53,7 +53,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Multicast group",
-        "224.0.0.18 if not given, with IPv6 ff02::12.",
+        "Defaults to 224.0.0.18, or ff02::12 with IPv6.",
     ),
     parameter(
         "peers",
@@ -98,7 +98,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Addresses of the virtual router",
-        "For example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label eth1:a'. The same ones on all speakers; the order does not matter. IPv4 or IPv6, not both.",
+        "For example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label eth1:a'. All speakers must list the same addresses, in any order. IPv4 or IPv6, not both.",
     ).reloadable(),
     parameter(
         "excluded",
@@ -127,14 +127,14 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("3"),
         "Missed adverts before the master is considered down",
-        "The same on all speakers; keepalived calls it down_timer_adverts.",
+        "Must be the same on all speakers; keepalived calls it down_timer_adverts.",
     ).reloadable(),
     parameter(
         "preempt",
         "boolean",
         Some("true"),
         "Preempt a lower-priority master",
-        "When false, a master with a lower priority is left alone.",
+        "If false, this speaker stays backup while a lower-priority master is running.",
     ).reloadable(),
     parameter(
         "preempt_delay",
@@ -212,7 +212,7 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Do not answer lower priorities with an advert",
-        "The addresses are still announced again.",
+        "If true, a master that receives a lower-priority advert only announces the addresses again.",
     ).reloadable(),
     parameter(
         "higher_prio_send_advert",
@@ -226,21 +226,21 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("5"),
         "Announcements in a burst",
-        "0 = never.",
+        "Number of gratuitous ARP or neighbour advertisements sent on becoming master. 0 = none.",
     ).reloadable(),
     parameter(
         "arp_interval",
         "integer",
         Some("200"),
         "Milliseconds between announcements",
-        "Pause between two announcements of a burst.",
+        "Interval between the announcements of a burst.",
     ).reloadable(),
     parameter(
         "arp_again",
         "integer",
         Some("5000"),
         "Milliseconds until the second burst",
-        "0 = none.",
+        "Delay before repeating the burst, for switches that missed the first one. 0 = no second burst.",
     ).reloadable(),
     parameter(
         "arp_refresh",
@@ -285,7 +285,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Script to run when a master receives a lower-priority advert",
-        "There were briefly two masters, and this one remains master.",
+        "Run on the remaining master after there were briefly two masters.",
     ).reloadable(),
     parameter(
         "notify",
@@ -308,14 +308,14 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "User for notify scripts",
-        "USER or USER:GROUP; root if not given.",
+        "USER or USER:GROUP. Defaults to root.",
     ).reloadable(),
     parameter(
         "notify_as",
         "string",
         None,
         "Name passed to notify scripts",
-        "For example 'INSTANCE VI_1' or 'GROUP G1'; INSTANCE and the resource's name if not given.",
+        "For example 'INSTANCE VI_1' or 'GROUP G1'. Defaults to INSTANCE and the resource name.",
     ).reloadable(),
 ];
 

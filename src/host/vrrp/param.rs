@@ -358,7 +358,7 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
             _ => {
                 return Err(param_error(
                     parameter,
-                    format!("'{first}' has no prefix length from 0 to {longest}"),
+                    format!("'{first}' has an invalid prefix length; use 0 to {longest}"),
                 ));
             }
         },
@@ -480,7 +480,7 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4/33",
-                "addresses: '1.2.3.4/33' has no prefix length from 0 to 32",
+                "addresses: '1.2.3.4/33' has an invalid prefix length; use 0 to 32",
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4 5.6.7.8",

@@ -289,10 +289,10 @@ impl Speaker {
             && let Err(error) = no_accept::remove(&self.env).await
         {
             self.log(&format!(
-                "failed to remove the rules of accept=false: {error}"
+                "failed to remove the nftables rules for accept=false: {error}"
             ));
         }
-        self.log("ended");
+        self.log("the VRRP speaker has stopped");
         // Dropping the receiver lets the agent's action return. During a move, network clients are
         // waiting for the new speaker, so drop it before the notifications.
         let asked = Some(asked).filter(|_| !self.is_moving);
@@ -590,7 +590,7 @@ impl Speaker {
         self.publish_status();
         let is_old = |(at_us, _): &(u64, String)| now_us >= at_us + LOG_INTERVAL_US;
         if self.dropped.as_ref().is_none_or(is_old) {
-            self.log(&format!("{why} ({} so far)", self.dropped_count));
+            self.log(&format!("{why} ({} dropped in total)", self.dropped_count));
             self.dropped = Some((now_us, why));
         }
     }

@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(
             together.group_state(0),
             SyncGroupState::Free,
-            "who is alone is free"
+            "a speaker without a group is unconstrained"
         );
         together.set_members(&["a".to_owned(), "b".to_owned()]);
         let stand = |name: &str| SyncMemberState {
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(
             together.group_state(1),
             SyncGroupState::Wait,
-            "b is not there"
+            "b has not responded"
         );
         let obeys = SyncMemberState {
             obeys_until_us: 9,
@@ -190,7 +190,7 @@ mod tests {
         together.record_state(9, "a", Some(bad));
         assert_eq!(together.group_state(9), SyncGroupState::Wait);
         assert!(together.fault().is_some_and(|why| why.starts_with("a, ")));
-        together.record_state(9, "stranger", None);
+        together.record_state(9, "not-a-member", None);
 
         // The whole group moves, one member at a time.
         let moving = SyncMemberState {

@@ -276,7 +276,7 @@ mod tests {
         }
         .around(&message);
         match ear.hear(&Datagram::v4(&packet).unwrap(), expected) {
-            Ok(Some(heard)) => format!("heard {}", heard.priority),
+            Ok(Some(heard)) => format!("accepted {}", heard.priority),
             Ok(None) => "not for us".to_owned(),
             Err(dropped) => dropped.to_string(),
         }
@@ -289,7 +289,7 @@ mod tests {
             hear(&mut AdvertValidator::default(), advert, expected, ttl, 1)
                 .replace("dropped an advert from 192.0.2.7: ", "")
         };
-        assert_eq!(say(&right, &ours, 255), "heard 100");
+        assert_eq!(say(&right, &ours, 255), "accepted 100");
         let with = |change: &dyn Fn(&mut Advert)| {
             let mut advert = right.clone();
             change(&mut advert);
@@ -340,8 +340,8 @@ mod tests {
         let mut other = advert();
         other.addresses.pop();
         assert!(hear(&mut ear, &other, &trusting, 255, 1).contains("addresses"));
-        assert_eq!(hear(&mut ear, &advert(), &trusting, 255, 1), "heard 100");
-        assert_eq!(hear(&mut ear, &other, &trusting, 255, 1), "heard 100");
+        assert_eq!(hear(&mut ear, &advert(), &trusting, 255, 1), "accepted 100");
+        assert_eq!(hear(&mut ear, &other, &trusting, 255, 1), "accepted 100");
     }
 
     #[test]
@@ -354,21 +354,21 @@ mod tests {
         };
         let mut signed = advert();
         signed.auth = Auth::Ah;
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 5), "heard 100");
+        assert_eq!(hear(&mut ear, &signed, &ours, 255, 5), "accepted 100");
         assert!(hear(&mut ear, &signed, &ours, 255, 5).contains("was replayed"));
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 6), "heard 100");
+        assert_eq!(hear(&mut ear, &signed, &ours, 255, 6), "accepted 100");
         let stranger = ExpectedAdvert {
             ah_password: Some("4321".to_owned()),
             ..ours.clone()
         };
         assert!(hear(&mut ear, &signed, &stranger, 255, 7).contains("password"));
         signed.priority = 0;
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 7), "heard 0");
+        assert_eq!(hear(&mut ear, &signed, &ours, 255, 7), "accepted 0");
         signed.priority = 100;
         assert_eq!(
             hear(&mut ear, &signed, &ours, 255, 1),
-            "heard 100",
-            "who starts anew counts from 1"
+            "accepted 100",
+            "the sequence may restart after a priority 0 advert"
         );
     }
 }

@@ -15,7 +15,7 @@ pub(super) async fn run_check(target: &CheckTarget, question: &DnsCheck) -> Resu
     let id = NEXT_QUERY_ID.fetch_add(1, Ordering::Relaxed);
     let asked =
         encode_query(id, question).map_err(|error| format!("{}: {error}", question.name))?;
-    with_timeout(target, "question", async {
+    with_timeout(target, "query", async {
         let socket = socket::connect_udp(target)?;
         socket.send(&asked).await?;
         let mut buffer = [0; 4096];

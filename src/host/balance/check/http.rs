@@ -136,7 +136,7 @@ async fn verify_response(
     let mut body = Vec::new();
     loop {
         let next = response.body_mut().frame();
-        let frame = with_timeout(target, "page", async {
+        let frame = with_timeout(target, "response body", async {
             next.await.transpose().map_err(std::io::Error::other)
         })
         .await?;
@@ -150,7 +150,7 @@ async fn verify_response(
         let found = Md5::digest(&body);
         if found[..] != digest {
             let hex: String = found.iter().map(|byte| format!("{byte:02x}")).collect();
-            return Err(format!("digest {hex}"));
+            return Err(format!("unexpected MD5 digest {hex}"));
         }
     }
     let Some(pattern) = &url.pattern else {

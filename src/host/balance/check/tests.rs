@@ -158,7 +158,7 @@ async fn dns_check_validates_response_code() {
     let noise = datagrams(|_| vec![1, 2, 3]).await;
     assert_eq!(
         asked(noise, "DNS_CHECK { }").await,
-        bad("question: no answer within 1 s")
+        bad("query: no answer within 1 s")
     );
 }
 
@@ -179,7 +179,7 @@ async fn udp_check_validates_reply() {
     assert_eq!(
         asked(silent, "UDP_CHECK { }").await,
         CheckResult::Good(0),
-        "silence is health"
+        "the check passes without a reply"
     );
     drop(socket);
     assert_eq!(
@@ -191,7 +191,7 @@ async fn udp_check_validates_reply() {
 #[tokio::test]
 async fn ping_check_passes_on_loopback() {
     if !nix::unistd::geteuid().is_root() {
-        println!("SKIPPED: only root may ping without help");
+        println!("SKIPPED: a raw ICMP socket requires root");
         return;
     }
     let here = SocketAddr::from(([127, 0, 0, 1], 80));
@@ -219,7 +219,7 @@ async fn script_and_file_checks_report_result_and_weight() {
     assert_eq!(
         asked(here, &format!("{}; misc_dynamic }}", program("exit 12"))).await,
         CheckResult::Good(7),
-        "10 in place of 3"
+        "exit status 12 sets weight 10, which is 7 above the configured 3"
     );
     assert_eq!(
         asked(here, &format!("{}; misc_dynamic }}", program("exit 1"))).await,
@@ -264,7 +264,7 @@ async fn hung_check_does_not_block_others() {
         assert_eq!(one.await.unwrap(), CheckResult::Good(0));
     }
     println!(
-        "300 pages beside one that hangs: {} ms",
+        "300 HTTP checks alongside a hung one: {} ms",
         crate::clock::Mono::now().since(begin)
     );
     assert!(!slow.is_finished() || crate::clock::Mono::now().since(begin) >= 1000);

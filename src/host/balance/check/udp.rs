@@ -25,7 +25,7 @@ pub(super) async fn run_check(target: &CheckTarget, datagram: &UdpCheck) -> Resu
             Ok(Ok(_)) | Err(_) => Ok(()),
         };
     };
-    let length = with_timeout(target, "answer", socket.recv(&mut buffer)).await?;
+    let length = with_timeout(target, "reply", socket.recv(&mut buffer)).await?;
     match reply_matches(reply, &buffer[..length]) {
         true => Ok(()),
         false => Err(format!("unexpected reply, {length} bytes")),

@@ -600,7 +600,7 @@ fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
         return bad(
             "quorum",
             format!(
-                "{} minus the hysteresis of {} is always reached",
+                "a quorum of {} with a hysteresis of {} can never be lost",
                 service.quorum, service.hysteresis
             ),
             "make quorum at least 1, and hysteresis less than that",

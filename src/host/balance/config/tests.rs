@@ -39,11 +39,11 @@ fn parses_example_from_manual() {
         (Protocol::Tcp, Scheduler::Wrr, 2)
     );
     let [first, second] = service.servers.as_slice() else {
-        panic!("two servers")
+        panic!("expected two servers")
     };
     assert_eq!((first.weight, second.weight), (3, 1));
     let CheckKind::Http(_, pages) = &first.checks[0].probe else {
-        panic!("a page")
+        panic!("expected an HTTP check")
     };
     assert_eq!(
         (pages.urls[0].path.as_str(), &pages.urls[0].statuses[..]),
@@ -51,7 +51,7 @@ fn parses_example_from_manual() {
     );
     assert_eq!(pages.version, HttpVersion::V10);
     let CheckKind::Tcp(target) = &second.checks[0].probe else {
-        panic!("a connection")
+        panic!("expected a TCP check")
     };
     assert_eq!(
         (target.address.to_string().as_str(), target.timeout_ms),
@@ -78,7 +78,7 @@ fn settings_are_inherited_regardless_of_order() {
         retry_pause_ms: 2000,
     };
     let [first, second] = service.servers.as_slice() else {
-        panic!("two servers")
+        panic!("expected two servers")
     };
     assert_eq!(
         [first.checks[0].times, first.checks[1].times],
@@ -136,7 +136,7 @@ fn parses_all_virtual_server_keywords() {
     assert_eq!((real.upper, real.lower), (10, 5));
     assert_eq!(service.persistence.map(|kept| kept.prefix), Some(24));
     let CheckKind::Http(_, pages) = &real.checks[0].probe else {
-        panic!("a page")
+        panic!("expected an HTTP check")
     };
     assert_eq!(pages.urls[0].host.as_deref(), Some("a.example"));
     assert_eq!(
@@ -159,14 +159,18 @@ fn parses_all_check_keywords() {
     assert!(tls.tell_all);
     assert_eq!(tls.times.retries, 5);
     let CheckKind::Http(target, pages) = &tls.probe else {
-        panic!("pages")
+        panic!("expected an HTTP check")
     };
     assert_eq!(target.address.to_string(), "10.0.1.7:443");
     assert_eq!(
         (target.from_port, target.mark, target.interface.as_deref()),
         (99, Some(3), Some("eth0"))
     );
-    assert_eq!(tls.probe.parts(), 1, "all at once with fast_recovery");
+    assert_eq!(
+        tls.probe.parts(),
+        1,
+        "fast_recovery checks all URLs at once"
+    );
     let pattern = pages.urls[0].pattern.as_ref().unwrap();
     assert!(pattern.regex.is_match(b"so all is well here") && pattern.absent);
     assert_eq!(pages.urls[0].digest.unwrap()[..2], [0x9b, 0x3a]);
@@ -175,7 +179,7 @@ fn parses_all_check_keywords() {
     let CheckKind::Udp(_, udp) =
         check("UDP_CHECK { payload Ab12f 3 456; require_reply 1x; min_reply_length 4 }").probe
     else {
-        panic!("a datagram")
+        panic!("expected a UDP check")
     };
     assert_eq!(
         udp.payload.as_deref(),
@@ -190,25 +194,25 @@ fn parses_all_check_keywords() {
     let CheckKind::Smtp(target, name) =
         check("SMTP_CHECK { helo_name lb1; host { connect_port 25 } }").probe
     else {
-        panic!("a greeting")
+        panic!("expected an SMTP check")
     };
     assert_eq!((target.address.port(), name.as_str()), (25, "lb1"));
     let CheckKind::Dns(_, question) = check("DNS_CHECK { type AAAA; name example.com }").probe
     else {
-        panic!("a question")
+        panic!("expected a DNS check")
     };
     assert_eq!((question.kind, question.name.as_str()), (28, "example.com"));
     let CheckKind::Program(script) =
         check("MISC_CHECK { misc_path \"/bin/x y\"; misc_timeout 3; misc_dynamic; user nobody }")
             .probe
     else {
-        panic!("a program")
+        panic!("expected a script check")
     };
     assert_eq!((script.timeout_ms, script.weight), (3000, Some(1)));
     let CheckKind::File(number) =
         check("FILE_CHECK { track_file /run/w; weight 2 reverse; dynamic }").probe
     else {
-        panic!("a file")
+        panic!("expected a file check")
     };
     assert_eq!(number.factor, Some(-2));
     assert!(

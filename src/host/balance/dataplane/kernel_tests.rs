@@ -414,7 +414,7 @@ fn sync_daemons_follow_configuration() {
             let told = plane.share(&sync, SyncRoles::default()).await;
             let error = told.unwrap_err().to_string();
             assert!(
-                error.contains("nftables can't share connections"),
+                error.contains("nftables cannot synchronize connections"),
                 "{error}"
             );
             return;

@@ -83,7 +83,7 @@ pub enum DataPlaneError {
 }
 
 /// Message for a [`SyncDaemon`] on a data plane that does not support it.
-pub const UNSHARED: &str = "parameter sync: nftables can't share connections between directors; use lvs_sched mh with \
+pub const UNSHARED: &str = "parameter sync: nftables cannot synchronize connections between directors; use lvs_sched mh with \
      mh-port so that they survive a failover";
 
 /// A data plane available on this host.

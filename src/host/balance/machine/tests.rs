@@ -148,7 +148,10 @@ fn quorum_changes_with_hysteresis() {
     // The weight equals the quorum of 3, but regaining it takes 3 + 1.
     world.bad = vec!["10.0.0.3:"];
     world.pass(2000);
-    assert!(!world.said().contains("/up"), "not with 3");
+    assert!(
+        !world.said().contains("/up"),
+        "a weight of 3 must not regain quorum"
+    );
     world.bad.clear();
     world.pass(2000);
     assert!(world.said().contains("web: call /up"));
@@ -228,7 +231,7 @@ fn retries_use_retry_delay() {
     assert_eq!(
         world.said(),
         "web: table 10.0.0.1=1\nweb: tell 1 10.0.0.1:80=1",
-        "one good answer is enough"
+        "one passed check brings the server up"
     );
 }
 
@@ -264,14 +267,14 @@ fn script_sets_weight() {
     world.pass(2000);
     assert!(
         world.said().ends_with("tell 1 10.0.0.1:80=11"),
-        "3 and twice 4"
+        "weight 3 plus two adjustments of 4"
     );
     world.change = -2;
     world.pass(2000);
     assert_eq!(
         world.said().lines().last(),
         Some("web: tell 0 10.0.0.1:80=0"),
-        "never below 0"
+        "the weight is clamped at 0"
     );
 }
 
@@ -290,7 +293,7 @@ fn a_drained_server_keeps_its_connections() {
     world.pass(2000);
     assert!(
         world.said().starts_with("web: table 10.0.0.2=1\n"),
-        "it is dead"
+        "a drained server is removed when it fails"
     );
 }
 
@@ -307,12 +310,16 @@ fn identical_checks_run_once() {
     assert_eq!(
         world.said().matches("=down:TCP_CHECK").count(),
         2,
-        "both hear of it"
+        "both virtual servers get the result"
     );
     world.event(Event::Unwanted { name: "web".into() });
     assert_eq!(world.said(), "web: table gone");
     world.pass(2000);
-    assert_eq!(world.asked.len(), 6, "the other one still needs them");
+    assert_eq!(
+        world.asked.len(),
+        6,
+        "the remaining virtual server still uses the checks"
+    );
     world.event(Event::Unwanted {
         name: "other".into(),
     });
@@ -337,7 +344,7 @@ fn reconfiguration_preserves_server_state() {
     assert_eq!(
         world.said().lines().next(),
         Some("web: table 10.0.0.1=2 10.0.0.2=5 10.0.0.4=1"),
-        "no program is called, and who was down stays down"
+        "no script runs, and a server that was down stays down"
     );
 }
 
@@ -359,7 +366,7 @@ fn new_process_resumes_saved_state() {
     assert_eq!(
         world.said().lines().next(),
         Some("old: table 10.0.0.1=2 10.0.0.2=1"),
-        "and nobody is called"
+        "no script runs for restored state"
     );
 }
 
@@ -382,7 +389,7 @@ fn new_process_restores_dynamic_weights() {
     assert_eq!(
         next.said().lines().next(),
         Some("next: table 10.0.0.1=7 10.0.0.2=5"),
-        "before any check"
+        "weights are restored before the first check"
     );
     let older = r#"{"up":["10.0.0.1:80"],"down":[],"quorum":true}"#;
     assert!(serde_json::from_str::<PersistedState>(older).is_ok());

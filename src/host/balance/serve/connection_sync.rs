@@ -117,7 +117,10 @@ async fn run_sync_task(
         last = wanted.map(|(sync, _)| sync).or(last);
         let trouble = done.err().map(|error| error.to_string());
         if let Some(trouble) = &trouble {
-            tracing::warn!(trouble, "failed to configure connection synchronization");
+            tracing::warn!(
+                error = trouble,
+                "failed to configure connection synchronization; retrying: {trouble}"
+            );
         }
         let failed = trouble.is_some();
         drop(tell.send_replace(trouble));
@@ -161,7 +164,11 @@ mod tests {
         assert_eq!(roles(&[Some(true)]), Some((true, false)));
         assert_eq!(roles(&[Some(false)]), Some((false, true)));
         assert_eq!(roles(&[Some(false), Some(true)]), Some((true, true)));
-        assert_eq!(roles(&[None]), Some((true, true)), "a mark has no address");
+        assert_eq!(
+            roles(&[None]),
+            Some((true, true)),
+            "a firewall mark needs both roles"
+        );
 
         let wish = |name, sync| SyncRequest {
             name,

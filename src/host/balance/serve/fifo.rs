@@ -12,9 +12,16 @@ pub(super) fn write(pipes: &[String], line: &str) {
         match write_line(Path::new(pipe), line) {
             Ok(()) => {}
             Err(error) if error.raw_os_error() == Some(Errno::ENXIO as i32) => {
-                tracing::debug!(pipe, line, "notify FIFO has no reader");
+                tracing::debug!(
+                    path = pipe,
+                    "notify FIFO {pipe} has no reader; dropped: {line}"
+                );
             }
-            Err(error) => tracing::warn!(pipe, line, %error, "failed to write to notify FIFO"),
+            Err(error) => tracing::warn!(
+                path = pipe,
+                %error,
+                "failed to write '{line}' to notify FIFO {pipe}: {error}"
+            ),
         }
     }
 }

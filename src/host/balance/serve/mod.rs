@@ -214,11 +214,15 @@ impl BalancerProcess {
                 Err(refusal) => Err(refusal),
             };
             match taken {
-                Ok(()) => tracing::info!(name, "adopted virtual server from the previous process"),
+                Ok(()) => tracing::info!(
+                    resource = name,
+                    "adopted virtual server {name} from the previous balancer process"
+                ),
                 Err(refusal) => tracing::error!(
-                    name,
+                    resource = name,
                     error = refusal.reason,
-                    "failed to adopt virtual server from the previous process"
+                    "failed to adopt virtual server {name} from the previous balancer process: {}",
+                    refusal.reason
                 ),
             }
         }
@@ -561,7 +565,11 @@ impl BalancerProcess {
             picture: service.news.status().clone(),
         };
         if let Err(error) = self.place.save_record(name, &record) {
-            tracing::error!(name, %error, "failed to save the state of a virtual server");
+            tracing::error!(
+                resource = name,
+                %error,
+                "failed to save the state of virtual server {name}: {error}"
+            );
         }
     }
 }
@@ -569,9 +577,9 @@ impl BalancerProcess {
 /// Returns the error for a started virtual server whose state file is unreadable.
 fn state_lost_error(name: &str) -> OcfError {
     OcfError::error(format!(
-        "its state file is unreadable, so its table may still be in the kernel; restore the \
-         parameters that it was started with and stop it, or remove the table (nft delete table \
-         ip systole_lb_{name}, or ipvsadm -D) and then the state file {name}.json"
+        "the state file of {name} is unreadable, so its table may still be in the kernel; \
+         restore the parameters that it was started with and stop it, or remove the table (nft \
+         delete table ip systole_lb_{name}, or ipvsadm -D) and then the state file {name}.json"
     ))
 }
 

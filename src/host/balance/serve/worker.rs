@@ -87,7 +87,10 @@ impl WorkerHandle {
 
     pub(super) fn notify(&self, call: StateNotification) {
         if let Err(error) = self.calls.try_send(call) {
-            tracing::error!(%error, "notification queue is full; dropping a state change");
+            tracing::error!(
+                %error,
+                "failed to queue a notify script or FIFO line, so it is dropped: {error}"
+            );
         }
     }
 
@@ -144,7 +147,12 @@ async fn run_table_task(
                 held = Some(table.clone());
             }
             if let Err(error) = &done {
-                tracing::error!(name = table.name, %error, "failed to update the kernel table of a virtual server");
+                tracing::error!(
+                    resource = table.name,
+                    %error,
+                    "failed to update the kernel table of virtual server {}; retrying: {error}",
+                    table.name
+                );
             }
             drop(tell.send_replace((number, done.map_err(OcfError::from))));
         }
@@ -188,11 +196,15 @@ async fn run_notify_task(mut called: mpsc::Receiver<StateNotification>, _busy: A
         match script::run(&program, NOTIFY_TIMEOUT).await {
             Ok(ended) if ended.how == ProcessExit::Exited(0) => {}
             Ok(ended) => tracing::warn!(
-                program = name,
-                "notify script failed: {}",
+                path = program.words.first(),
+                "notify script '{name}' failed: {}",
                 script::describe_exit(&ended.how, NOTIFY_TIMEOUT)
             ),
-            Err(error) => tracing::warn!(program = name, error, "failed to run notify script"),
+            Err(error) => tracing::warn!(
+                path = program.words.first(),
+                error,
+                "failed to run notify script '{name}': {error}"
+            ),
         }
     }
 }

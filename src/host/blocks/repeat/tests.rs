@@ -13,14 +13,14 @@ fn lines(items: &[Item], depth: usize, out: &mut Vec<String>) {
 }
 
 fn of(text: &str) -> Vec<String> {
-    let tree = read("lb/k.conf", text, Some("lb1.example.org"), &nothing).expect("it is read");
+    let tree = read("lb/k.conf", text, Some("lb1.example.org"), &nothing).expect("the text parses");
     let mut out = Vec::new();
     lines(&tree.items, 0, &mut out);
     out
 }
 
 fn wrong(text: &str) -> String {
-    let broken = read("k", text, Some("lb1"), &nothing).expect_err("it is broken");
+    let broken = read("k", text, Some("lb1"), &nothing).expect_err("the text is rejected");
     assert!(broken.cure.is_some(), "{broken}");
     broken.to_string()
 }
@@ -85,7 +85,8 @@ fn variables_are_resolved_on_use() {
         of(ready),
         ["a /etc/keepalived/lb/x", "b lb1", "c #!d", "e 7", "own"]
     );
-    let tree = read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &nothing).expect("it is read");
+    let tree =
+        read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &nothing).expect("the text parses");
     assert_eq!(
         tree.folders,
         [(SourceLocation::new("/k/a.conf", 1), "/k".to_owned())]

@@ -95,7 +95,9 @@ async fn wait_until_ready(path: &Path) -> io::Result<()> {
     let until = Mono::now().plus(STARTUP_TIMEOUT_MS);
     while !fs::read_to_string(path)?.ends_with(READY_MARKER) {
         if Mono::now() > until {
-            return Err(io::Error::other("the keeper process did not start"));
+            return Err(io::Error::other(
+                "the connection draining process did not start in time",
+            ));
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
     }

@@ -148,7 +148,10 @@ fn start_is_idempotent_and_repairs() {
 fn stop_keeps_other_addresses() {
     let stopped = |param: &str, kernel: &str| {
         let steps = |keeps| show(&stop(&wanted(param), &seen(kernel), |_| keeps));
-        assert!(!steps(true).contains("add"), "the kernel keeps them");
+        assert!(
+            !steps(true).contains("add"),
+            "promote_secondaries keeps the other addresses"
+        );
         steps(false)
     };
     assert_eq!(stopped("ip=10.0.0.9", HOST), "");

@@ -69,7 +69,7 @@ fn becomes_master_at(machine: &mut Machine) -> u64 {
     let done = alone(machine, 100 * S);
     done.iter()
         .find(|(_, effect)| *effect == Effect::Take)
-        .expect("master at last")
+        .expect("the speaker becomes master")
         .0
 }
 
@@ -113,7 +113,7 @@ fn backup_handles_adverts_per_spec() {
     assert_eq!(
         becomes_master_at(&mut machine),
         S + 609_375,
-        "a farewell leaves the skew"
+        "after a priority 0 advert, only the skew time remains"
     );
 }
 
@@ -140,7 +140,7 @@ fn master_handles_adverts_per_spec() {
             assert_eq!(
                 machine.wake_us(),
                 Some(S + S / 2),
-                "the interval begins anew"
+                "the advert timer restarts"
             );
         }
     }
@@ -194,7 +194,10 @@ fn new_priority_applies_to_next_advert() {
     let mut machine = backup(settings(100));
     step(&mut machine, 1, Event::Configured(settings(80)));
     step(&mut machine, 2 * S, heard("192.0.2.1", 90));
-    assert!(becomes_master_at(&mut machine) > 5 * S, "90 is greater now");
+    assert!(
+        becomes_master_at(&mut machine) > 5 * S,
+        "priority 90 now outranks ours"
+    );
 }
 
 /// With `preempt_delay` 2, a backup defers to a lower-priority master for 2 s after its first
@@ -215,7 +218,7 @@ fn preemption_can_be_delayed() {
     }
     // The adverts at 1 s and 2 s reset the timer; the one at 3 s comes after the delay.
     let Some(next) = machine.wake_us() else {
-        panic!("ended")
+        panic!("no timer is set")
     };
     assert_eq!(
         next / 10_000,
@@ -253,7 +256,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     assert_eq!(
         questions[0],
         (3 * S + S / 4, Effect::Ask),
-        "two are missing"
+        "probing starts after two missed adverts"
     );
     assert!(questions.iter().all(|(_, effect)| *effect == Effect::Ask));
     for _ in 0..20 {
@@ -266,7 +269,11 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     let last_us = machine.wake_us().unwrap();
     let done = alone(&mut machine, last_us + 2 * S);
     assert!(done.iter().filter(|(_, e)| *e == Effect::Ask).count() == 3);
-    assert_eq!(*machine.state(), State::Master, "nobody answers any more");
+    assert_eq!(
+        *machine.state(),
+        State::Master,
+        "takes over once probes go unanswered"
+    );
 
     // A lower-priority master that is still heard is not probed: it yields to our advert.
     let mut machine = backup(asking);
@@ -279,7 +286,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
         }
         step(&mut machine, now_us, heard("192.0.2.1", 9));
     }
-    panic!("never took over from a lower master");
+    panic!("never took over from a lower-priority master");
 }
 
 #[test]
@@ -433,7 +440,7 @@ fn sync_group_members_follow_each_other() {
     assert_eq!(
         alone(&mut machine, 30 * S),
         [],
-        "another one can't be master"
+        "stays backup while another member cannot be master"
     );
     step(&mut machine, 30 * S, Event::Others(SyncGroupState::Free));
     let at_us = becomes_master_at(&mut machine);
@@ -444,7 +451,7 @@ fn sync_group_members_follow_each_other() {
     assert_eq!(
         step(&mut backup(settings(100)), S, leads.clone()),
         [],
-        "it listens"
+        "a new speaker listens for one interval first"
     );
     assert_eq!(
         step(&mut backup(settings(100)), 2 * S, leads.clone()),
@@ -456,19 +463,19 @@ fn sync_group_members_follow_each_other() {
     assert_eq!(
         step(&mut machine, 2 * S, leads.clone()),
         [],
-        "a greater one speaks"
+        "defers to a higher-priority master"
     );
     assert_eq!(
         step(&mut machine, 3 * S, leads.clone()),
         takes,
-        "it fell silent"
+        "takes over once that master's advert is overdue"
     );
     let mut machine = backup(settings(100));
     step(&mut machine, S, heard("192.0.2.1", 99));
     assert_eq!(
         step(&mut machine, 2 * S, leads),
         takes,
-        "nobody obeys a lower one"
+        "does not defer to a lower-priority master"
     );
     let mut owner = Machine::new(settings(255));
     step(&mut owner, 0, waits);

@@ -151,7 +151,7 @@ fn recorded_frames_round_trip() {
             }
         }
     }
-    assert!(count >= 58, "{count} adverts and farewells");
+    assert!(count >= 58, "{count} adverts decoded");
 }
 
 #[test]
@@ -159,7 +159,11 @@ fn decodes_rfc_9568_plain_checksum() {
     let (from, to) = ("192.0.2.1".parse().unwrap(), GROUP_V4.into());
     let (advert, ..) = settings("virtual_router_id 7\n priority 9\n version 3", true);
     let message = advert.message(from, to, Checksum::Plain);
-    assert_eq!(fold_checksum(&message, 0), 0, "the message alone sums up");
+    assert_eq!(
+        fold_checksum(&message, 0),
+        0,
+        "the checksum covers only the message"
+    );
     let (IpAddr::V4(from), IpAddr::V4(to)) = (from, to) else {
         unreachable!()
     };

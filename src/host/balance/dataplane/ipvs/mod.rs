@@ -269,9 +269,10 @@ fn open() -> Result<NetlinkSocket<GenlMessage<Message>>, DataPlaneError> {
 /// Sets the sysctls. Called only for the first virtual server, so later changes by the
 /// administrator are kept.
 fn set_sysctls() {
-    for switch in REQUIRED_SYSCTLS {
-        if let Err(error) = std::fs::write(format!("{SYSCTL_DIR}/{switch}"), "1") {
-            tracing::warn!("failed to set {SYSCTL_DIR}/{switch} to 1: {error}");
+    for sysctl in REQUIRED_SYSCTLS {
+        let path = format!("{SYSCTL_DIR}/{sysctl}");
+        if let Err(error) = std::fs::write(&path, "1") {
+            tracing::warn!(path, %error, "failed to set {path} to 1: {error}");
         }
     }
 }

@@ -90,7 +90,10 @@ impl NftPlane {
             });
         };
         let seal = transaction::seal_chain_name(part, &listed);
-        let what = format!("seal table {} {name}", family.keyword());
+        let what = format!(
+            "add the checksum chain to table {} {name}",
+            family.keyword()
+        );
         let args = ["add", "chain", family.keyword(), name, &seal];
         self.run_nft(&what, &args).await.map(drop)
     }
