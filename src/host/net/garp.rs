@@ -9,6 +9,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use pnet::datalink::{
     self, Channel, ChannelType, Config, DataLinkReceiver, DataLinkSender, NetworkInterface,
 };
+use pnet::util::MacAddr;
 
 use super::ndp;
 use super::types::LinkInfo;
@@ -190,7 +191,7 @@ pub(crate) fn is_ipv6_forwarding(nic: &str) -> bool {
 
 /// Formats a MAC address as colon-separated hex.
 pub fn mac_text(mac: &Mac) -> String {
-    mac.map(|b| format!("{b:02x}")).join(":")
+    MacAddr::from(*mac).to_string()
 }
 
 fn build_gratuitous_arp(operation: u16, mac: Mac, ip: Ipv4Addr) -> Vec<u8> {

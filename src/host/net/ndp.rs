@@ -4,6 +4,8 @@
 
 use std::net::Ipv6Addr;
 
+use pnet::packet::icmpv6::{self, Icmpv6Packet};
+
 use super::garp::Mac;
 
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
@@ -25,7 +27,8 @@ pub(super) fn advertisement(mac: Mac, ip: Ipv6Addr, is_router: bool) -> Vec<u8> 
     message.extend(ip.octets());
     message.extend([TARGET_MAC_OPTION, 1]);
     message.extend(mac);
-    let sum = checksum(ip, ALL_NODES, &message);
+    let packet = Icmpv6Packet::new(&message).expect("the message is longer than an ICMPv6 header");
+    let sum = icmpv6::checksum(&packet, &ip, &ALL_NODES);
     message[2..4].copy_from_slice(&sum.to_be_bytes());
 
     let mut frame = Vec::with_capacity(86);
@@ -41,29 +44,10 @@ pub(super) fn advertisement(mac: Mac, ip: Ipv6Addr, is_router: bool) -> Vec<u8> 
     frame
 }
 
-fn checksum(source: Ipv6Addr, destination: Ipv6Addr, message: &[u8]) -> u16 {
-    let length = message.len() as u16;
-    let mut bytes = Vec::with_capacity(40 + message.len());
-    bytes.extend(source.octets());
-    bytes.extend(destination.octets());
-    bytes.extend([0, 0]);
-    bytes.extend(length.to_be_bytes());
-    bytes.extend([0, 0, 0, ICMPV6]);
-    bytes.extend(message);
-    let mut sum: u32 = bytes
-        .chunks(2)
-        .map(|pair| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0)))
-        .sum();
-    while sum > 0xffff {
-        sum = (sum & 0xffff) + (sum >> 16);
-    }
-    !(sum as u16)
-}
-
 #[cfg(test)]
 mod tests {
     use pnet::packet::Packet;
-    use pnet::packet::icmpv6::{self, Icmpv6Packet, Icmpv6Types, ndp::NeighborAdvertPacket};
+    use pnet::packet::icmpv6::{Icmpv6Types, ndp::NeighborAdvertPacket};
     use pnet::packet::ipv6::Ipv6Packet;
 
     use super::*;
@@ -71,16 +55,16 @@ mod tests {
     #[test]
     fn advertisement_is_accepted_by_independent_parser() {
         let ip: Ipv6Addr = "2001:db8::9".parse().unwrap();
-        for (is_router, flags) in [(false, OVERRIDE_FLAG), (true, ROUTER_FLAG | OVERRIDE_FLAG)] {
+        for (is_router, flags, checksum) in [
+            (false, OVERRIDE_FLAG, 0xf912),
+            (true, ROUTER_FLAG | OVERRIDE_FLAG, 0x7912),
+        ] {
             let frame = advertisement([2, 0, 0, 0, 0, 9], ip, is_router);
             let packet = Ipv6Packet::new(&frame[14..]).unwrap();
             assert_eq!((packet.get_hop_limit(), packet.get_source()), (255, ip));
             let icmp = Icmpv6Packet::new(packet.payload()).unwrap();
             assert_eq!(icmp.get_icmpv6_type(), Icmpv6Types::NeighborAdvert);
-            assert_eq!(
-                icmp.get_checksum(),
-                icmpv6::checksum(&icmp, &ip, &ALL_NODES)
-            );
+            assert_eq!(icmp.get_checksum(), checksum);
             let advert = NeighborAdvertPacket::new(packet.payload()).unwrap();
             assert_eq!(advert.get_target_addr(), ip);
             assert_eq!(advert.get_flags(), flags);

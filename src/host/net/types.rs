@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use ipnetwork::Ipv4Network;
+
 /// An interface as the kernel describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LinkInfo {
@@ -145,7 +147,7 @@ impl LinkInfo {
 /// Returns the subnet's broadcast address, if it has one.
 pub(crate) fn broadcast_of(ip: IpAddr, prefix: u8) -> Option<Ipv4Addr> {
     match ip {
-        IpAddr::V4(ip) if prefix < 31 => Some(Ipv4Addr::from(u32::from(ip) | (u32::MAX >> prefix))),
+        IpAddr::V4(ip) if prefix < 31 => Some(Ipv4Network::new(ip, prefix).ok()?.broadcast()),
         _ => None,
     }
 }

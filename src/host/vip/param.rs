@@ -243,11 +243,11 @@ fn parse_ip(given: Option<&str>) -> Result<IpAddr, OcfError> {
 
 fn parse_prefix(text: &str, ip: IpAddr) -> Result<u8, OcfError> {
     let max = if ip.is_ipv4() { 32 } else { 128 };
-    if let (Ok(mask), true) = (Ipv4Addr::from_str(text), ip.is_ipv4()) {
-        let bits = u32::from(mask);
-        if bits.leading_ones() + bits.trailing_zeros().min(32) >= 32 {
-            return Ok(bits.leading_ones() as u8);
-        }
+    if ip.is_ipv4()
+        && let Ok(mask) = Ipv4Addr::from_str(text)
+        && let Ok(prefix) = ipnetwork::ipv4_mask_to_prefix(mask)
+    {
+        return Ok(prefix);
     }
     match text.parse::<u8>() {
         Ok(prefix) if prefix <= max => Ok(prefix),

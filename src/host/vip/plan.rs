@@ -1,7 +1,9 @@
 //! Computes the steps that add or remove the address, and its health, from the desired and observed
 //! state. Has no side effects.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
+
+use ipnetwork::IpNetwork;
 
 use super::param::{AddressConfig, Broadcast};
 use crate::net::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
@@ -341,12 +343,7 @@ fn full_prefix(ip: IpAddr) -> u8 {
 }
 
 fn subnet_contains(net: IpAddr, prefix: u8, ip: IpAddr) -> bool {
-    let bits = |ip: IpAddr| match ip {
-        IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
-        IpAddr::V6(v6) => Ipv6Addr::to_bits(v6),
-    };
-    net.is_ipv4() == ip.is_ipv4()
-        && (prefix == 0 || (bits(net) ^ bits(ip)) >> (128 - u32::from(prefix)) == 0)
+    IpNetwork::new(net, prefix).is_ok_and(|subnet| subnet.contains(ip))
 }
 
 #[cfg(test)]

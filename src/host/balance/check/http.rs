@@ -149,8 +149,7 @@ async fn verify_response(
     if let Some(digest) = url.digest {
         let found = Md5::digest(&body);
         if found[..] != digest {
-            let hex: String = found.iter().map(|byte| format!("{byte:02x}")).collect();
-            return Err(format!("unexpected MD5 digest {hex}"));
+            return Err(format!("unexpected MD5 digest {}", hex::encode(found)));
         }
     }
     let Some(pattern) = &url.pattern else {

@@ -479,12 +479,9 @@ fn parse_protocol(item: &Item) -> ParseResult<Protocol> {
 /// Parses a netmask or prefix length.
 fn parse_granularity(item: &Item) -> ParseResult<u8> {
     let text = values::single_argument(item, "255.255.255.0")?;
-    let from_mask = text.parse::<std::net::Ipv4Addr>().ok().map(u32::from);
-    let length = match from_mask {
-        Some(mask) => {
-            (mask.leading_ones() + mask.trailing_zeros() >= 32).then(|| mask.leading_ones() as u8)
-        }
-        None => text.trim_start_matches('/').parse().ok(),
+    let length = match text.parse() {
+        Ok(mask) => ipnetwork::ipv4_mask_to_prefix(mask).ok(),
+        Err(_) => text.trim_start_matches('/').parse().ok(),
     };
     length
         .filter(|length| (1..=128).contains(length))

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnetwork::Ipv4Network;
 use netlink_packet_core::{
     DecodeError, DefaultNla, Emitable, NLA_F_NESTED, Nla, NlaBuffer, NlasIterator, Parseable,
     ParseableParametrized,
@@ -186,8 +187,9 @@ impl Service {
         all.push(if self.is_v6() {
             u32_attribute(9, u32::from(self.prefix))
         } else {
-            let mask = u32::MAX.checked_shl(32 - u32::from(self.prefix.min(32)));
-            DefaultNla::new(9, mask.unwrap_or(0).to_be_bytes().to_vec())
+            let subnet = Ipv4Network::new(Ipv4Addr::UNSPECIFIED, self.prefix);
+            let mask = subnet.map_or(Ipv4Addr::BROADCAST, Ipv4Network::mask);
+            DefaultNla::new(9, mask.octets().to_vec())
         });
         all.extend(
             self.engine
@@ -392,8 +394,7 @@ mod tests {
     }
 
     fn hex(text: &str) -> Vec<u8> {
-        let byte = |word| u8::from_str_radix(word, 16).unwrap();
-        text.split_whitespace().map(byte).collect()
+        hex::decode(text.replace(' ', "")).unwrap()
     }
 
     fn bytes(message: &Message) -> Vec<u8> {

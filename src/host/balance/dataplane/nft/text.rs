@@ -18,6 +18,8 @@
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use ipnetwork::IpNetwork;
+
 use super::slots;
 use crate::balance::dataplane::names;
 use crate::balance::table::{
@@ -473,17 +475,16 @@ impl RuleBuilder<'_> {
 
     /// Returns the expression that identifies a client for persistence.
     fn client_key(&self, persistence: &Persistence) -> String {
-        let bits = u32::from(persistence.prefix);
-        match self.family {
-            Family::V4 if bits < 32 => {
-                let mask = Ipv4Addr::from(!(u32::MAX >> bits));
-                format!("ip saddr & {mask}")
+        let (any, address_bits): (IpAddr, u8) = match self.family {
+            Family::V4 => (Ipv4Addr::UNSPECIFIED.into(), 32),
+            Family::V6 => (Ipv6Addr::UNSPECIFIED.into(), 128),
+        };
+        let family = self.family.keyword();
+        match IpNetwork::new(any, persistence.prefix) {
+            Ok(subnet) if subnet.prefix() < address_bits => {
+                format!("{family} saddr & {}", subnet.mask())
             }
-            Family::V6 if bits < 128 => {
-                let mask = Ipv6Addr::from(!(u128::MAX >> bits));
-                format!("ip6 saddr & {mask}")
-            }
-            family => format!("{} saddr", family.keyword()),
+            _ => format!("{family} saddr"),
         }
     }
 }

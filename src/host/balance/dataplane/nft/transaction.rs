@@ -91,8 +91,7 @@ pub(super) fn seal_chain_name(part: &FamilyTable, listed: &str) -> String {
         }
         skipping = skipping && line.trim() != "}";
     }
-    let digest: [u8; 16] = hasher.finalize().into();
-    format!("{SEAL_PREFIX}{:032x}", u128::from_be_bytes(digest))
+    format!("{SEAL_PREFIX}{}", hex::encode(hasher.finalize()))
 }
 
 /// Whether the listed table matches the desired one.
