@@ -182,7 +182,7 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
     let deadline = tokio::time::sleep_until(started + limit);
     tokio::pin!(deadline, stop);
-    let how = loop {
+    let exit = loop {
         tokio::select! {
             status = child.wait() => break classify_exit(status),
             () = out.fill(), if out.is_open() => {}
@@ -194,14 +194,14 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
     };
     out.drain();
     err.drain();
-    if is_launched && let Some(error) = launcher::exec_error(&how, &err.kept.text()) {
+    if is_launched && let Some(error) = launcher::exec_error(&exit, &err.captured.text()) {
         return exec_failure(&spec, &error);
     }
     let run_ms = started.elapsed().as_millis() as u64;
     ProcessOutput {
-        how,
-        stdout: out.kept,
-        stderr: err.kept,
+        how: exit,
+        stdout: out.captured,
+        stderr: err.captured,
         run_ms,
     }
 }
@@ -219,7 +219,7 @@ async fn spawn_with_retry(spec: &ProcessSpec) -> io::Result<Child> {
                 tries += 1;
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            done => return done,
+            result => return result,
         }
     }
 }
@@ -255,10 +255,10 @@ fn exec_failure(spec: &ProcessSpec, error: &io::Error) -> ProcessOutput {
     let number = error
         .raw_os_error()
         .unwrap_or(rustix::io::Errno::INVAL.raw_os_error());
-    let how = ProcessExit::CannotExec(number, error_text(number, error));
+    let exit = ProcessExit::CannotExec(number, error_text(number, error));
     let empty = CapturedOutput::new(spec.output_limit);
     ProcessOutput {
-        how,
+        how: exit,
         stdout: empty.clone(),
         stderr: empty,
         run_ms: 0,
@@ -290,7 +290,7 @@ async fn kill_and_reap(
     mut child: Child,
     pid: Option<Pid>,
     kill: KillScope,
-    how: ProcessExit,
+    exit: ProcessExit,
 ) -> ProcessExit {
     if let Some(pid) = pid {
         // The child is not reaped yet, so its PID and group ID cannot have been reused.
@@ -309,7 +309,7 @@ async fn kill_and_reap(
         // Reap it whenever it finally exits.
         tokio::spawn(async move { child.wait().await });
     }
-    how
+    exit
 }
 
 /// Returns the description of a signal, as `strsignal` does.

@@ -27,7 +27,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 }
 
 fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
-    let given: Env = env
+    let params: Env = env
         .iter()
         .filter_map(|(name, value)| {
             Some((name.strip_prefix("OCF_RESKEY_")?.to_owned(), value.clone()))
@@ -35,27 +35,27 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         .filter(|(name, _)| !name.starts_with("CRM_meta_"))
         .collect();
     let name = resource_name(env)?;
-    let place = StateDir::new(
+    let state_dir = StateDir::new(
         env,
-        given
+        params
             .get("network_namespace")
             .map_or("", |name| name.trim()),
     )?;
-    let is_known = place.record_path(&name).exists();
+    let has_state = state_dir.record_path(&name).exists();
     // A resource that was never started needs neither the balancer process nor valid parameters.
     match action {
-        "stop" if !is_known => return Ok(reply_with_exit(OcfExit::OK)),
-        "monitor" | "status" | "reload" | "reload-agent" if !is_known => {
+        "stop" if !has_state => return Ok(reply_with_exit(OcfExit::OK)),
+        "monitor" | "status" | "reload" | "reload-agent" if !has_state => {
             return Ok(reply_with_exit(OcfExit::NOT_RUNNING));
         }
         _ => {}
     }
-    match place.enter_namespace() {
+    match state_dir.enter_namespace() {
         // The namespace was deleted and its tables with it; only the process and its state file are
         // left to clean up.
-        Err(refusal) if action == "stop" && refusal.exit == OcfExit::NOT_INSTALLED => {
-            place.kill_process();
-            place.remove_record(&name);
+        Err(error) if action == "stop" && error.exit == OcfExit::NOT_INSTALLED => {
+            state_dir.kill_process();
+            state_dir.remove_record(&name);
             return Ok(reply_with_exit(OcfExit::OK));
         }
         entered => entered?,
@@ -66,30 +66,30 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         .map_err(|e| OcfError::error(format!("failed to create the async runtime: {e}")))?;
     runtime.block_on(async {
         let action = match action {
-            "validate-all" => return validate(&name, &parse_params(&given)?).await,
+            "validate-all" => return validate(&name, &parse_params(&params)?).await,
             "start" => {
-                validate(&name, &parse_params(&given)?).await?;
+                validate(&name, &parse_params(&params)?).await?;
                 Action::Start
             }
             "stop" => Action::Stop,
             "reload" | "reload-agent" => {
-                validate(&name, &parse_params(&given)?).await?;
+                validate(&name, &parse_params(&params)?).await?;
                 Action::Reload
             }
             _ => Action::Monitor,
         };
         // On start and reload, replace a process that runs an outdated binary. Its successor adopts
         // the tables without interrupting connections.
-        let renews = matches!(action, Action::Start | Action::Reload);
-        if place.is_in_stale_namespace() || renews && place.is_outdated() {
-            place.kill_process();
+        let may_upgrade = matches!(action, Action::Start | Action::Reload);
+        if state_dir.is_in_stale_namespace() || may_upgrade && state_dir.is_outdated() {
+            state_dir.kill_process();
         }
         client::send_request(
-            &place,
+            &state_dir,
             &Request {
                 action,
                 name,
-                given,
+                params,
             },
         )
         .await
@@ -118,31 +118,31 @@ fn resource_name(env: &Env) -> Result<String, OcfError> {
 
 /// Checks that this node supports the configuration. Unsupported features are printed as warnings,
 /// or rejected with `strict=true`.
-async fn validate(name: &str, param: &BalancerParams) -> Result<Reply, OcfError> {
-    let plane = DataPlane::find(param.plane).await?;
-    let mut lacks = param
+async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError> {
+    let plane = DataPlane::find(config.plane).await?;
+    let mut unsupported = config
         .table(name)
         .map(|table| plane.unsupported(&table))
         .unwrap_or_default();
-    if param.sync.is_some() && !plane.shares() {
-        lacks.push(UNSHARED.to_owned());
+    if config.sync.is_some() && !plane.shares() {
+        unsupported.push(UNSHARED.to_owned());
     }
-    if param.strict && !lacks.is_empty() {
+    if config.strict && !unsupported.is_empty() {
         return Err(OcfError::new(
             OcfExit::NOT_INSTALLED,
             format!(
                 "strict=true, but {} does not support the full configuration: {}",
                 plane.name(),
-                lacks.join("; ")
+                unsupported.join("; ")
             ),
         ));
     }
-    for check in param.service.servers.iter().flat_map(|real| &real.checks) {
-        if let Err(why) = check::is_possible(&check.probe).await {
-            return Err(OcfError::new(OcfExit::NOT_INSTALLED, why));
+    for check in config.service.servers.iter().flat_map(|real| &real.checks) {
+        if let Err(reason) = check::is_possible(&check.probe).await {
+            return Err(OcfError::new(OcfExit::NOT_INSTALLED, reason));
         }
     }
-    for line in lacks.iter().chain(&param.service.without_effect) {
+    for line in unsupported.iter().chain(&config.service.without_effect) {
         drop(writeln!(io::stderr(), "WARNING: {line}"));
     }
     Ok(reply_with_exit(OcfExit::OK))

@@ -23,23 +23,26 @@ const HUNG_REASON: &str = "did not respond";
 
 /// Sends a request, replacing the process if it is dead or hung. The new process adopts the
 /// existing tables, so connections survive.
-pub(super) async fn send_request(place: &StateDir, request: &Request) -> Result<Reply, OcfError> {
-    let mut until = Instant::now() + STARTUP_TIMEOUT;
-    let mut trouble = None;
+pub(super) async fn send_request(
+    state_dir: &StateDir,
+    request: &Request,
+) -> Result<Reply, OcfError> {
+    let mut deadline = Instant::now() + STARTUP_TIMEOUT;
+    let mut restart_reason = None;
     loop {
-        let (stream, was_there) = connect(place).await?;
-        if !was_there {
-            trouble.get_or_insert("had exited");
+        let (stream, was_running) = connect(state_dir).await?;
+        if !was_running {
+            restart_reason.get_or_insert("had exited");
         }
         match exchange(stream, request).await {
-            Ok(reply) => return Ok(mark_degraded(request, reply, trouble)),
-            Err(NoResponse::Hangs) if trouble != Some(HUNG_REASON) => {
-                place.kill_process();
-                trouble = Some(HUNG_REASON);
-                until = Instant::now() + STARTUP_TIMEOUT;
+            Ok(reply) => return Ok(mark_degraded(request, reply, restart_reason)),
+            Err(NoResponse::TimedOut) if restart_reason != Some(HUNG_REASON) => {
+                state_dir.kill_process();
+                restart_reason = Some(HUNG_REASON);
+                deadline = Instant::now() + STARTUP_TIMEOUT;
             }
             // The socket briefly outlives a killed process.
-            Err(NoResponse::HungUp) if Instant::now() < until => {
+            Err(NoResponse::Disconnected) if Instant::now() < deadline => {
                 sleep(Duration::from_millis(20)).await;
             }
             Err(_) => {
@@ -53,40 +56,40 @@ pub(super) async fn send_request(place: &StateDir, request: &Request) -> Result<
 
 /// Marks a successful monitor as degraded if the balancer process had to be restarted: health
 /// checks were interrupted, but the resource needs no recovery.
-fn mark_degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
-    let Some(what) =
-        trouble.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)
+fn mark_degraded(request: &Request, reply: Reply, restart_reason: Option<&str>) -> Reply {
+    let Some(cause) =
+        restart_reason.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)
     else {
         return reply;
     };
     Reply {
         exit: OcfExit::DEGRADED,
         reason: Some(format!(
-            "the balancer process {what}; it was restarted without interrupting connections"
+            "the balancer process {cause}; it was restarted without interrupting connections"
         )),
     }
 }
 
 /// Connects to the process and returns whether it was already running.
-async fn connect(place: &StateDir) -> Result<(UnixStream, bool), OcfError> {
-    if let Ok(stream) = UnixStream::connect(place.socket_path()).await {
+async fn connect(state_dir: &StateDir) -> Result<(UnixStream, bool), OcfError> {
+    if let Ok(stream) = UnixStream::connect(state_dir.socket_path()).await {
         return Ok((stream, true));
     }
-    let until = Instant::now() + STARTUP_TIMEOUT;
-    let (mut next_birth, mut pause) = (Instant::now(), Duration::from_millis(500));
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
+    let (mut next_spawn, mut backoff) = (Instant::now(), Duration::from_millis(500));
     loop {
         // An exiting process holds the lock briefly, so a new one may exit at once. Retry with
         // backoff: on an overloaded host, more processes would only delay the first.
-        if Instant::now() >= next_birth {
-            place.start_process()?;
-            next_birth = Instant::now() + pause;
-            pause *= 2;
+        if Instant::now() >= next_spawn {
+            state_dir.start_process()?;
+            next_spawn = Instant::now() + backoff;
+            backoff *= 2;
         }
         sleep(Duration::from_millis(10)).await;
-        match UnixStream::connect(place.socket_path()).await {
+        match UnixStream::connect(state_dir.socket_path()).await {
             Ok(stream) => return Ok((stream, false)),
-            Err(error) if Instant::now() > until => {
-                let socket = place.socket_path();
+            Err(error) if Instant::now() > deadline => {
+                let socket = state_dir.socket_path();
                 return Err(OcfError::error(format!(
                     "the balancer process failed to start: {}: {error}",
                     socket.display()
@@ -100,22 +103,22 @@ async fn connect(place: &StateDir) -> Result<(UnixStream, bool), OcfError> {
 /// Why no response arrived.
 #[derive(Debug, PartialEq, Eq)]
 enum NoResponse {
-    Hangs,
-    HungUp,
+    TimedOut,
+    Disconnected,
 }
 
 async fn exchange(stream: UnixStream, request: &Request) -> Result<Reply, NoResponse> {
-    let talk = async {
+    let round_trip = async {
         let mut stream = BufReader::new(stream);
         let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');
         stream.write_all(&line).await?;
-        let mut answer = String::new();
-        stream.read_line(&mut answer).await?;
-        Ok::<Reply, std::io::Error>(serde_json::from_str(&answer)?)
+        let mut response = String::new();
+        stream.read_line(&mut response).await?;
+        Ok::<Reply, std::io::Error>(serde_json::from_str(&response)?)
     };
-    match timeout(RESPONSE_TIMEOUT, talk).await {
-        Ok(done) => done.map_err(|_| NoResponse::HungUp),
-        Err(_) => Err(NoResponse::Hangs),
+    match timeout(RESPONSE_TIMEOUT, round_trip).await {
+        Ok(result) => result.map_err(|_| NoResponse::Disconnected),
+        Err(_) => Err(NoResponse::TimedOut),
     }
 }

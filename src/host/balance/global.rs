@@ -31,17 +31,17 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
         port: None,
         ttl: None,
     };
-    while let Some(word) = words.next() {
+    while let Some(keyword) = words.next() {
         let value = words.next().unwrap_or_default();
-        match word {
-            "id" | "syncid" => sync.id = parse_in_range(word, value, 0, 255)?,
-            "maxlen" => sync.max_bytes = Some(parse_in_range(word, value, 1, 65_507)?),
-            "port" => sync.port = Some(parse_in_range(word, value, 1, 65_535)?),
-            "ttl" => sync.ttl = Some(parse_in_range(word, value, 1, 255)?),
+        match keyword {
+            "id" | "syncid" => sync.id = parse_in_range(keyword, value, 0, 255)?,
+            "maxlen" => sync.max_bytes = Some(parse_in_range(keyword, value, 1, 65_507)?),
+            "port" => sync.port = Some(parse_in_range(keyword, value, 1, 65_535)?),
+            "ttl" => sync.ttl = Some(parse_in_range(keyword, value, 1, 255)?),
             "group" => sync.group = Some(parse_multicast_group(value)?),
             _ => {
                 return Err(format!(
-                    "unknown keyword '{word}'; the interface may be followed by id, maxlen, port, \
+                    "unknown keyword '{keyword}'; the interface may be followed by id, maxlen, port, \
                      ttl and group"
                 ));
             }
@@ -64,20 +64,20 @@ fn parse_multicast_group(text: &str) -> Result<IpAddr, String> {
 pub fn timeouts(text: &str) -> Result<Timeouts, String> {
     let mut timeouts = Timeouts::default();
     let mut words = text.split_whitespace();
-    while let Some(word) = words.next() {
-        let place = match word {
+    while let Some(keyword) = words.next() {
+        let field = match keyword {
             "tcp" => &mut timeouts.tcp_s,
             "tcpfin" => &mut timeouts.tcp_end_s,
             "udp" => &mut timeouts.udp_s,
             _ => {
                 return Err(format!(
-                    "unknown keyword '{word}'; use, for example, tcp 900 tcpfin 120 udp 300"
+                    "unknown keyword '{keyword}'; use, for example, tcp 900 tcpfin 120 udp 300"
                 ));
             }
         };
         // The kernel stores jiffies, up to 1000 per second, in 31 bits.
-        *place = Some(parse_in_range(
-            word,
+        *field = Some(parse_in_range(
+            keyword,
             words.next().unwrap_or_default(),
             1,
             2_147_483,
@@ -87,14 +87,14 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
 }
 
 fn parse_in_range<T: TryFrom<u32>>(
-    word: &str,
+    keyword: &str,
     text: &str,
     from: u32,
     to: u32,
 ) -> Result<T, String> {
     let found = text.parse().ok().filter(|n| (from..=to).contains(n));
     let found = found.and_then(|n: u32| T::try_from(n).ok());
-    found.ok_or_else(|| format!("{word} '{text}' is not a number from {from} to {to}"))
+    found.ok_or_else(|| format!("{keyword} '{text}' is not a number from {from} to {to}"))
 }
 
 /// Parses the syntax of the `SSL` block: `certificate FILE; key FILE`.
@@ -103,7 +103,7 @@ fn parse_in_range<T: TryFrom<u32>>(
 /// Returns the invalid argument and a hint.
 pub fn identity(text: &str) -> Result<Option<ClientIdentity>, String> {
     let (mut certificate, mut key) = (None, None);
-    for item in read_parameter("ssl", text).map_err(|broken| broken.message)? {
+    for item in read_parameter("ssl", text).map_err(|error| error.message)? {
         let words: Vec<&str> = item.words.iter().map(String::as_str).collect();
         match words[..] {
             ["certificate", file] if file.starts_with('/') => certificate = Some(file.to_owned()),
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!(all.group, Some("224.0.0.82".parse().unwrap()));
         assert_eq!(sync("eth1 syncid 7").unwrap().unwrap().id, 7);
         assert_eq!(sync(" ").unwrap(), None);
-        for (text, said) in [
+        for (text, expected) in [
             ("eth1 VI_1", "unknown keyword 'VI_1'"),
             ("eth1 id 256", "id '256' is not a number from 0 to 255"),
             ("eth1 port", "port '' is not a number"),
@@ -146,7 +146,7 @@ mod tests {
             ("an-interface-too-long", "not a valid interface name"),
         ] {
             let error = sync(text).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
 
         let some = timeouts("udp 30 tcp 900").unwrap();

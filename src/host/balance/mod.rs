@@ -45,7 +45,7 @@ pub enum InvocationMode {
 /// Returns the mode if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<InvocationMode> {
     Some(match ocf::called_as("VirtualServer", args)? {
-        [word, namespace @ ..] if word == "serve" => {
+        [command, namespace @ ..] if command == "serve" => {
             InvocationMode::Serve(namespace.first().cloned().unwrap_or_default())
         }
         rest => InvocationMode::Action(rest.to_vec()),
@@ -53,8 +53,8 @@ pub fn called_as(args: &[String]) -> Option<InvocationMode> {
 }
 
 /// Runs the agent or balancer process and returns the exit status.
-pub fn main(call: &InvocationMode) -> u8 {
-    match call {
+pub fn main(mode: &InvocationMode) -> u8 {
+    match mode {
         InvocationMode::Action(rest) => ocf::main(&metadata::AGENT_METADATA, rest, agent::run),
         InvocationMode::Serve(namespace) => match serve::main(&ocf::env(), namespace) {
             Ok(()) => 0,

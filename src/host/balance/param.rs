@@ -24,17 +24,17 @@ pub(super) struct BalancerParams {
 }
 
 /// Parses the parameters.
-pub(super) fn parse_params(given: &Env) -> Result<BalancerParams, OcfError> {
-    let text = |name: &str| given.get(name).map_or("", |value| value.trim());
-    let mut service = config::read(text("address"), text("config")).map_err(|broken| {
-        let cure = broken
+pub(super) fn parse_params(params: &Env) -> Result<BalancerParams, OcfError> {
+    let text = |name: &str| params.get(name).map_or("", |value| value.trim());
+    let mut service = config::read(text("address"), text("config")).map_err(|error| {
+        let hint = error
             .cure
             .as_deref()
-            .map(|cure| format!("; {cure}"))
+            .map(|hint| format!("; {hint}"))
             .unwrap_or_default();
-        OcfError::config(format!("parameter {broken}{cure}"))
+        OcfError::config(format!("parameter {error}{hint}"))
     })?;
-    if is_true(given, "log_all")? {
+    if is_true(params, "log_all")? {
         for check in service.servers.iter_mut().flat_map(|real| &mut real.checks) {
             check.tell_all = true;
         }
@@ -42,11 +42,12 @@ pub(super) fn parse_params(given: &Env) -> Result<BalancerParams, OcfError> {
     if !text("user").is_empty() {
         set_default_user(&mut service, text("user"));
     }
-    let wrong = |name| move |why: String| OcfError::config(format!("parameter {name}: {why}"));
-    let sync = global::sync(text("sync")).map_err(wrong("sync"))?;
-    service.timeouts = global::timeouts(text("timeouts")).map_err(wrong("timeouts"))?;
+    let invalid =
+        |name| move |reason: String| OcfError::config(format!("parameter {name}: {reason}"));
+    let sync = global::sync(text("sync")).map_err(invalid("sync"))?;
+    service.timeouts = global::timeouts(text("timeouts")).map_err(invalid("timeouts"))?;
     service.pipes = parse_fifo_paths(text("fifo"))?;
-    let identity = global::identity(text("ssl")).map_err(wrong("ssl"))?;
+    let identity = global::identity(text("ssl")).map_err(invalid("ssl"))?;
     for check in service.servers.iter_mut().flat_map(|real| &mut real.checks) {
         if let CheckKind::Http(_, HttpCheck { tls: Some(tls), .. }) = &mut check.probe {
             tls.identity.clone_from(&identity);
@@ -66,7 +67,7 @@ pub(super) fn parse_params(given: &Env) -> Result<BalancerParams, OcfError> {
     Ok(BalancerParams {
         service: Arc::new(service),
         plane,
-        strict: is_true(given, "strict")?,
+        strict: is_true(params, "strict")?,
         drained,
         sync,
     })
@@ -131,7 +132,7 @@ fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<Socket
     let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
     words
         .map(|word| {
-            let meant = service
+            let matching = service
                 .servers
                 .iter()
                 .map(|real| real.address)
@@ -139,8 +140,8 @@ fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<Socket
                     word.parse() == Ok(*address)
                         || word.parse() == Ok(address.ip()) && address.port() == 0
                 });
-            meant.ok_or_else(|| {
-                let known: Vec<String> = service
+            matching.ok_or_else(|| {
+                let valid: Vec<String> = service
                     .servers
                     .iter()
                     .map(|real| real.address.to_string())
@@ -148,14 +149,14 @@ fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<Socket
                 OcfError::config(format!(
                     "parameter drained: '{word}' is not a configured real server; valid values \
                      are {}",
-                    known.join(", ")
+                    valid.join(", ")
                 ))
             })
         })
         .collect()
 }
 
-fn is_true(given: &Env, name: &str) -> Result<bool, OcfError> {
-    let text = given.get(name).map(String::as_str);
+fn is_true(params: &Env, name: &str) -> Result<bool, OcfError> {
+    let text = params.get(name).map(String::as_str);
     Ok(ocf::truth(name, text)?.unwrap_or(false))
 }

@@ -34,7 +34,8 @@ pub(super) struct Request {
     pub(super) action: Action,
     /// Resource name.
     pub(super) name: String,
-    pub(super) given: Env,
+    #[serde(rename = "given")]
+    pub(super) params: Env,
 }
 
 /// A response, sent as one line.

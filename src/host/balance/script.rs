@@ -27,8 +27,8 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<ProcessOut
 }
 
 /// Describes how a script exited.
-pub(super) fn describe_exit(how: &ProcessExit, limit: Duration) -> String {
-    match how {
+pub(super) fn describe_exit(exit: &ProcessExit, limit: Duration) -> String {
+    match exit {
         ProcessExit::Exited(status) => format!("exit status {status}"),
         ProcessExit::Signaled(signal) => format!("terminated by signal: {}", signal_text(*signal)),
         ProcessExit::TimedOut | ProcessExit::Stopped => {

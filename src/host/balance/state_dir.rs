@@ -22,11 +22,13 @@ use crate::ocf::{self, Env, OcfError};
 /// Persisted state of a virtual server, read by the next process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StateRecord {
-    pub(super) given: Env,
-    pub(super) known: PersistedState,
+    #[serde(rename = "given")]
+    pub(super) params: Env,
+    #[serde(rename = "known")]
+    pub(super) saved: PersistedState,
     /// Last status, which holds the failure start times.
-    #[serde(default)]
-    pub(super) picture: Picture,
+    #[serde(default, rename = "picture")]
+    pub(super) status: Picture,
 }
 
 /// State directory and network namespace of one balancer process.
@@ -103,12 +105,12 @@ impl StateDir {
 
     /// Whether this `/proc` entry differs between the balancer process and this one.
     fn differs_in(&self, file: &str) -> bool {
-        let of = |pid: &str| {
+        let file_id = |pid: &str| {
             let file = fs::metadata(format!("/proc/{pid}/{file}"));
             file.map(|it| (it.dev(), it.ino()))
         };
         let pid = fs::read_to_string(self.dir.join("process")).unwrap_or_default();
-        matches!((of(pid.trim()), of("self")), (Ok(theirs), Ok(ours)) if theirs != ours)
+        matches!((file_id(pid.trim()), file_id("self")), (Ok(theirs), Ok(ours)) if theirs != ours)
     }
 
     /// Kills a process that is hung, outdated or in a stale namespace.

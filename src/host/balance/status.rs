@@ -68,12 +68,12 @@ pub struct ServerProblem {
 
 impl ServerProblem {
     /// Creates a failure without a start time.
-    pub(super) fn new(check: &str, why: &str) -> Self {
-        let why = why.chars().take(MAX_REASON_LEN);
-        let why = why.map(|c| if c.is_control() { ' ' } else { c });
+    pub(super) fn new(check: &str, reason: &str) -> Self {
+        let reason = reason.chars().take(MAX_REASON_LEN);
+        let reason = reason.map(|c| if c.is_control() { ' ' } else { c });
         Self {
             check: check.to_owned(),
-            why: why.collect(),
+            why: reason.collect(),
             since_s: 0,
         }
     }
@@ -105,8 +105,8 @@ impl Picture {
             let mut before = last.servers.iter();
             let before = before.find(|it| it.at == server.at);
             let before = before.and_then(|it| it.trouble.as_ref());
-            if let Some(trouble) = &mut server.trouble {
-                trouble.since_s = before.map_or(now_s, |it| it.since_s);
+            if let Some(problem) = &mut server.trouble {
+                problem.since_s = before.map_or(now_s, |it| it.since_s);
             }
         }
     }
@@ -126,19 +126,19 @@ mod tests {
             servers: reasons
                 .into_iter()
                 .zip(["10.0.0.1:80", "[fd00::1]:80"])
-                .map(|(why, at)| Server {
+                .map(|(reason, at)| Server {
                     at: at.parse().unwrap(),
                     weight: 1,
                     of: 1,
                     drained: false,
                     connections: None,
-                    trouble: why.map(|why| ServerProblem::new("TCP_CHECK", why)),
+                    trouble: reason.map(|reason| ServerProblem::new("TCP_CHECK", reason)),
                 })
                 .collect(),
             ..Picture::default()
         };
-        let since = |picture: &Picture| -> Vec<Option<i64>> {
-            let servers = picture.servers.iter();
+        let since = |status: &Picture| -> Vec<Option<i64>> {
+            let servers = status.servers.iter();
             let since = servers.map(|it| it.trouble.as_ref().map(|it| it.since_s));
             since.collect()
         };

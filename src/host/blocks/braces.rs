@@ -5,30 +5,33 @@ const MAX_EXPANSIONS: usize = 1024;
 
 /// Expands braces, preserving order. Unclosed braces are literal.
 pub fn braces(pattern: &str) -> Vec<String> {
-    let mut done = Vec::new();
-    let mut open = vec![pattern.to_owned()];
-    while let Some(pattern) = open.pop() {
+    let mut expanded = Vec::new();
+    let mut pending = vec![pattern.to_owned()];
+    while let Some(pattern) = pending.pop() {
         match split_at_braces(&pattern) {
-            Some((before, parts, after)) if done.len() + open.len() < MAX_EXPANSIONS => {
+            Some((before, parts, after)) if expanded.len() + pending.len() < MAX_EXPANSIONS => {
                 let all = parts
                     .iter()
                     .rev()
                     .map(|part| format!("{before}{part}{after}"));
-                open.extend(all);
+                pending.extend(all);
             }
-            _ => done.push(pattern),
+            _ => expanded.push(pattern),
         }
     }
-    done
+    expanded
 }
 
 /// Splits at the first brace pair into prefix, alternatives and suffix.
 fn split_at_braces(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
-    let open = pattern.find('{')?;
+    let pending = pattern.find('{')?;
     let mut depth = 0;
     let mut parts = Vec::new();
-    let mut from = open + 1;
-    for (at, c) in pattern[open..].char_indices().map(|(at, c)| (open + at, c)) {
+    let mut from = pending + 1;
+    for (at, c) in pattern[pending..]
+        .char_indices()
+        .map(|(at, c)| (pending + at, c))
+    {
         match c {
             '{' => depth += 1,
             ',' if depth == 1 => {
@@ -39,7 +42,7 @@ fn split_at_braces(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
                 depth -= 1;
                 if depth == 0 {
                     parts.push(&pattern[from..at]);
-                    return Some((&pattern[..open], parts, &pattern[at + 1..]));
+                    return Some((&pattern[..pending], parts, &pattern[at + 1..]));
                 }
             }
             _ => {}

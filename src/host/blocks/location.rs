@@ -56,8 +56,8 @@ impl BlockSyntaxError {
 
     /// Adds a hint.
     #[must_use]
-    pub fn cure(mut self, cure: impl Into<String>) -> Self {
-        self.cure = Some(cure.into());
+    pub fn cure(mut self, hint: impl Into<String>) -> Self {
+        self.cure = Some(hint.into());
         self
     }
 }

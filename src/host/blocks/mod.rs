@@ -130,20 +130,20 @@ fn read_with(
     include: Include<'_>,
     semicolons: bool,
 ) -> Result<Tree, BlockSyntaxError> {
-    let mut reader = BlockParser {
+    let mut parser = BlockParser {
         semicolons,
         host,
         include,
         open: Vec::new(),
         tree: Tree::default(),
-        names: VariableTable::default(),
+        variables: VariableTable::default(),
         files: 0,
-        made: 0,
-        within: 0,
+        generated_lines: 0,
+        expansion_depth: 0,
     };
-    reader.parse_file(file, text, 0)?;
-    match reader.open.pop() {
-        None => Ok(reader.tree),
+    parser.parse_file(file, text, 0)?;
+    match parser.open.pop() {
+        None => Ok(parser.tree),
         Some(block) => Err(BlockSyntaxError::at(
             &block.at,
             format!("the block {} is never closed", block.text()),
@@ -160,12 +160,12 @@ struct BlockParser<'a> {
     /// Stack of open blocks, innermost last.
     open: Vec<Item>,
     tree: Tree,
-    names: VariableTable,
+    variables: VariableTable,
     files: usize,
     /// Number of generated lines.
-    made: usize,
+    generated_lines: usize,
     /// Expansion depth of the current line.
-    within: usize,
+    expansion_depth: usize,
 }
 
 impl BlockParser<'_> {
@@ -182,18 +182,18 @@ impl BlockParser<'_> {
         let mut lines = (1..).zip(text.lines());
         while let Some((number, first)) = lines.next() {
             let at = SourceLocation::new(file, number);
-            let (first, mut goes_on) = strip_comment(first);
+            let (first, mut continues) = strip_comment(first);
             let mut line = first.to_owned();
             // Line continuation applies only to variable definitions; elsewhere keepalived reads
             // the next line separately.
-            if goes_on && parse_definition(split_host_condition(first).1).is_some() {
-                while goes_on && line.len() < MAX_LINE_LEN {
+            if continues && parse_definition(split_host_condition(first).1).is_some() {
+                while continues && line.len() < MAX_LINE_LEN {
                     let (next, more) = lines
                         .next()
                         .map_or(("", false), |(_, next)| strip_comment(next));
                     line.push('\n');
                     line.push_str(next);
-                    goes_on = more;
+                    continues = more;
                 }
             }
             self.parse_line(&at, &line, depth)?;
@@ -210,17 +210,17 @@ impl BlockParser<'_> {
         let Some(line) = self.apply_host_condition(at, line) else {
             return Ok(());
         };
-        if let Some(series) = repeat::parse_directive(at, line)? {
-            for values in &series.values {
-                for (name, value) in series.names.iter().zip(values) {
-                    self.names.set(name, value);
+        if let Some(directive) = repeat::parse_directive(at, line)? {
+            for values in &directive.values {
+                for (name, value) in directive.names.iter().zip(values) {
+                    self.variables.set(name, value);
                 }
-                self.parse_generated_line(at, series.line, depth)?;
+                self.parse_generated_line(at, directive.line, depth)?;
             }
             return Ok(());
         }
         if let Some((name, value)) = parse_definition(line) {
-            self.names.set(name, value);
+            self.variables.set(name, value);
             return Ok(());
         }
         let text = self.substitute_variables(at, line)?;
@@ -242,16 +242,16 @@ impl BlockParser<'_> {
         line: &str,
         depth: usize,
     ) -> Result<(), BlockSyntaxError> {
-        self.made += 1;
-        if self.made > MAX_GENERATED_LINES || self.within > MAX_DEPTH {
+        self.generated_lines += 1;
+        if self.generated_lines > MAX_GENERATED_LINES || self.expansion_depth > MAX_DEPTH {
             let text = format!(
                 "variables and sequences expand to more than {MAX_GENERATED_LINES} lines or are recursive"
             );
             return Err(BlockSyntaxError::at(at, text).cure("write out the required lines"));
         }
-        self.within += 1;
+        self.expansion_depth += 1;
         self.parse_line(at, line, depth)?;
-        self.within -= 1;
+        self.expansion_depth -= 1;
         Ok(())
     }
 
@@ -287,7 +287,7 @@ impl BlockParser<'_> {
         let Some(condition) = condition else {
             return Some(line);
         };
-        let (name, is_not) = match condition.strip_prefix('^') {
+        let (name, is_negated) = match condition.strip_prefix('^') {
             Some(name) => (name, true),
             None => (condition, false),
         };
@@ -297,8 +297,8 @@ impl BlockParser<'_> {
         }
         // keepalived compares with the host's name up to the first dot.
         let short = self.host.and_then(|host| host.split('.').next());
-        let is_ours = self.host == Some(name) || short == Some(name);
-        (is_ours != is_not).then_some(rest)
+        let matches_host = self.host == Some(name) || short == Some(name);
+        (matches_host != is_negated).then_some(rest)
     }
 
     /// Substitutes variables, stopping after the first multi-line value. That value may define
@@ -311,11 +311,11 @@ impl BlockParser<'_> {
         let mut line = line.to_owned();
         let (mut from, mut count) = (0, 0);
         loop {
-            let here = BuiltinContext {
+            let context = BuiltinContext {
                 file: &at.file,
                 host: self.host,
             };
-            let Some(found) = self.names.find(&line, from, &here) else {
+            let Some(found) = self.variables.find(&line, from, &context) else {
                 return Ok(line);
             };
             count += 1;
@@ -324,11 +324,16 @@ impl BlockParser<'_> {
                      recursive";
                 return Err(BlockSyntaxError::at(at, text).cure("write the line without variables"));
             }
-            let is_known = |(known, _): &(SourceLocation, String)| known.file == at.file;
-            if found.is_folder && !self.tree.folders.iter().any(is_known) {
+            let is_known = |(location, _): &(SourceLocation, String)| location.file == at.file;
+            if found.is_directory && !self.tree.folders.iter().any(is_known) {
                 self.tree.folders.push((at.clone(), found.value.clone()));
             }
-            from = found.span.start + if found.is_text { 0 } else { found.value.len() };
+            from = found.span.start
+                + if found.is_recursive {
+                    0
+                } else {
+                    found.value.len()
+                };
             line.replace_range(found.span, &found.value);
             if found.value.contains('\n') {
                 return Ok(line);
@@ -412,8 +417,8 @@ impl BlockParser<'_> {
             return Err(BlockSyntaxError::at(at, "include without a file")
                 .cure("use, for example, include /etc/keepalived/*.conf"));
         };
-        let files = (self.include)(&at.file, pattern).map_err(|why| {
-            BlockSyntaxError::at(at, format!("failed to include {pattern}: {why}"))
+        let files = (self.include)(&at.file, pattern).map_err(|reason| {
+            BlockSyntaxError::at(at, format!("failed to include {pattern}: {reason}"))
                 .cure("copy the file to this host, or remove the line")
         })?;
         if files.is_empty() {
@@ -450,14 +455,14 @@ fn find_comment(line: &str) -> Option<usize> {
 /// Strips the comment and any trailing `\`, and returns whether the line continues.
 fn strip_comment(line: &str) -> (&str, bool) {
     let line = line.trim();
-    let goes_on = line.ends_with('\\');
+    let continues = line.ends_with('\\');
     let text = line[..find_comment(line).unwrap_or(line.len())].trim_end();
-    let text = if goes_on {
+    let text = if continues {
         text.trim_end_matches('\\')
     } else {
         text
     };
-    (text.trim_end(), goes_on)
+    (text.trim_end(), continues)
 }
 
 /// Splits a line into its host condition (without `@`) and the rest.
@@ -549,9 +554,9 @@ pub use self::SourceLocation as Place;
 mod tests {
     use super::*;
 
-    fn drawn(items: &[Item]) -> String {
+    fn render(items: &[Item]) -> String {
         let one = |item: &Item| match &item.block {
-            Some(block) => format!("{} {{ {} }}", item.text(), drawn(block)),
+            Some(block) => format!("{} {{ {} }}", item.text(), render(block)),
             None => item.text(),
         };
         items.iter().map(one).collect::<Vec<_>>().join("; ")
@@ -563,7 +568,7 @@ mod tests {
                     \nnotify_up \"/bin/sh -c 'a; b'\" # the rest; is said\nquorum 2";
         let items = read_parameter("config", text).unwrap();
         assert_eq!(
-            drawn(&items),
+            render(&items),
             "protocol TCP; real_server 10.0.1.1 80 { url { path /a; status_code 200 }; weight 3 }; \
              notify_up \"/bin/sh -c 'a; b'\"; quorum 2"
         );
@@ -572,13 +577,13 @@ mod tests {
 
     #[test]
     fn parameter_rejects_host_conditions_and_includes() {
-        let why = |text: &str| read_parameter("config", text).unwrap_err().to_string();
+        let error_text = |text: &str| read_parameter("config", text).unwrap_err().to_string();
         assert_eq!(
-            why("quorum 1\n@h1 quorum 2"),
+            error_text("quorum 1\n@h1 quorum 2"),
             "config:2: host condition @h1 is not allowed in a parameter"
         );
-        assert!(why("include /etc/x").contains("the same on all nodes"));
-        assert!(why("real_server 10.0.0.1 80 {").contains("never closed"));
+        assert!(error_text("include /etc/x").contains("the same on all nodes"));
+        assert!(error_text("real_server 10.0.0.1 80 {").contains("never closed"));
     }
 
     #[test]

@@ -23,32 +23,33 @@ pub(super) fn parse_directive<'l>(
     at: &SourceLocation,
     line: &'l str,
 ) -> Result<Option<RepeatDirective<'l>>, BlockSyntaxError> {
-    let Some((word, rest)) = line.strip_prefix('~').and_then(|rest| rest.split_once('(')) else {
+    let Some((directive, rest)) = line.strip_prefix('~').and_then(|rest| rest.split_once('('))
+    else {
         return Ok(None);
     };
-    let word = word.trim_end();
-    let wrong = |why: &str| BlockSyntaxError::at(at, format!("~{word}(...): {why}"));
-    if word == "FILE" {
+    let directive = directive.trim_end();
+    let invalid = |reason: &str| BlockSyntaxError::at(at, format!("~{directive}(...): {reason}"));
+    if directive == "FILE" {
         return Err(
-            wrong("reading values from a file is not supported").cure("write out the lines")
+            invalid("reading values from a file is not supported").cure("write out the lines")
         );
     }
-    if !matches!(word, "SEQ" | "SEQx" | "LST") {
+    if !matches!(directive, "SEQ" | "SEQx" | "LST") {
         return Ok(None);
     }
     let Some((inner, line)) = rest.split_once(')') else {
-        return Err(wrong("missing )").cure("add it before the text to repeat"));
+        return Err(invalid("missing )").cure("add it before the text to repeat"));
     };
-    let found = match word {
+    let found = match directive {
         "LST" => parse_list(inner),
-        _ => parse_sequence(inner, word == "SEQx"),
+        _ => parse_sequence(inner, directive == "SEQx"),
     };
-    let (names, values) = found.map_err(|why| {
-        let example = match word {
+    let (names, values) = found.map_err(|reason| {
+        let example = match directive {
             "LST" => "~LST(NAME, first, second) ...",
             _ => "~SEQ(NAME, FIRST, STEP, LAST) ...",
         };
-        wrong(&why).cure(format!("use {example}, with at most {MAX_VALUES} values"))
+        invalid(&reason).cure(format!("use {example}, with at most {MAX_VALUES} values"))
     })?;
     Ok(Some(RepeatDirective {
         names,
@@ -142,17 +143,17 @@ fn split_items(inner: &str) -> Result<Vec<Vec<&str>>, String> {
     while !rest.is_empty() {
         let item;
         if let Some(braced) = rest.strip_prefix('{') {
-            let (together, behind) = braced.split_once('}').ok_or("missing }")?;
-            item = together.split(',').map(str::trim).collect();
-            rest = behind.trim_start();
+            let (group, after) = braced.split_once('}').ok_or("missing }")?;
+            item = group.split(',').map(str::trim).collect();
+            rest = after.trim_start();
             if !rest.is_empty() && !rest.starts_with(',') {
                 return Err(format!("missing comma before {rest:?}"));
             }
             rest = rest.trim_start_matches(',').trim_start();
         } else {
-            let (alone, behind) = rest.split_once(',').unwrap_or((rest, ""));
-            item = vec![alone.trim()];
-            rest = behind.trim_start();
+            let (single, after) = rest.split_once(',').unwrap_or((rest, ""));
+            item = vec![single.trim()];
+            rest = after.trim_start();
         }
         found.push(item);
     }

@@ -14,7 +14,7 @@ pub(super) struct VariableTable {
     /// Values by name. Multi-line values contain newlines.
     values: BTreeMap<String, String>,
     /// State of the random generator. The same file always yields the same numbers.
-    drawn: u64,
+    rng_state: u64,
 }
 
 /// Context for built-in variables.
@@ -32,9 +32,9 @@ pub(super) struct VariableReference {
     /// Replacement text.
     pub(super) value: String,
     /// Whether variables in the value are substituted too.
-    pub(super) is_text: bool,
+    pub(super) is_recursive: bool,
     /// Whether it is `_PWD`, the file's directory.
-    pub(super) is_folder: bool,
+    pub(super) is_directory: bool,
 }
 
 impl VariableTable {
@@ -49,7 +49,7 @@ impl VariableTable {
         &mut self,
         line: &str,
         from: usize,
-        here: &BuiltinContext<'_>,
+        context: &BuiltinContext<'_>,
     ) -> Option<VariableReference> {
         let dollars = line[from..].match_indices('$').map(|(at, _)| from + at);
         for start in dollars {
@@ -74,17 +74,17 @@ impl VariableTable {
                 return Some(VariableReference {
                     span,
                     value,
-                    is_text: true,
-                    is_folder: false,
+                    is_recursive: true,
+                    is_directory: false,
                 });
             }
-            if let Some(value) = self.builtin_value(name, here) {
-                let is_folder = name == "_PWD";
+            if let Some(value) = self.builtin_value(name, context) {
+                let is_directory = name == "_PWD";
                 return Some(VariableReference {
                     span,
                     value,
-                    is_text: false,
-                    is_folder,
+                    is_recursive: false,
+                    is_directory,
                 });
             }
         }
@@ -92,16 +92,17 @@ impl VariableTable {
     }
 
     /// Returns the value of a built-in keepalived variable.
-    fn builtin_value(&mut self, name: &str, here: &BuiltinContext<'_>) -> Option<String> {
+    fn builtin_value(&mut self, name: &str, context: &BuiltinContext<'_>) -> Option<String> {
         let mut words = name.split_whitespace();
         let value = match words.next()? {
-            "_PWD" => parent_directory(here.file),
-            "_INSTANCE" => here.host?.split('.').next()?.to_owned(),
+            "_PWD" => parent_directory(context.file),
+            "_INSTANCE" => context.host?.split('.').next()?.to_owned(),
             // Characters that would otherwise start a comment.
             "_HASH" => "#".to_owned(),
             "_BANG" => "!".to_owned(),
             "_RANDOM" => {
-                let mut number = |usual| words.next().map_or(Some(usual), |word| word.parse().ok());
+                let mut number =
+                    |default| words.next().map_or(Some(default), |word| word.parse().ok());
                 let (from, to): (u32, u32) = (number(0)?, number(32_767)?);
                 return (from <= to && words.next().is_none()).then(|| self.next_random(from, to));
             }
@@ -113,23 +114,19 @@ impl VariableTable {
     /// Returns a pseudorandom number from a linear congruential generator. (Knuth, "Seminumerical
     /// Algorithms", 3.3.4, line 26.)
     fn next_random(&mut self, from: u32, to: u32) -> String {
-        self.drawn = self
-            .drawn
+        self.rng_state = self
+            .rng_state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         let span = u64::from(to) - u64::from(from) + 1;
-        (u64::from(from) + (self.drawn >> 33) % span).to_string()
+        (u64::from(from) + (self.rng_state >> 33) % span).to_string()
     }
 }
 
 fn parent_directory(file: &str) -> String {
-    let folder = Path::new(file).parent().unwrap_or(Path::new(""));
-    let folder = Path::new(KEEPALIVED_DIR).join(folder);
-    folder
-        .display()
-        .to_string()
-        .trim_end_matches('/')
-        .to_owned()
+    let dir = Path::new(file).parent().unwrap_or(Path::new(""));
+    let dir = Path::new(KEEPALIVED_DIR).join(dir);
+    dir.display().to_string().trim_end_matches('/').to_owned()
 }
 
 /// Whether `c` is valid in a variable name.

@@ -71,8 +71,8 @@ impl Histogram {
     pub fn add(&self, value: f64) {
         let at = bucket_index(self.bounds, value);
         self.counts[at].fetch_add(1, Ordering::Relaxed);
-        let parts = (value.max(0.0) * SUM_SCALE) as u64;
-        self.sum.fetch_add(parts, Ordering::Relaxed);
+        let scaled = (value.max(0.0) * SUM_SCALE) as u64;
+        self.sum.fetch_add(scaled, Ordering::Relaxed);
     }
 
     /// Records a duration.
@@ -83,7 +83,7 @@ impl Histogram {
     /// Returns a snapshot.
     pub fn read(&self) -> MetricFamily {
         let counts = self.counts[..=self.bounds.len()].iter();
-        let spread = HistogramData {
+        let histogram = HistogramData {
             bounds: self.bounds.to_vec(),
             counts: counts.map(|it| it.load(Ordering::Relaxed)).collect(),
             sum: self.sum.load(Ordering::Relaxed) as f64 / SUM_SCALE,
@@ -91,7 +91,7 @@ impl Histogram {
         let mut family = MetricFamily::new(self.name, self.help, MetricKind::Histogram);
         family.samples.push(Sample {
             labels: Vec::new(),
-            value: Value::Spread(spread),
+            value: Value::Spread(histogram),
         });
         family
     }
@@ -110,7 +110,7 @@ pub struct LabeledMetric<const N: usize, T> {
     help: &'static str,
     labels: [&'static str; N],
     bounds: &'static [f64],
-    known: Mutex<BTreeMap<[String; N], T>>,
+    series: Mutex<BTreeMap<[String; N], T>>,
 }
 
 impl<const N: usize, T> LabeledMetric<N, T> {
@@ -125,13 +125,13 @@ impl<const N: usize, T> LabeledMetric<N, T> {
             help,
             labels,
             bounds,
-            known: Mutex::new(BTreeMap::new()),
+            series: Mutex::new(BTreeMap::new()),
         }
     }
 
     fn lock_series(&self) -> MutexGuard<'_, BTreeMap<[String; N], T>> {
         // The values stay consistent even after a panic.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.series.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn family(&self, kind: MetricKind, value: impl Fn(&T) -> Value) -> MetricFamily {
@@ -186,8 +186,8 @@ impl<const N: usize> LabeledMetric<N, HistogramData> {
 
     /// Records a duration.
     pub fn took(&self, values: [&str; N], time: Duration) {
-        let mut known = self.lock_series();
-        let spread = known
+        let mut series = self.lock_series();
+        let histogram = series
             .entry(values.map(str::to_owned))
             .or_insert_with(|| HistogramData {
                 bounds: self.bounds.to_vec(),
@@ -195,14 +195,14 @@ impl<const N: usize> LabeledMetric<N, HistogramData> {
                 sum: 0.0,
             });
         let value = time.as_secs_f64();
-        spread.counts[bucket_index(self.bounds, value)] += 1;
-        spread.sum += value;
+        histogram.counts[bucket_index(self.bounds, value)] += 1;
+        histogram.sum += value;
     }
 
     /// Returns a snapshot.
     pub fn read(&self) -> MetricFamily {
-        self.family(MetricKind::Histogram, |spread| {
-            Value::Spread(spread.clone())
+        self.family(MetricKind::Histogram, |histogram| {
+            Value::Spread(histogram.clone())
         })
     }
 }
@@ -217,11 +217,11 @@ mod tests {
         for value in [0.05, 0.1, 0.5, 3.0] {
             times.add(value);
         }
-        let Value::Spread(spread) = &times.read().samples[0].value else {
+        let Value::Spread(histogram) = &times.read().samples[0].value else {
             panic!("expected a histogram");
         };
-        assert_eq!(spread.counts, [2, 1, 1]);
-        assert!((spread.sum - 3.65).abs() < 1e-5, "{}", spread.sum);
+        assert_eq!(histogram.counts, [2, 1, 1]);
+        assert!((histogram.sum - 3.65).abs() < 1e-5, "{}", histogram.sum);
     }
 
     #[test]
@@ -236,9 +236,9 @@ mod tests {
         let times: LabeledMetric<1, HistogramData> =
             LabeledMetric::histograms("t", "T.", ["agent"], &[1.0]);
         times.took(["a"], Duration::from_millis(1500));
-        let Value::Spread(spread) = &times.read().samples[0].value else {
+        let Value::Spread(histogram) = &times.read().samples[0].value else {
             panic!("expected a histogram");
         };
-        assert_eq!(spread.counts, [0, 1]);
+        assert_eq!(histogram.counts, [0, 1]);
     }
 }

@@ -7,20 +7,20 @@ use md5::{Digest, Md5};
 /// Length of the digest that precedes each record, in bytes.
 pub const SEAL: usize = 16;
 
-/// Prepends a digest of `place` and `content` to `content`.
-pub fn seal(place: &str, content: &[u8]) -> Vec<u8> {
+/// Prepends a digest of `location` and `content` to `content`.
+pub fn seal(location: &str, content: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(SEAL + content.len());
-    sealed.extend_from_slice(&digest(place, content));
+    sealed.extend_from_slice(&digest(location, content));
     sealed.extend_from_slice(content);
     sealed
 }
 
 /// Verifies a record and returns its content, or a description of the corruption.
-pub fn unseal<'a>(place: &str, sealed: &'a [u8]) -> Result<&'a [u8], String> {
+pub fn unseal<'a>(location: &str, sealed: &'a [u8]) -> Result<&'a [u8], String> {
     let Some((seal, content)) = sealed.split_at_checked(SEAL) else {
         return Err(format!("only {} bytes long", sealed.len()));
     };
-    if seal == digest(place, content) {
+    if seal == digest(location, content) {
         Ok(content)
     } else {
         Err(format!(
@@ -30,10 +30,10 @@ pub fn unseal<'a>(place: &str, sealed: &'a [u8]) -> Result<&'a [u8], String> {
     }
 }
 
-fn digest(place: &str, content: &[u8]) -> [u8; SEAL] {
+fn digest(location: &str, content: &[u8]) -> [u8; SEAL] {
     let mut hasher = Md5::new();
-    hasher.update((place.len() as u64).to_le_bytes());
-    hasher.update(place.as_bytes());
+    hasher.update((location.len() as u64).to_le_bytes());
+    hasher.update(location.as_bytes());
     hasher.update(content);
     hasher.finalize().into()
 }

@@ -65,7 +65,7 @@ impl PacketSocket {
         Self::open_for(link, ChannelType::Layer3(ETHERTYPE_ARP))
     }
 
-    fn open_for(link: &LinkInfo, heard: ChannelType) -> Result<Self, PacketSocketError> {
+    fn open_for(link: &LinkInfo, channel_type: ChannelType) -> Result<Self, PacketSocketError> {
         let mac = Mac::try_from(link.mac.as_slice())
             .map_err(|_| PacketSocketError::NotEthernet(link.name.clone()))?;
         let interface = NetworkInterface {
@@ -87,7 +87,7 @@ impl PacketSocket {
         let config = Config {
             socket_fd: Some(socket.try_clone().map_err(failed)?.into_raw_fd()),
             promiscuous: false,
-            channel_type: heard,
+            channel_type,
             read_timeout: Some(Duration::from_millis(20)),
             ..Config::default()
         };
@@ -158,17 +158,17 @@ impl PacketSocket {
     pub fn asker(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let frame = self.rx.next().ok()?;
         let (mac, sender) = parse_arp_sender(frame)?;
-        let asks = frame.get(20..22)? == REQUEST.to_be_bytes() && sender.is_unspecified();
-        (asks && frame.get(38..42)? == ip.octets()).then_some(mac)
+        let is_probe = frame.get(20..22)? == REQUEST.to_be_bytes() && sender.is_unspecified();
+        (is_probe && frame.get(38..42)? == ip.octets()).then_some(mac)
     }
 
     /// Sends a unicast reply to a probe.
     ///
     /// # Errors
     /// Fails if the frame cannot be sent.
-    pub fn answer(&mut self, ip: Ipv4Addr, asker: Mac) -> Result<(), PacketSocketError> {
-        let mut frame = build_arp_frame(REPLY, self.mac, ip, asker, Ipv4Addr::UNSPECIFIED);
-        frame[..asker.len()].copy_from_slice(&asker);
+    pub fn answer(&mut self, ip: Ipv4Addr, requester: Mac) -> Result<(), PacketSocketError> {
+        let mut frame = build_arp_frame(REPLY, self.mac, ip, requester, Ipv4Addr::UNSPECIFIED);
+        frame[..requester.len()].copy_from_slice(&requester);
         self.send(&frame)
     }
 

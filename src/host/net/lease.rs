@@ -25,7 +25,7 @@ impl RouteNetlink {
         let addresses = self.handle.address();
         let mut add = addresses.add(new.link, new.ip, new.prefix).replace();
         fill_address_message(add.message_mut(), &new);
-        let done = add.execute().await;
-        done.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
+        let result = add.execute().await;
+        result.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
     }
 }

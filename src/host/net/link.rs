@@ -78,7 +78,7 @@ impl RouteNetlink {
 
     /// Reads links and addresses. Routes are read only on request, since the tables can be large.
     pub async fn seen(&self, routes_for: Option<IpAddr>) -> Result<NetworkSnapshot, LinkError> {
-        let what = |what: &'static str| move |e| link_error(what.to_owned(), &e);
+        let context = |context: &'static str| move |e| link_error(context.to_owned(), &e);
         let links: Vec<LinkMessage> = self
             .handle
             .link()
@@ -86,7 +86,7 @@ impl RouteNetlink {
             .execute()
             .try_collect()
             .await
-            .map_err(what("list links"))?;
+            .map_err(context("list links"))?;
         let addresses: Vec<AddressMessage> = self
             .handle
             .address()
@@ -94,7 +94,7 @@ impl RouteNetlink {
             .execute()
             .try_collect()
             .await
-            .map_err(what("list addresses"))?;
+            .map_err(context("list addresses"))?;
         let routes: Vec<RouteMessage> = match routes_for {
             None => Vec::new(),
             Some(ip) => {
@@ -103,21 +103,21 @@ impl RouteNetlink {
                     IpAddr::V6(_) => RouteMessageBuilder::<Ipv6Addr>::new().build(),
                 };
                 let routes = self.handle.route().get(all).execute();
-                routes.try_collect().await.map_err(what("list routes"))?
+                routes.try_collect().await.map_err(context("list routes"))?
             }
         };
         let links: Vec<LinkInfo> = links.iter().map(parse_link).collect();
-        let known = |link: u32| links.iter().any(|l| l.index == link);
+        let link_exists = |link: u32| links.iter().any(|l| l.index == link);
         Ok(NetworkSnapshot {
             addresses: addresses
                 .iter()
                 .filter_map(parse_address)
-                .filter(|a| known(a.link))
+                .filter(|a| link_exists(a.link))
                 .collect(),
             routes: routes
                 .iter()
                 .filter_map(parse_route)
-                .filter(|r| known(r.link))
+                .filter(|r| link_exists(r.link))
                 .collect(),
             links,
         })
@@ -131,15 +131,15 @@ impl RouteNetlink {
         match step {
             NetworkChange::LinkUp { link } => {
                 let up = LinkUnspec::new_with_index(*link).up().build();
-                let done = self.handle.link().set(up).execute().await;
-                done.map_err(|e| link_error(format!("bring link {link} up"), &e))
+                let result = self.handle.link().set(up).execute().await;
+                result.map_err(|e| link_error(format!("bring link {link} up"), &e))
             }
             NetworkChange::Remove { link, ip, prefix } => {
                 let message = self.address_message(*link, *ip, *prefix);
                 match self.handle.address().del(message).execute().await {
                     Err(e) if [EADDRNOTAVAIL, ENODEV].contains(&errno(&e)) => Ok(()),
-                    done => {
-                        done.map_err(|e| link_error(format!("remove address {ip}/{prefix}"), &e))
+                    result => {
+                        result.map_err(|e| link_error(format!("remove address {ip}/{prefix}"), &e))
                     }
                 }
             }
@@ -148,7 +148,7 @@ impl RouteNetlink {
                 fill_address_message(add.message_mut(), new);
                 match add.execute().await {
                     Err(e) if errno(&e) == EEXIST => Ok(()),
-                    done => done.map_err(|e| {
+                    result => result.map_err(|e| {
                         link_error(format!("add address {}/{}", new.ip, new.prefix), &e)
                     }),
                 }
@@ -213,7 +213,7 @@ fn parse_link(message: &LinkMessage) -> LinkInfo {
         match attribute {
             LinkAttribute::IfName(name) => link.name = name.clone(),
             LinkAttribute::Address(mac) => link.mac = mac.clone(),
-            LinkAttribute::Link(below) => link.below = Some(*below),
+            LinkAttribute::Link(parent) => link.below = Some(*parent),
             LinkAttribute::OperState(state) => {
                 link.state = state.to_string();
                 let down = [State::Down, State::LowerLayerDown, State::NotPresent];

@@ -84,10 +84,10 @@ impl Nft {
         spec.timeout = Some(NFT_TIMEOUT);
         spec.stdin = input.map(String::into_bytes);
         spec.output_limit = MAX_LISTING_BYTES;
-        let ended = process::run(spec, std::future::pending()).await;
-        let cause = match ended.how {
-            ProcessExit::Exited(0) => return Ok(ended.stdout.text()),
-            ProcessExit::Exited(_) => first_error_line(&ended.stderr.text()),
+        let output = process::run(spec, std::future::pending()).await;
+        let cause = match output.how {
+            ProcessExit::Exited(0) => return Ok(output.stdout.text()),
+            ProcessExit::Exited(_) => first_error_line(&output.stderr.text()),
             ProcessExit::TimedOut => format!("nft timed out after {} s", NFT_TIMEOUT.as_secs()),
             ProcessExit::CannotExec(_, text) => format!("{}: {text}", self.program.display()),
             ProcessExit::Signaled(signal) => format!("nft was killed by signal {signal}"),

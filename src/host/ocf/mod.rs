@@ -60,7 +60,7 @@ impl OcfError {
 /// that name or as `systole agent NAME ACTION`.
 pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
     match args {
-        [_, word, name, rest @ ..] if word == "agent" && name == agent => Some(rest),
+        [_, command, name, rest @ ..] if command == "agent" && name == agent => Some(rest),
         [name, rest @ ..] if name.rsplit('/').next() == Some(agent) => Some(rest),
         _ => None,
     }
@@ -69,37 +69,37 @@ pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
 /// Runs the requested action and returns the exit status. Exit reasons go to standard error and
 /// metadata to standard output; `run` handles all actions that depend on the environment.
 pub fn main(
-    about: &OcfMetadata,
+    agent: &OcfMetadata,
     rest: &[String],
     run: impl FnOnce(&str, &Env) -> Result<OcfExit, OcfError>,
 ) -> u8 {
     let action = rest.first().map_or("usage", String::as_str);
-    run_action(about, action, &env(), run)
+    run_action(agent, action, &env(), run)
 }
 
 /// Like [`main`], with the action and the environment given.
 pub(crate) fn run_action(
-    about: &OcfMetadata,
+    agent: &OcfMetadata,
     action: &str,
     env: &Env,
     run: impl FnOnce(&str, &Env) -> Result<OcfExit, OcfError>,
 ) -> u8 {
     let outcome = match action {
-        "meta-data" | "metadata" => print_output(&about.metadata()),
-        "usage" | "help" => print_output(&about.usage()),
-        _ if about.supports(action) => run(action, env),
+        "meta-data" | "metadata" => print_output(&agent.metadata()),
+        "usage" | "help" => print_output(&agent.usage()),
+        _ if agent.supports(action) => run(action, env),
         other => Err(OcfError::new(
             OcfExit::UNIMPLEMENTED,
-            format!("action '{other}' is not implemented; {}", about.usage()),
+            format!("action '{other}' is not implemented; {}", agent.usage()),
         )),
     };
-    let exit = outcome.unwrap_or_else(|refusal| {
-        if !refusal.reason.is_empty() {
+    let exit = outcome.unwrap_or_else(|error| {
+        if !error.reason.is_empty() {
             let prefix = env.get("OCF_EXIT_REASON_PREFIX");
             let prefix = prefix.map_or("ocf-exit-reason:", String::as_str);
-            drop(writeln!(io::stderr(), "{prefix}{}", refusal.reason));
+            drop(writeln!(io::stderr(), "{prefix}{}", error.reason));
         }
-        refusal.exit
+        error.exit
     });
     u8::try_from(exit.0).unwrap_or(1)
 }
@@ -183,7 +183,7 @@ pub fn enter(name: &str) -> Result<(), OcfError> {
 
 /// Builds a command that runs this binary as `agent` in the background, with all standard streams
 /// on `/dev/null`. The child should call [`leave`] immediately so that it survives the action.
-pub fn lasting(agent: &str, words: &[&str]) -> Command {
+pub fn lasting(agent: &str, args: &[&str]) -> Command {
     #[expect(
         clippy::disallowed_methods,
         reason = "process::run waits; this child must outlive us"
@@ -192,7 +192,7 @@ pub fn lasting(agent: &str, words: &[&str]) -> Command {
     command
         .arg0("systole")
         .args(["agent", agent])
-        .args(words)
+        .args(args)
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -32,7 +32,7 @@ pub fn launch_if_called() -> Option<u8> {
         IS_AVAILABLE.store(true, Ordering::Relaxed);
         return None;
     }
-    let (group, program, called) = (args.next()?, args.next()?, args.next()?);
+    let (group, program, argv0) = (args.next()?, args.next()?, args.next()?);
     // If joining the cgroup fails, the agent still runs, but its processes are not tracked there.
     let procs = Path::new(&group).join("cgroup.procs");
     let _ = std::fs::write(procs, std::process::id().to_string());
@@ -41,7 +41,7 @@ pub fn launch_if_called() -> Option<u8> {
         reason = "part of the only module that spawns processes"
     )]
     let mut command = std::process::Command::new(program);
-    command.arg0(called).args(args);
+    command.arg0(argv0).args(args);
     let mut error = command.exec();
     for _ in 0..super::MAX_ETXTBSY_RETRIES {
         if error.kind() != io::ErrorKind::ExecutableFileBusy {
@@ -64,16 +64,16 @@ pub(super) fn wrap(spec: &mut ProcessSpec) -> bool {
     };
     // `/proc/self/exe` remains executable after an upgrade has replaced the binary.
     let program = std::mem::replace(&mut spec.program, "/proc/self/exe".into());
-    let called = spec.called.replace(LAUNCHER_ARGV0.into());
-    let called = called.unwrap_or_else(|| program.clone().into());
-    let first: [OsString; 3] = [group.path().into(), program.into(), called];
+    let argv0 = spec.called.replace(LAUNCHER_ARGV0.into());
+    let argv0 = argv0.unwrap_or_else(|| program.clone().into());
+    let first: [OsString; 3] = [group.path().into(), program.into(), argv0];
     spec.args.splice(..0, first);
     true
 }
 
 /// Returns the exec error that a failed launcher reported.
-pub(super) fn exec_error(how: &ProcessExit, stderr: &str) -> Option<io::Error> {
+pub(super) fn exec_error(exit: &ProcessExit, stderr: &str) -> Option<io::Error> {
     let number = stderr.strip_prefix(ERROR_PREFIX)?.parse().ok()?;
-    (*how == ProcessExit::Exited(EXEC_FAILED_STATUS.into()))
+    (*exit == ProcessExit::Exited(EXEC_FAILED_STATUS.into()))
         .then(|| io::Error::from_raw_os_error(number))
 }

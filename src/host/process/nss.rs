@@ -57,9 +57,9 @@ impl User {
         if has_remote_group_source(
             &std::fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default(),
         ) {
-            let said = getent(&["initgroups", &self.name]).unwrap_or_default();
+            let stdout = getent(&["initgroups", &self.name]).unwrap_or_default();
             // Skip the user name, which may be numeric.
-            let gids = said.split_whitespace().skip(1);
+            let gids = stdout.split_whitespace().skip(1);
             groups.extend(gids.filter_map(|gid| group(gid.parse().ok()?)));
         }
         groups.sort_unstable();
@@ -74,14 +74,14 @@ impl User {
 /// # Errors
 /// Names the unknown user or group.
 pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
-    let known = User::find(user).ok_or_else(|| format!("user {user} does not exist"))?;
+    let account = User::find(user).ok_or_else(|| format!("user {user} does not exist"))?;
     let Some(group) = group else {
-        return Ok((known.uid, known.gid));
+        return Ok((account.uid, account.gid));
     };
     let line = lookup_entry("group", group);
     let gid = line.and_then(|line| line.split(':').nth(2)?.parse().ok());
     let gid = gid.ok_or_else(|| format!("group {group} does not exist"))?;
-    Ok((known.uid, gid))
+    Ok((account.uid, gid))
 }
 
 /// Returns the name of a group. May block on a directory server.
@@ -98,13 +98,13 @@ pub fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     if let Ok(address) = host.parse() {
         return Ok(vec![address]);
     }
-    let Some(said) = getent(&["ahosts", host]) else {
+    let Some(stdout) = getent(&["ahosts", host]) else {
         // Without `getent`, use the built-in resolver, which supports files and DNS.
         let found = (host, 0).to_socket_addrs()?;
         return Ok(found.map(|address| address.ip()).collect());
     };
     let mut addresses = Vec::new();
-    for line in said.lines() {
+    for line in stdout.lines() {
         let address = line.split_whitespace().next().and_then(|a| a.parse().ok());
         addresses.extend(address.filter(|address| !addresses.contains(address)));
     }
@@ -124,16 +124,16 @@ fn read_database(database: &str) -> String {
 
 /// Looks up a `passwd` or `group` entry by name or ID.
 fn lookup_entry(database: &str, key: &str) -> Option<String> {
-    let asked = || getent(&[database, key]).filter(|line| !line.trim().is_empty());
-    find_entry_line(&read_database(database), key).or_else(asked)
+    let from_getent = || getent(&[database, key]).filter(|line| !line.trim().is_empty());
+    find_entry_line(&read_database(database), key).or_else(from_getent)
 }
 
 fn find_entry_line(file: &str, key: &str) -> Option<String> {
-    let is_it = |line: &&str| {
+    let matches_key = |line: &&str| {
         let mut fields = line.split(':');
         fields.next() == Some(key) || fields.nth(1) == Some(key)
     };
-    file.lines().find(is_it).map(str::to_owned)
+    file.lines().find(matches_key).map(str::to_owned)
 }
 
 /// Returns the groups that list `user` as a member.
@@ -165,24 +165,24 @@ type GetentCache = BTreeMap<Vec<String>, (Mono, String)>;
 /// Returns the cached output of `getent`: empty for an unknown key, `None` if `getent` is
 /// unavailable.
 fn getent(args: &[&str]) -> Option<String> {
-    static ANSWERS: Mutex<GetentCache> = Mutex::new(BTreeMap::new());
+    static CACHE: Mutex<GetentCache> = Mutex::new(BTreeMap::new());
     let now = Mono::now();
     let key: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
     {
-        let mut answers = ANSWERS
+        let mut cache = CACHE
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        answers.retain(|_, (since, _)| now.since(*since) < CACHE_TTL_MS);
-        if let Some((_, said)) = answers.get(&key) {
-            return Some(said.clone());
+        cache.retain(|_, (since, _)| now.since(*since) < CACHE_TTL_MS);
+        if let Some((_, stdout)) = cache.get(&key) {
+            return Some(stdout.clone());
         }
     }
-    let said = run_getent(args)?;
-    let mut answers = ANSWERS
+    let stdout = run_getent(args)?;
+    let mut cache = CACHE
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    answers.insert(key, (now, said.clone()));
-    Some(said)
+    cache.insert(key, (now, stdout.clone()));
+    Some(stdout)
 }
 
 fn run_getent(args: &[&str]) -> Option<String> {
@@ -191,15 +191,15 @@ fn run_getent(args: &[&str]) -> Option<String> {
     let spec = ProcessSpec::new(program).arg("--").timeout(GETENT_TIMEOUT);
     let spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
     // Use a separate thread, since the caller may be inside a runtime.
-    let ended = std::thread::spawn(move || {
+    let output = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
         runtime.map(|runtime| runtime.block_on(run(spec, std::future::pending())))
     });
-    match ended.join() {
-        Ok(Ok(ended)) if !matches!(ended.how, ProcessExit::CannotExec(..)) => {
-            Some(ended.stdout.text())
+    match output.join() {
+        Ok(Ok(output)) if !matches!(output.how, ProcessExit::CannotExec(..)) => {
+            Some(output.stdout.text())
         }
         _ => None,
     }

@@ -39,18 +39,22 @@ fn started_at(pid: i32) -> Option<u64> {
 
 /// Kills the process groups that a crashed daemon left running, and returns their number. Otherwise
 /// an orphaned start could complete after the next daemon has probed the resource as stopped.
-pub fn kill_leftovers(register: &Path) -> usize {
+pub fn kill_leftovers(registry_dir: &Path) -> usize {
     let mut killed = 0;
-    for entry in std::fs::read_dir(register).into_iter().flatten().flatten() {
+    for entry in std::fs::read_dir(registry_dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
         let pid = entry
             .file_name()
             .to_str()
             .and_then(|name| name.parse().ok());
-        let since = std::fs::read_to_string(entry.path())
+        let start_time = std::fs::read_to_string(entry.path())
             .ok()
             .and_then(|text| text.parse().ok());
-        if let (Some(pid), Some(since)) = (pid, since)
-            && started_at(pid) == Some(since)
+        if let (Some(pid), Some(start_time)) = (pid, start_time)
+            && started_at(pid) == Some(start_time)
             && let Some(group) = Pid::from_raw(pid)
             && rustix::process::kill_process_group(group, Signal::KILL).is_ok()
         {
@@ -109,14 +113,14 @@ impl Marks for EnvMarker<'_> {
 /// Kills matching processes until none is found, and returns their number. For processes outside a
 /// control group. Reads the environment of every process on the host and waits 10 ms between scans,
 /// at most half a second in total.
-pub fn kill_marked(marked: &(impl Marks + ?Sized)) -> usize {
-    let (mut killed, mut in_vain) = (BTreeSet::new(), 0);
+pub fn kill_marked(marker: &(impl Marks + ?Sized)) -> usize {
+    let (mut killed, mut empty_scans) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.
     for _ in 0..MAX_SCANS {
-        let found = kill_marked_now(marked);
-        in_vain = if found.is_empty() { in_vain + 1 } else { 0 };
+        let found = kill_marked_now(marker);
+        empty_scans = if found.is_empty() { empty_scans + 1 } else { 0 };
         killed.extend(found);
-        if in_vain == MAX_EMPTY_SCANS {
+        if empty_scans == MAX_EMPTY_SCANS {
             break;
         }
         std::thread::sleep(SCAN_INTERVAL);
@@ -125,7 +129,7 @@ pub fn kill_marked(marked: &(impl Marks + ?Sized)) -> usize {
 }
 
 /// Scans once and returns the killed PIDs.
-pub fn kill_marked_now(marked: &(impl Marks + ?Sized)) -> Vec<i32> {
+pub fn kill_marked_now(marker: &(impl Marks + ?Sized)) -> Vec<i32> {
     let mut killed = Vec::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
         let Some(pid) = entry
@@ -136,7 +140,7 @@ pub fn kill_marked_now(marked: &(impl Marks + ?Sized)) -> Vec<i32> {
             continue;
         };
         let environ = std::fs::read(entry.path().join("environ")).unwrap_or_default();
-        if marked.has(&environ)
+        if marker.has(&environ)
             && let Some(process) = Pid::from_raw(pid)
             && rustix::process::kill_process(process, Signal::KILL).is_ok()
         {

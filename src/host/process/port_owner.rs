@@ -54,10 +54,10 @@ fn listening_inode(table: &str, address: SocketAddr) -> Option<u64> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (ip, port) = words.get(1)?.split_once(':')?;
         let ip = parse_proc_ip(ip)?;
-        let here = ip.is_unspecified() || ip == address.ip();
+        let matches_ip = ip.is_unspecified() || ip == address.ip();
         let listens = *words.get(3)? == "0A";
         let port = u16::from_str_radix(port, 16).ok()?;
-        (here && listens && port == address.port())
+        (matches_ip && listens && port == address.port())
             .then(|| words.get(9)?.parse().ok())
             .flatten()
     })
@@ -88,11 +88,11 @@ mod tests {
     #[test]
     fn bind_error_names_port_holder() {
         for at in ["127.0.0.1:0", "[::1]:0", "0.0.0.0:0"] {
-            let Ok(held) = std::net::TcpListener::bind(at) else {
+            let Ok(listener) = std::net::TcpListener::bind(at) else {
                 eprintln!("skipped: cannot listen on {at}");
                 continue;
             };
-            let mut address = held.local_addr().expect("the listener is bound");
+            let mut address = listener.local_addr().expect("the listener is bound");
             let (pid, _) = find_listener(address).expect("the listener is found");
             assert_eq!(u32::try_from(pid), Ok(std::process::id()), "{at}");
             // A wildcard listener also blocks a specific address.
@@ -100,8 +100,8 @@ mod tests {
                 address.set_ip(Ipv4Addr::LOCALHOST.into());
             }
             let error = std::net::TcpListener::bind(address).expect_err("the port is in use");
-            let said = cannot_listen(address, &error);
-            assert!(said.contains(&format!("(process {pid})")), "{said}");
+            let message = cannot_listen(address, &error);
+            assert!(message.contains(&format!("(process {pid})")), "{message}");
         }
     }
 
@@ -109,7 +109,7 @@ mod tests {
     fn missing_address_is_distinguished_from_address_in_use() {
         let address: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
         let error = std::net::TcpListener::bind(address).expect_err("the address is not local");
-        let said = cannot_listen(address, &error);
-        assert!(said.contains("no interface"), "{said}");
+        let message = cannot_listen(address, &error);
+        assert!(message.contains("no interface"), "{message}");
     }
 }

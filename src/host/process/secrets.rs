@@ -68,20 +68,20 @@ impl Secret {
     /// Fails on an I/O error, or if the names are not valid file names.
     pub fn write(&self, secrets: &Path) -> io::Result<()> {
         if !is_safe_name(&self.rsc) || !is_safe_name(&self.param) {
-            let why = format!(
+            let reason = format!(
                 "{:?} or {:?} is not a valid file name",
                 self.rsc, self.param
             );
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
-        let folder = secrets.join(&self.rsc);
-        let mut make = std::fs::DirBuilder::new();
-        make.recursive(true).mode(0o700).create(&folder)?;
+        let dir = secrets.join(&self.rsc);
+        let mut builder = std::fs::DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(&dir)?;
         let digest = digest::bytes(self.value.as_bytes());
         // Until both files are written, the old digest rejects the new value.
-        files::replace(&folder.join(&self.param), self.value.as_bytes())?;
-        let sign = companion_path(secrets, &self.rsc, &self.param, DIGEST_EXTENSION);
-        files::replace(&sign, format!("{digest}\n").as_bytes())?;
+        files::replace(&dir.join(&self.param), self.value.as_bytes())?;
+        let signature = companion_path(secrets, &self.rsc, &self.param, DIGEST_EXTENSION);
+        files::replace(&signature, format!("{digest}\n").as_bytes())?;
         let time = companion_path(secrets, &self.rsc, &self.param, TIMESTAMP_EXTENSION);
         match self.since_ms {
             Some(since_ms) => files::replace(&time, format!("{since_ms} {digest}\n").as_bytes()),
@@ -121,8 +121,8 @@ pub fn remove(secrets: &Path, rsc: &str, param: &str) -> io::Result<()> {
 const DIGEST_EXTENSION: &str = "sign";
 const TIMESTAMP_EXTENSION: &str = "time";
 
-fn companion_path(secrets: &Path, rsc: &str, param: &str, end: &str) -> PathBuf {
-    secrets.join(rsc).join(format!("{param}.{end}"))
+fn companion_path(secrets: &Path, rsc: &str, param: &str, extension: &str) -> PathBuf {
+    secrets.join(rsc).join(format!("{param}.{extension}"))
 }
 
 fn remove_if_exists(path: &Path) -> io::Result<()> {
@@ -143,10 +143,10 @@ pub fn resolve(
     params: &mut [(String, String)],
 ) -> Result<(), SecretError> {
     for (name, value) in params.iter_mut().filter(|(_, value)| value == REFERENCE) {
-        let (kept, _) = read_verified(secrets, rsc, name).ok_or_else(|| SecretError {
+        let (secret, _) = read_verified(secrets, rsc, name).ok_or_else(|| SecretError {
             param: name.clone(),
         })?;
-        *value = kept;
+        *value = secret;
     }
     Ok(())
 }
@@ -164,10 +164,10 @@ fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, Stri
     }
     let file = secrets.join(rsc).join(param);
     let content = std::fs::read(&file).ok()?;
-    let sign =
+    let signature =
         std::fs::read_to_string(companion_path(secrets, rsc, param, DIGEST_EXTENSION)).ok()?;
     let digest = digest::bytes(&content);
-    if Some(digest.as_str()) != sign.split_whitespace().next() {
+    if Some(digest.as_str()) != signature.split_whitespace().next() {
         return None;
     }
     let value = String::from_utf8_lossy(&content);

@@ -62,11 +62,11 @@ impl CapturedOutput {
         let free = self.half.saturating_sub(self.head.len()).min(bytes.len());
         let (to_head, rest) = bytes.split_at(free);
         self.head.extend_from_slice(to_head);
-        let kept = &rest[rest.len().saturating_sub(self.half)..];
-        let over = (self.tail.len() + kept.len()).saturating_sub(self.half);
+        let retained = &rest[rest.len().saturating_sub(self.half)..];
+        let over = (self.tail.len() + retained.len()).saturating_sub(self.half);
         self.tail.drain(..over);
-        self.tail.extend(kept);
-        self.dropped += (over + rest.len() - kept.len()) as u64;
+        self.tail.extend(retained);
+        self.dropped += (over + rest.len() - retained.len()) as u64;
     }
 }
 
@@ -76,7 +76,7 @@ const MAX_DRAIN_BYTES: usize = 2 * 1024 * 1024;
 /// One captured stream. `fill` is cancel safe: a read either happened or did not.
 pub(super) struct OutputStream<R> {
     from: Option<R>,
-    pub(super) kept: CapturedOutput,
+    pub(super) captured: CapturedOutput,
     buffer: Vec<u8>,
 }
 
@@ -84,7 +84,7 @@ impl<R: AsyncRead + AsFd + Unpin> OutputStream<R> {
     pub(super) fn new(from: Option<R>, limit: usize) -> Self {
         Self {
             from,
-            kept: CapturedOutput::new(limit),
+            captured: CapturedOutput::new(limit),
             buffer: vec![0; 16 * 1024],
         }
     }
@@ -96,7 +96,7 @@ impl<R: AsyncRead + AsFd + Unpin> OutputStream<R> {
     pub(super) async fn fill(&mut self) {
         let Some(from) = &mut self.from else { return };
         match from.read(&mut self.buffer).await {
-            Ok(n) if n > 0 => self.kept.push(&self.buffer[..n]),
+            Ok(n) if n > 0 => self.captured.push(&self.buffer[..n]),
             _ => self.from = None,
         }
     }
@@ -108,7 +108,7 @@ impl<R: AsyncRead + AsFd + Unpin> OutputStream<R> {
         let mut total = 0;
         while total < MAX_DRAIN_BYTES {
             match rustix::io::read(from.as_fd(), self.buffer.as_mut_slice()) {
-                Ok(n) if n > 0 => self.kept.push(&self.buffer[..n]),
+                Ok(n) if n > 0 => self.captured.push(&self.buffer[..n]),
                 Err(rustix::io::Errno::INTR) => {}
                 _ => return,
             }
@@ -121,12 +121,16 @@ impl<R: AsyncRead + AsFd + Unpin> OutputStream<R> {
 pub(super) struct ChildInput {
     to: Option<ChildStdin>,
     data: Vec<u8>,
-    done: usize,
+    written: usize,
 }
 
 impl ChildInput {
     pub(super) fn new(to: Option<ChildStdin>, data: Vec<u8>) -> Self {
-        Self { to, data, done: 0 }
+        Self {
+            to,
+            data,
+            written: 0,
+        }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -135,14 +139,14 @@ impl ChildInput {
 
     pub(super) async fn feed(&mut self) {
         let Some(to) = &mut self.to else { return };
-        if self.done < self.data.len() {
-            match to.write(&self.data[self.done..]).await {
-                Ok(n) if n > 0 => self.done += n,
+        if self.written < self.data.len() {
+            match to.write(&self.data[self.written..]).await {
+                Ok(n) if n > 0 => self.written += n,
                 // A program need not read its input.
-                _ => self.done = self.data.len(),
+                _ => self.written = self.data.len(),
             }
         }
-        if self.done >= self.data.len() {
+        if self.written >= self.data.len() {
             self.to = None;
         }
     }
@@ -154,14 +158,14 @@ mod tests {
 
     #[test]
     fn limit_holds_for_any_chunking() {
-        let mut kept = CapturedOutput::new(10);
+        let mut captured = CapturedOutput::new(10);
         for chunk in ["abc", "defgh", "ijklmnop", "q", "", "rs"] {
-            kept.push(chunk.as_bytes());
+            captured.push(chunk.as_bytes());
         }
         assert_eq!(
-            kept.text(),
+            captured.text(),
             "abcde\n[... truncated: 9 bytes left out ...]\nopqrs"
         );
-        assert_eq!(kept.len(), 10);
+        assert_eq!(captured.len(), 10);
     }
 }

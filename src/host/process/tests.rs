@@ -25,20 +25,20 @@ fn gone(pid: i32) -> bool {
 
 #[tokio::test]
 async fn captures_exit_code_and_both_streams() {
-    let ended = shell("echo out; echo err >&2; exit 255", 5000).await;
-    assert_eq!(ended.how, ProcessExit::Exited(255));
+    let output = shell("echo out; echo err >&2; exit 255", 5000).await;
+    assert_eq!(output.how, ProcessExit::Exited(255));
     assert_eq!(
-        (ended.stdout.text(), ended.stderr.text()),
+        (output.stdout.text(), output.stderr.text()),
         ("out\n".into(), "err\n".into())
     );
 }
 
 #[tokio::test]
 async fn a_hanging_program_is_killed_with_its_group() {
-    let ended = shell("sleep 100 & echo $!; wait", 200).await;
-    assert_eq!(ended.how, ProcessExit::TimedOut);
-    assert!(ended.run_ms < 3000, "{}", ended.run_ms);
-    let pid: i32 = ended
+    let output = shell("sleep 100 & echo $!; wait", 200).await;
+    assert_eq!(output.how, ProcessExit::TimedOut);
+    assert!(output.run_ms < 3000, "{}", output.run_ms);
+    let pid: i32 = output
         .stdout
         .text()
         .trim()
@@ -58,16 +58,16 @@ async fn stop_kills_program() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nsleep 100\n");
     let stop = tokio::time::sleep(Duration::from_millis(50));
-    let ended = run(ProcessSpec::new(program).env("PATH", "/usr/bin:/bin"), stop).await;
-    assert_eq!(ended.how, ProcessExit::Stopped);
+    let output = run(ProcessSpec::new(program).env("PATH", "/usr/bin:/bin"), stop).await;
+    assert_eq!(output.how, ProcessExit::Stopped);
 }
 
 #[tokio::test]
 async fn large_output_is_truncated_without_blocking() {
-    let ended = shell("echo first; head -c 100000000 /dev/zero; echo last", 60_000).await;
-    assert_eq!(ended.how, ProcessExit::Exited(0));
-    assert!(ended.stdout.len() <= 64 * 1024 && ended.stdout.truncated());
-    let text = ended.stdout.text();
+    let output = shell("echo first; head -c 100000000 /dev/zero; echo last", 60_000).await;
+    assert_eq!(output.how, ProcessExit::Exited(0));
+    assert!(output.stdout.len() <= 64 * 1024 && output.stdout.truncated());
+    let text = output.stdout.text();
     assert!(
         text.starts_with("first\n") && text.ends_with("last\n"),
         "head and tail are kept"
@@ -80,13 +80,13 @@ async fn large_output_is_truncated_without_blocking() {
 
 #[tokio::test]
 async fn background_child_does_not_delay_completion() {
-    let ended = shell("echo before; (sleep 3; echo late) & exit 0", 10_000).await;
-    assert_eq!(ended.how, ProcessExit::Exited(0));
-    assert_eq!(ended.stdout.text(), "before\n");
+    let output = shell("echo before; (sleep 3; echo late) & exit 0", 10_000).await;
+    assert_eq!(output.how, ProcessExit::Exited(0));
+    assert_eq!(output.stdout.text(), "before\n");
     assert!(
-        ended.run_ms < 2000,
+        output.run_ms < 2000,
         "waited for the pipe: {} ms",
-        ended.run_ms
+        output.run_ms
     );
 }
 
@@ -96,9 +96,9 @@ async fn program_need_not_read_all_input() {
     let program = script(dir.path(), "#!/bin/sh\nread a; echo \"got $a\"\n");
     let mut spec = ProcessSpec::new(program);
     spec.stdin = Some([b"action=off\n".to_vec(), vec![b'x'; 1_000_000]].concat());
-    let ended = run(spec, pending()).await;
+    let output = run(spec, pending()).await;
     assert_eq!(
-        (ended.how, ended.stdout.text()),
+        (output.how, output.stdout.text()),
         (ProcessExit::Exited(0), "got action=off\n".into())
     );
 }
@@ -106,29 +106,29 @@ async fn program_need_not_read_all_input() {
 #[tokio::test]
 async fn exec_failure_reports_errno() {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let ended = run(ProcessSpec::new(dir.path().join("none")), pending()).await;
+    let output = run(ProcessSpec::new(dir.path().join("none")), pending()).await;
     assert_eq!(
-        ended.how,
+        output.how,
         ProcessExit::CannotExec(2, "No such file or directory".into())
     );
     let plain = dir.path().join("plain");
     std::fs::write(&plain, "text").expect("writable");
-    let ended = run(ProcessSpec::new(&plain), pending()).await;
+    let output = run(ProcessSpec::new(&plain), pending()).await;
     assert_eq!(
-        ended.how,
+        output.how,
         ProcessExit::CannotExec(13, "Permission denied".into())
     );
     let program = script(dir.path(), "#!/no/such/interpreter\n");
-    let ended = run(ProcessSpec::new(program), pending()).await;
+    let output = run(ProcessSpec::new(program), pending()).await;
     assert_eq!(
-        ended.how,
+        output.how,
         ProcessExit::CannotExec(2, "No such file or directory".into())
     );
 }
 
 #[tokio::test]
 async fn terminating_signal_is_reported() {
-    let ended = shell("kill -TERM $$", 5000).await;
-    assert_eq!(ended.how, ProcessExit::Signaled(15));
+    let output = shell("kill -TERM $$", 5000).await;
+    assert_eq!(output.how, ProcessExit::Signaled(15));
     assert_eq!(signal_text(15), "Terminated");
 }

@@ -26,13 +26,13 @@ const DAD_WAIT_MS: u64 = 15_000;
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     let param = param::parse_params(env, action == "stop")?;
     if let Some(namespace) = &param.namespace
-        && let Err(refusal) = ocf::enter(namespace)
+        && let Err(error) = ocf::enter(namespace)
     {
         // Nothing can run in a namespace that does not exist.
         return match action {
             "stop" => Ok(OcfExit::OK),
             "monitor" | "status" if is_probe(env) => Ok(OcfExit::NOT_RUNNING),
-            _ => Err(refusal),
+            _ => Err(error),
         };
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -49,13 +49,14 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             "migrate_to" => migrate_to(env, &param).await,
             "migrate_from" => migrate_from(env, &param).await,
             "announce" | "hold" | "keep" | "forward" => {
-                let done = match (action, drain_address(&param)) {
+                let result = match (action, drain_address(&param)) {
                     ("hold", _) => lease::run(env, &param).await,
                     ("keep", Some(ip)) => drain::run_keeper(env, &param, ip).await,
                     ("forward", Some(ip)) => drain::watch_keepers(&param, ip).await,
                     _ => announce::run(env, &param).await,
                 };
-                done.map(|()| OcfExit::OK)
+                result
+                    .map(|()| OcfExit::OK)
                     .map_err(|e| OcfError::error(e.to_string()))
             }
             _ => monitor(env, &param).await,
@@ -64,41 +65,41 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 }
 
 async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let kernel = RouteNetlink::connect()?;
-    let seen = read_network_state(&kernel, param).await?;
-    let (home, steps) = plan::start(&param.wanted, &seen)?;
+    let netlink = RouteNetlink::connect()?;
+    let snapshot = read_network_state(&netlink, param).await?;
+    let (placement, steps) = plan::start(&param.address, &snapshot)?;
     let adds = steps
         .iter()
         .any(|step| matches!(step, NetworkChange::Add(_)));
-    if param.wanted.check_link {
-        await_carrier(&kernel, &seen, home, &steps).await?;
+    if param.address.check_link {
+        await_carrier(&netlink, &snapshot, placement, &steps).await?;
     }
-    if adds && param.announcing.check_duplicate {
-        refuse_duplicate(param, &seen, home)?;
+    if adds && param.announce.check_duplicate {
+        refuse_duplicate(param, &snapshot, placement)?;
     }
-    if param.wanted.lease {
+    if param.address.lease {
         // Keep the subnet's other addresses if this one is the primary and its lease expires.
-        link::promotes_secondaries(seen.link(home.link));
+        link::promotes_secondaries(snapshot.link(placement.link));
     }
     for step in &steps {
-        kernel.apply(step).await?;
+        netlink.apply(step).await?;
     }
-    if param.wanted.lease {
-        let held = std::fs::File::open("/dev/null")
-            .and_then(|nothing| announce::spawn(env, "hold", nothing.into()));
-        held.map_err(|e| {
+    if param.address.lease {
+        let holder = std::fs::File::open("/dev/null")
+            .and_then(|null| announce::spawn(env, "hold", null.into()));
+        holder.map_err(|e| {
             OcfError::error(format!("failed to start the address lease holder: {e}"))
         })?;
     }
-    if adds && param.wanted.ip.is_ipv6() && !param.wanted.nodad {
-        await_dad(&kernel, param, home).await?;
+    if adds && param.address.ip.is_ipv6() && !param.address.nodad {
+        await_dad(&netlink, param, placement).await?;
     }
     // An earlier move may have left the address on `lo` for draining. Remove it only now that it is
     // on its interface, so that those connections survive.
-    let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
+    let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
     reclaimed
         .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
-    let link = seen.link(home.link);
+    let link = snapshot.link(placement.link);
     if link.broadcast && !link.is_ethernet() {
         let nic = &link.name;
         drop(writeln!(
@@ -107,66 +108,67 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
              of it when they next resolve it"
         ));
     }
-    if !link.is_ethernet() || param.announcing.count == 0 {
+    if !link.is_ethernet() || param.announce.count == 0 {
         return Ok(OcfExit::OK);
     }
     // Send the first announcement before returning: a takeover that cannot be announced must fail.
-    let mut wire = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
-    wire.announce(param.wanted.ip)
+    let mut socket = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
+    socket
+        .announce(param.address.ip)
         .map_err(|e| OcfError::error(e.to_string()))?;
-    if param.announcing.background {
-        let spawned = announce::spawn(env, "announce", wire.into_socket());
+    if param.announce.background {
+        let spawned = announce::spawn(env, "announce", socket.into_socket());
         spawned
             .map_err(|e| OcfError::error(format!("failed to start the address announcer: {e}")))?;
     } else {
-        let done = announce::announce_in_foreground(&kernel, param).await;
-        done.map_err(|e| OcfError::error(e.to_string()))?;
+        let result = announce::announce_in_foreground(&netlink, param).await;
+        result.map_err(|e| OcfError::error(e.to_string()))?;
     }
     Ok(OcfExit::OK)
 }
 
 async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let kernel = RouteNetlink::connect()?;
+    let netlink = RouteNetlink::connect()?;
     announce::stop_announcer(env, param);
     lease::stop_holder(env, param);
     // Lock so that an address that another agent removes concurrently is not restored here as a
     // lost secondary.
-    let alone = link::lock().map_err(|e| {
+    let lock = link::lock().map_err(|e| {
         OcfError::error(format!(
             "failed to lock /proc/self/ns/net before removing the address: {e}"
         ))
     })?;
-    remove(&kernel, param).await?;
+    remove(&netlink, param).await?;
     // Unlock before running `nft`: lease renewals need this lock, and `nft` may run longer than a
     // lease lasts.
-    drop(alone);
+    drop(lock);
     // If a keeper is draining connections (see `drain`), leave the address on `lo` for it.
     if drain::is_running(env, param) {
         return Ok(OcfExit::OK);
     }
     if let Some(ip) = drain_address(param) {
-        let forgotten = drain::remove_table(ip).await;
-        forgotten.map_err(|e| {
+        let removed = drain::remove_table(ip).await;
+        removed.map_err(|e| {
             OcfError::error(format!(
                 "failed to remove the connection draining rules: {e}"
             ))
         })?;
     }
-    let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
+    let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
     reclaimed.map_err(|e| OcfError::error(format!("failed to remove the address from lo: {e}")))?;
     Ok(OcfExit::OK)
 }
 
 /// Returns the address if connection draining is enabled.
 fn drain_address(param: &VipParams) -> Option<IpAddr> {
-    (param.drain_s > 0).then_some(param.wanted.ip)
+    (param.drain_s > 0).then_some(param.address.ip)
 }
 
 /// First half of a planned move. Connections that cannot be kept are dropped, as in any other move.
 async fn migrate_to(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     if let Some(ip) = drain_address(param) {
-        let kernel = RouteNetlink::connect()?;
-        if let Err(e) = drain::start_keeper(&kernel, env, param, ip).await {
+        let netlink = RouteNetlink::connect()?;
+        if let Err(e) = drain::start_keeper(&netlink, env, param, ip).await {
             warn(&format!(
                 "failed to drain open connections; this move drops them: {e}"
             ));
@@ -180,15 +182,16 @@ async fn migrate_from(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError>
     let Some(ip) = drain_address(param) else {
         return start(env, param).await;
     };
-    let kernel = RouteNetlink::connect()?;
-    let seen = read_network_state(&kernel, param).await?;
-    let home = plan::find_placement(&param.wanted, &seen)?;
-    let arrived = drain::start_forwarding(param, ip, &seen, seen.link(home.link)).await;
+    let netlink = RouteNetlink::connect()?;
+    let snapshot = read_network_state(&netlink, param).await?;
+    let placement = plan::find_placement(&param.address, &snapshot)?;
+    let forwarding =
+        drain::start_forwarding(param, ip, &snapshot, snapshot.link(placement.link)).await;
     let started = start(env, param).await?;
-    let watched = match arrived {
+    let watched = match forwarding {
         Ok(false) => Ok(()),
         Ok(true) => std::fs::File::open("/dev/null")
-            .and_then(|nothing| announce::spawn(env, "forward", nothing.into())),
+            .and_then(|null| announce::spawn(env, "forward", null.into())),
         Err(e) => Err(e),
     };
     if let Err(e) = watched {
@@ -205,20 +208,20 @@ fn warn(text: &str) {
 
 /// Removes the address. A netlink dump may miss an entry while links change, so two dumps must
 /// confirm that it is gone.
-pub(super) async fn remove(kernel: &RouteNetlink, param: &VipParams) -> Result<(), OcfError> {
+pub(super) async fn remove(netlink: &RouteNetlink, param: &VipParams) -> Result<(), OcfError> {
     let mut is_gone = false;
     for _ in 0..MAX_REMOVE_ATTEMPTS {
-        let seen = kernel.seen(None).await?;
-        let steps = plan::stop(&param.wanted, &seen, link::promotes_secondaries);
+        let snapshot = netlink.seen(None).await?;
+        let steps = plan::stop(&param.address, &snapshot, link::promotes_secondaries);
         if steps.is_empty() && is_gone {
             return Ok(());
         }
         is_gone = steps.is_empty();
         for step in steps {
-            kernel.apply(&step).await?;
+            netlink.apply(&step).await?;
         }
     }
-    let ip = param.wanted.ip;
+    let ip = param.address.ip;
     Err(OcfError::error(format!(
         "address {ip} reappears after each removal: another program also manages it; watch it \
          with `ip monitor address`"
@@ -226,16 +229,16 @@ pub(super) async fn remove(kernel: &RouteNetlink, param: &VipParams) -> Result<(
 }
 
 async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
-    let kernel = RouteNetlink::connect()?;
-    let seen = kernel.seen(None).await?;
-    match plan::check(&param.wanted, &seen) {
+    let netlink = RouteNetlink::connect()?;
+    let snapshot = netlink.seen(None).await?;
+    match plan::check(&param.address, &snapshot) {
         Health::Running { link } => {
-            let link = seen.link(link);
-            if !is_probe(env) && link.is_ethernet() && param.announcing.refresh_count > 0 {
-                let mut wire =
+            let link = snapshot.link(link);
+            if !is_probe(env) && link.is_ethernet() && param.announce.refresh_count > 0 {
+                let mut socket =
                     PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
-                for _ in 0..param.announcing.refresh_count {
-                    drop(wire.announce(param.wanted.ip)); // the next monitor announces it again
+                for _ in 0..param.announce.refresh_count {
+                    drop(socket.announce(param.address.ip)); // the next monitor announces it again
                 }
             }
             Ok(OcfExit::OK)
@@ -248,33 +251,33 @@ async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
 }
 
 async fn validate(param: &VipParams) -> Result<OcfExit, OcfError> {
-    let kernel = RouteNetlink::connect()?;
-    let seen = read_network_state(&kernel, param).await?;
-    plan::start(&param.wanted, &seen).map(|_| OcfExit::OK)
+    let netlink = RouteNetlink::connect()?;
+    let snapshot = read_network_state(&netlink, param).await?;
+    plan::start(&param.address, &snapshot).map(|_| OcfExit::OK)
 }
 
 /// Reads the kernel state, including routes only if the interface or prefix is unspecified.
 async fn read_network_state(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     param: &VipParams,
 ) -> Result<NetworkSnapshot, OcfError> {
-    let wanted = &param.wanted;
-    let open = wanted.nic.is_none() || wanted.prefix.is_none();
-    Ok(kernel.seen(open.then_some(wanted.ip)).await?)
+    let address = &param.address;
+    let needs_routes = address.nic.is_none() || address.prefix.is_none();
+    Ok(netlink.seen(needs_routes.then_some(address.ip)).await?)
 }
 
 /// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
 async fn await_carrier(
-    kernel: &RouteNetlink,
-    seen: &NetworkSnapshot,
-    home: AddressPlacement,
+    netlink: &RouteNetlink,
+    snapshot: &NetworkSnapshot,
+    placement: AddressPlacement,
     steps: &[NetworkChange],
 ) -> Result<(), OcfError> {
     let up: Vec<&NetworkChange> = steps
         .iter()
         .filter(|s| matches!(s, NetworkChange::LinkUp { .. }))
         .collect();
-    let link = seen.link(home.link);
+    let link = snapshot.link(placement.link);
     if up.is_empty() {
         return if link.carrier {
             Ok(())
@@ -283,15 +286,15 @@ async fn await_carrier(
         };
     }
     for step in up {
-        kernel.apply(step).await?;
+        netlink.apply(step).await?;
     }
-    let until = Mono::now().plus(CARRIER_WAIT_MS);
+    let deadline = Mono::now().plus(CARRIER_WAIT_MS);
     loop {
-        let now = kernel.seen(None).await?;
-        let link = now.links.iter().find(|l| l.index == home.link);
+        let now = netlink.seen(None).await?;
+        let link = now.links.iter().find(|l| l.index == placement.link);
         match link {
             Some(link) if link.up && link.carrier => return Ok(()),
-            Some(link) if Mono::now() >= until => {
+            Some(link) if Mono::now() >= deadline => {
                 return Err(OcfError::error(plan::describe_link_problem(link)));
             }
             None => {
@@ -306,20 +309,20 @@ async fn await_carrier(
 
 fn refuse_duplicate(
     param: &VipParams,
-    seen: &NetworkSnapshot,
-    home: AddressPlacement,
+    snapshot: &NetworkSnapshot,
+    placement: AddressPlacement,
 ) -> Result<(), OcfError> {
-    let IpAddr::V4(ip) = param.wanted.ip else {
+    let IpAddr::V4(ip) = param.address.ip else {
         return Ok(());
     };
-    let link = seen.link(home.link);
+    let link = snapshot.link(placement.link);
     if !link.is_ethernet() {
         return Ok(());
     }
-    let taken = PacketSocket::open(link)
-        .and_then(|mut wire| wire.who_has(ip))
+    let owner = PacketSocket::open(link)
+        .and_then(|mut socket| socket.who_has(ip))
         .map_err(|e| OcfError::error(e.to_string()))?;
-    match taken {
+    match owner {
         None => Ok(()),
         Some(mac) => Err(OcfError::error(format!(
             "address {ip} is in use on the network of interface {} by {}; free it there, or choose another ip",
@@ -331,31 +334,31 @@ fn refuse_duplicate(
 
 /// Waits for IPv6 duplicate address detection, and removes the address if it fails.
 async fn await_dad(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     param: &VipParams,
-    home: AddressPlacement,
+    placement: AddressPlacement,
 ) -> Result<(), OcfError> {
-    let until = Mono::now().plus(DAD_WAIT_MS);
+    let deadline = Mono::now().plus(DAD_WAIT_MS);
     loop {
-        let seen = kernel.seen(None).await?;
-        let here = seen
+        let snapshot = netlink.seen(None).await?;
+        let local = snapshot
             .addresses
             .iter()
-            .find(|a| a.ip == param.wanted.ip && a.link == home.link);
-        let trouble = match here {
+            .find(|a| a.ip == param.address.ip && a.link == placement.link);
+        let problem = match local {
             Some(a) if a.dad_failed => "another machine on the network has it",
             Some(a) if !a.tentative => return Ok(()),
-            Some(_) if Mono::now() < until => {
+            Some(_) if Mono::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 continue;
             }
             Some(_) => "duplicate address detection timed out; check the link, or set nodad=true",
             None => "it disappeared during duplicate address detection",
         };
-        remove(kernel, param).await?;
+        remove(netlink, param).await?;
         return Err(OcfError::error(format!(
-            "address {}: {trouble}",
-            param.wanted.ip
+            "address {}: {problem}",
+            param.address.ip
         )));
     }
 }

@@ -40,41 +40,41 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
     ocf::leave();
     nix::unistd::dup2_stdin(fs::File::open("/dev/null")?)?;
     let token = OwnershipToken::acquire(token_path(env, param));
-    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
-    let says = param.announcing;
-    for _ in 1..says.count {
-        tokio::time::sleep(Duration::from_millis(says.interval_ms)).await;
-        if !announce_once(&kernel, param, &token).await? {
+    let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
+    let settings = param.announce;
+    for _ in 1..settings.count {
+        tokio::time::sleep(Duration::from_millis(settings.interval_ms)).await;
+        if !announce_once(&netlink, param, &token).await? {
             return Ok(());
         }
     }
-    if says.again_ms > 0 {
-        for i in 0..says.count {
+    if settings.again_ms > 0 {
+        for i in 0..settings.count {
             let wait_ms = if i == 0 {
-                says.again_ms
+                settings.again_ms
             } else {
-                says.interval_ms
+                settings.interval_ms
             };
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-            if !announce_once(&kernel, param, &token).await? {
+            if !announce_once(&netlink, param, &token).await? {
                 return Ok(());
             }
         }
     }
-    if says.refresh_ms > 0 {
-        refresh(&kernel, param, &token).await?;
+    if settings.refresh_ms > 0 {
+        refresh(&netlink, param, &token).await?;
     }
     Ok(())
 }
 
 /// Sends the rest of the first burst without a helper process (`arp_bg=false`).
 pub(super) async fn announce_in_foreground(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     param: &VipParams,
 ) -> io::Result<()> {
-    for _ in 1..param.announcing.count {
-        tokio::time::sleep(Duration::from_millis(param.announcing.interval_ms)).await;
-        announce_once(kernel, param, &OwnershipToken::none()).await?;
+    for _ in 1..param.announce.count {
+        tokio::time::sleep(Duration::from_millis(param.announce.interval_ms)).await;
+        announce_once(netlink, param, &OwnershipToken::none()).await?;
     }
     Ok(())
 }
@@ -82,7 +82,7 @@ pub(super) async fn announce_in_foreground(
 /// Announces periodically, and immediately when links or addresses change, for example when a cable
 /// is reconnected.
 async fn refresh(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     param: &VipParams,
     token: &OwnershipToken,
 ) -> io::Result<()> {
@@ -93,23 +93,23 @@ async fn refresh(
     ];
     let (connection, _handle, mut changes) = rtnetlink::new_multicast_connection(&groups)?;
     tokio::spawn(connection);
-    let pause = Duration::from_millis(param.announcing.refresh_ms);
-    let mut last = kernel.seen(None).await.ok();
-    let mut due = Instant::now() + pause;
+    let interval = Duration::from_millis(param.announce.refresh_ms);
+    let mut last = netlink.seen(None).await.ok();
+    let mut due = Instant::now() + interval;
     loop {
         if let Ok(Some(_)) = tokio::time::timeout_at(due, changes.next()).await {
             // Changes come in bursts; one announcement covers them all.
             tokio::time::sleep(Duration::from_millis(50)).await;
             while let Some(Some(_)) = futures_util::FutureExt::now_or_never(changes.next()) {}
             // Ignore notifications caused by lease renewals.
-            let now = kernel.seen(None).await.ok();
+            let now = netlink.seen(None).await.ok();
             if now == last {
                 continue;
             }
             last = now;
         }
-        due = Instant::now() + pause;
-        if !announce_once(kernel, param, token).await? {
+        due = Instant::now() + interval;
+        if !announce_once(netlink, param, token).await? {
             return Ok(());
         }
     }
@@ -117,18 +117,18 @@ async fn refresh(
 
 /// Sends one announcement. Returns false if the announcer should exit.
 async fn announce_once(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     param: &VipParams,
     token: &OwnershipToken,
 ) -> io::Result<bool> {
     if !token.is_owned() {
         return Ok(false);
     }
-    let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    match plan::check(&param.wanted, &seen) {
+    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    match plan::check(&param.address, &snapshot) {
         Health::Running { link } => {
-            if let Ok(mut wire) = PacketSocket::open(seen.link(link)) {
-                drop(wire.announce(param.wanted.ip)); // a full queue is not fatal; the announcement is repeated
+            if let Ok(mut socket) = PacketSocket::open(snapshot.link(link)) {
+                drop(socket.announce(param.address.ip)); // a full queue is not fatal; the announcement is repeated
             }
             Ok(true)
         }
@@ -142,31 +142,31 @@ async fn announce_once(
 /// owner.
 pub(super) struct OwnershipToken {
     file: Option<PathBuf>,
-    mine: String,
+    owner_id: String,
 }
 
 impl OwnershipToken {
     fn none() -> Self {
         Self {
             file: None,
-            mine: String::new(),
+            owner_id: String::new(),
         }
     }
 
     /// Takes over the token from any previous owner.
     pub(super) fn acquire(path: Option<PathBuf>) -> Self {
-        let mine = format!("{}.{}", std::process::id(), crate::clock::Mono::now().0);
+        let owner_id = format!("{}.{}", std::process::id(), crate::clock::Mono::now().0);
         let file = path.filter(|path| {
             drop(create_token_dir(path));
-            write_private(path, &mine).is_ok()
+            write_private(path, &owner_id).is_ok()
         });
-        Self { file, mine }
+        Self { file, owner_id }
     }
 
     pub(super) fn is_owned(&self) -> bool {
         match &self.file {
             None => true,
-            Some(file) => fs::read_to_string(file).is_ok_and(|now| now == self.mine),
+            Some(file) => fs::read_to_string(file).is_ok_and(|now| now == self.owner_id),
         }
     }
 }
@@ -191,8 +191,8 @@ pub(super) fn token_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
         None => PathBuf::from("/run/resource-agents"),
     };
     let name = match &param.namespace {
-        Some(namespace) => format!("{}@{namespace}", param.wanted.ip),
-        None => param.wanted.ip.to_string(),
+        Some(namespace) => format!("{}@{namespace}", param.address.ip),
+        None => param.address.ip.to_string(),
     };
     state
         .is_absolute()

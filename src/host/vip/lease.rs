@@ -23,36 +23,36 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
     // Realtime priority keeps a busy host from losing the address. This is best effort.
     drop(crate::process::favour_this_thread());
     let token = OwnershipToken::acquire(path(env, param));
-    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
-    let mut is_missed = false;
+    let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
+    let mut was_missing = false;
     loop {
         let mut pause_ms = RENEW_MS;
         {
             // `stop` takes the same lock, so a removed address is never added back.
-            let _alone = link::lock()?;
+            let _lock = link::lock()?;
             if !token.is_owned() {
                 return Ok(());
             }
             // A dump may miss an entry while links change, so two dumps must confirm that it is
             // gone.
-            let seen = kernel.seen(None).await.ok();
-            match seen.and_then(|seen| plan::address_to_renew(&param.wanted, &seen)) {
-                None if is_missed => return Ok(()),
-                None => is_missed = true,
+            let snapshot = netlink.seen(None).await.ok();
+            match snapshot.and_then(|snapshot| plan::address_to_renew(&param.address, &snapshot)) {
+                None if was_missing => return Ok(()),
+                None => was_missing = true,
                 Some(address) => {
-                    is_missed = false;
+                    was_missing = false;
                     if !is_guard_dead(env) {
                         // There are further attempts before the lease expires.
-                        drop(kernel.hold(&address).await);
-                    } else if let Some(end) = short_lease_expiry(env) {
+                        drop(netlink.hold(&address).await);
+                    } else if let Some(expiry) = short_lease_expiry(env) {
                         // The kernel takes up to four seconds to expire the address, but another
                         // node takes over sooner, so remove it explicitly.
-                        if end <= Mono::now() {
-                            let removed = super::agent::remove(&kernel, param).await;
+                        if expiry <= Mono::now() {
+                            let removed = super::agent::remove(&netlink, param).await;
                             return removed
                                 .map_err(|_| io::Error::other("failed to remove the address"));
                         }
-                        pause_ms = pause_ms.min(end.since(Mono::now()));
+                        pause_ms = pause_ms.min(expiry.since(Mono::now()));
                     }
                 }
             }
@@ -64,8 +64,8 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
 /// Returns the deadline for removing the address, as last published by the guard.
 fn short_lease_expiry(env: &Env) -> Option<Mono> {
     let text = fs::read_to_string(env.get("OCF_RESKEY_CRM_meta_lease_file")?).ok()?;
-    let end = text.split(' ').next()?.parse().ok();
-    end.filter(|end| *end != 0).map(Mono)
+    let expiry = text.split(' ').next()?.parse().ok();
+    expiry.filter(|expiry| *expiry != 0).map(Mono)
 }
 
 /// Signals a running holder to exit.

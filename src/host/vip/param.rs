@@ -53,8 +53,8 @@ pub(crate) struct AnnounceSettings {
 /// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VipParams {
-    pub(crate) wanted: AddressConfig,
-    pub(crate) announcing: AnnounceSettings,
+    pub(crate) address: AddressConfig,
+    pub(crate) announce: AnnounceSettings,
     pub(crate) namespace: Option<String>,
     /// How long connections may continue on the old node after a planned move; 0 disables draining.
     pub(crate) drain_s: u32,
@@ -63,18 +63,18 @@ pub(crate) struct VipParams {
 /// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need:
 /// such a resource cannot have started, and a failed stop gets the node fenced.
 pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfError> {
-    let given = |name: &str| {
+    let raw = |name: &str| {
         env.get(&format!("OCF_RESKEY_{name}"))
             .map(|v| v.trim())
             .filter(|v| !v.is_empty())
     };
-    let ip = parse_ip(given("ip"))?;
-    let (nic, nic_label) = match given("nic").map(|nic| nic.split_once(':').unwrap_or((nic, ""))) {
+    let ip = parse_ip(raw("ip"))?;
+    let (nic, nic_label) = match raw("nic").map(|nic| nic.split_once(':').unwrap_or((nic, ""))) {
         Some((nic, label)) => (Some(nic.to_owned()), Some(label).filter(|l| !l.is_empty())),
         None => (None, None),
     };
-    let namespace = given("network_namespace").map(str::to_owned);
-    let label = given("iflabel")
+    let namespace = raw("network_namespace").map(str::to_owned);
+    let label = raw("iflabel")
         .or(nic_label)
         .filter(|_| ip.is_ipv4())
         .map(str::to_owned);
@@ -82,7 +82,7 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
         Err(_) if stopping => Ok(AddressConfig::minimal(ip, nic.clone())),
         other => other,
     };
-    let wanted = lenient((|| {
+    let address = lenient((|| {
         if let IpAddr::V6(v6) = ip
             && v6.is_unicast_link_local()
             && nic.is_none()
@@ -99,18 +99,16 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
         Ok(AddressConfig {
             ip,
             nic: nic.clone(),
-            prefix: given("cidr_netmask")
+            prefix: raw("cidr_netmask")
                 .map(|v| parse_prefix(v, ip))
                 .transpose()?,
             label,
-            broadcast: parse_broadcast(given("broadcast"))?,
-            preferred_s: match given("preferred_lft") {
+            broadcast: parse_broadcast(raw("broadcast"))?,
+            preferred_s: match raw("preferred_lft") {
                 None | Some("forever") => None,
                 Some(s) => Some(parse_number("preferred_lft", s)?),
             },
-            proto: given("proto")
-                .map(|v| parse_number("proto", v))
-                .transpose()?,
+            proto: raw("proto").map(|v| parse_number("proto", v)).transpose()?,
             nodad: is_true(env, "nodad", false)?,
             noprefixroute: is_true(env, "noprefixroute", false)?,
             lvs_support: is_true(env, "lvs_support", false)?,
@@ -118,11 +116,11 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
             lease: is_true(env, "lease", false)?,
         })
     })())?;
-    let announcing = match parse_announce_settings(env) {
+    let announce = match parse_announce_settings(env) {
         Err(_) if stopping => AnnounceSettings::default(),
         other => other?,
     };
-    let drain_s = match given("drain").map(|v| parse_number("drain", v)).transpose() {
+    let drain_s = match raw("drain").map(|v| parse_number("drain", v)).transpose() {
         Err(_) if stopping => 0,
         other => other?.unwrap_or(0),
     };
@@ -139,8 +137,8 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
         }
     }
     Ok(VipParams {
-        wanted,
-        announcing,
+        address,
+        announce,
         namespace,
         drain_s,
     })
@@ -217,8 +215,8 @@ fn refuse_shared_clone(env: &Env) -> Result<(), OcfError> {
     Ok(())
 }
 
-fn parse_ip(given: Option<&str>) -> Result<IpAddr, OcfError> {
-    let Some(text) = given else {
+fn parse_ip(raw: Option<&str>) -> Result<IpAddr, OcfError> {
+    let Some(text) = raw else {
         return Err(OcfError::config(
             "parameter ip: missing; set it to the virtual address, for example ip=192.0.2.10",
         ));
@@ -257,8 +255,8 @@ fn parse_prefix(text: &str, ip: IpAddr) -> Result<u8, OcfError> {
     }
 }
 
-fn parse_broadcast(given: Option<&str>) -> Result<Broadcast, OcfError> {
-    match given {
+fn parse_broadcast(raw: Option<&str>) -> Result<Broadcast, OcfError> {
+    match raw {
         None | Some("+") => Ok(Broadcast::Computed),
         Some("-") => Ok(Broadcast::None),
         Some(text) => text.parse().map(Broadcast::Given).map_err(|_| {
@@ -296,8 +294,8 @@ mod tests {
     }
 
     fn reason(text: &str) -> String {
-        let refusal = parse_params(&env(text), false).unwrap_err();
-        format!("{}: {}", refusal.exit, refusal.reason)
+        let error = parse_params(&env(text), false).unwrap_err();
+        format!("{}: {}", error.exit, error.reason)
     }
 
     #[test]
@@ -307,11 +305,11 @@ mod tests {
             false,
         )
         .unwrap();
-        assert_eq!(param.wanted.prefix, Some(24));
-        assert_eq!(param.wanted.nic.as_deref(), Some("eth0"));
-        assert_eq!(param.wanted.label.as_deref(), Some("web"));
-        assert_eq!(param.announcing.count, 3);
-        assert!(param.announcing.check_duplicate);
+        assert_eq!(param.address.prefix, Some(24));
+        assert_eq!(param.address.nic.as_deref(), Some("eth0"));
+        assert_eq!(param.address.label.as_deref(), Some("web"));
+        assert_eq!(param.announce.count, 3);
+        assert!(param.announce.check_duplicate);
     }
 
     #[test]
@@ -346,6 +344,6 @@ mod tests {
     fn stop_ignores_invalid_start_parameters() {
         let param =
             parse_params(&env("ip=10.0.0.1 cidr_netmask=nonsense arp_count=x"), true).unwrap();
-        assert_eq!(param.wanted.prefix, None);
+        assert_eq!(param.address.prefix, None);
     }
 }

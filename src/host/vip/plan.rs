@@ -37,86 +37,91 @@ pub(crate) struct AddressPlacement {
 
 /// Returns the steps that add the address.
 pub(crate) fn start(
-    wanted: &AddressConfig,
-    seen: &NetworkSnapshot,
+    config: &AddressConfig,
+    snapshot: &NetworkSnapshot,
 ) -> Result<(AddressPlacement, Vec<NetworkChange>), OcfError> {
-    let home = find_placement(wanted, seen)?;
-    let link = seen.link(home.link);
-    let label = kernel_label(wanted, link)?;
+    let placement = find_placement(config, snapshot)?;
+    let link = snapshot.link(placement.link);
+    let label = kernel_label(config, link)?;
     let mut steps = Vec::new();
     if !link.up {
         steps.push(NetworkChange::LinkUp { link: link.index });
     }
-    for old in seen.addresses.iter().filter(|a| a.ip == wanted.ip) {
-        let on_loopback = seen.links.iter().any(|l| l.index == old.link && l.loopback);
-        if old.link == home.link {
-            if old.prefix == home.prefix && label_matches(old, label.as_deref()) && !old.dad_failed
+    for old in snapshot.addresses.iter().filter(|a| a.ip == config.ip) {
+        let on_loopback = snapshot
+            .links
+            .iter()
+            .any(|l| l.index == old.link && l.loopback);
+        if old.link == placement.link {
+            if old.prefix == placement.prefix
+                && label_matches(old, label.as_deref())
+                && !old.dad_failed
             {
-                return Ok((home, steps));
+                return Ok((placement, steps));
             }
             steps.push(remove(old));
-        } else if on_loopback && wanted.lvs_support {
+        } else if on_loopback && config.lvs_support {
             steps.push(remove(old));
         } else if !on_loopback {
             return Err(OcfError::new(
                 OcfExit::ERROR,
                 format!(
                     "address {} is already on interface {}; remove it there, or set nic={}",
-                    wanted.ip,
-                    seen.link(old.link).name,
-                    seen.link(old.link).name,
+                    config.ip,
+                    snapshot.link(old.link).name,
+                    snapshot.link(old.link).name,
                 ),
             ));
         }
     }
     steps.push(NetworkChange::Add(NewAddress {
-        link: home.link,
-        ip: wanted.ip,
-        prefix: home.prefix,
+        link: placement.link,
+        ip: config.ip,
+        prefix: placement.prefix,
         label,
-        broadcast: match wanted.broadcast {
-            Broadcast::Given(broadcast) if wanted.ip.is_ipv4() => Some(broadcast),
-            Broadcast::Computed => broadcast_of(wanted.ip, home.prefix),
+        broadcast: match config.broadcast {
+            Broadcast::Given(broadcast) if config.ip.is_ipv4() => Some(broadcast),
+            Broadcast::Computed => broadcast_of(config.ip, placement.prefix),
             Broadcast::Given(_) | Broadcast::None => None,
         },
-        preferred_s: wanted.preferred_s,
-        valid_s: wanted.lease.then_some(INITIAL_LIFETIME_S),
-        proto: wanted.proto,
-        nodad: wanted.nodad,
-        noprefixroute: wanted.noprefixroute,
+        preferred_s: config.preferred_s,
+        valid_s: config.lease.then_some(INITIAL_LIFETIME_S),
+        proto: config.proto,
+        nodad: config.nodad,
+        noprefixroute: config.noprefixroute,
     }));
-    Ok((home, steps))
+    Ok((placement, steps))
 }
 
 /// Returns the steps that remove the address; none if it is absent. `promotes` returns whether a
 /// link has `promote_secondaries` set.
 pub(crate) fn stop(
-    wanted: &AddressConfig,
-    seen: &NetworkSnapshot,
+    config: &AddressConfig,
+    snapshot: &NetworkSnapshot,
     promotes: impl Fn(&LinkInfo) -> bool,
 ) -> Vec<NetworkChange> {
     let mut steps = Vec::new();
-    for here in managed_instances(wanted, seen) {
-        steps.push(remove(here));
+    for local in managed_instances(config, snapshot) {
+        steps.push(remove(local));
         // Removing a primary IPv4 address also removes the secondaries of its subnet, unless
         // promote_secondaries is set. Add them back.
-        if here.ip.is_ipv4() && !here.secondary && !promotes(seen.link(here.link)) {
-            let endangered = seen.addresses.iter().filter(|other| {
-                other.link == here.link
+        if local.ip.is_ipv4() && !local.secondary && !promotes(snapshot.link(local.link)) {
+            let secondaries = snapshot.addresses.iter().filter(|other| {
+                other.link == local.link
                     && other.secondary
-                    && other.prefix == here.prefix
-                    && other.ip != here.ip
-                    && subnet_contains(here.ip, here.prefix, other.ip)
+                    && other.prefix == local.prefix
+                    && other.ip != local.ip
+                    && subnet_contains(local.ip, local.prefix, other.ip)
             });
-            steps.extend(endangered.map(|other| NetworkChange::Add(restore(other))));
+            steps.extend(secondaries.map(|other| NetworkChange::Add(restore(other))));
         }
-        if wanted.lvs_support
-            && let Some(lo) = seen.links.iter().find(|l| l.loopback)
+        if config.lvs_support
+            && let Some(lo) = snapshot.links.iter().find(|l| l.loopback)
         {
             steps.push(NetworkChange::Add(NewAddress {
                 link: lo.index,
-                ip: wanted.ip,
-                prefix: full_prefix(wanted.ip),
+                ip: config.ip,
+                prefix: full_prefix(config.ip),
                 label: None,
                 broadcast: None,
                 preferred_s: None,
@@ -132,53 +137,53 @@ pub(crate) fn stop(
 
 /// Returns the current address for a lease renewal, or `None` if it is absent.
 pub(crate) fn address_to_renew(
-    wanted: &AddressConfig,
-    seen: &NetworkSnapshot,
+    config: &AddressConfig,
+    snapshot: &NetworkSnapshot,
 ) -> Option<NewAddress> {
-    let here = managed_instances(wanted, seen).next()?;
+    let local = managed_instances(config, snapshot).next()?;
     Some(NewAddress {
-        preferred_s: wanted.preferred_s,
-        proto: wanted.proto,
-        nodad: wanted.nodad,
-        noprefixroute: wanted.noprefixroute,
-        ..restore(here)
+        preferred_s: config.preferred_s,
+        proto: config.proto,
+        nodad: config.nodad,
+        noprefixroute: config.noprefixroute,
+        ..restore(local)
     })
 }
 
 /// Checks whether the address is present and working.
-pub(crate) fn check(wanted: &AddressConfig, seen: &NetworkSnapshot) -> Health {
-    let Some(here) = managed_instances(wanted, seen).next() else {
+pub(crate) fn check(config: &AddressConfig, snapshot: &NetworkSnapshot) -> Health {
+    let Some(local) = managed_instances(config, snapshot).next() else {
         return Health::NotRunning {
-            reason: match &wanted.nic {
-                Some(nic) if seen.find_link(nic).is_none() => {
+            reason: match &config.nic {
+                Some(nic) if snapshot.find_link(nic).is_none() => {
                     format!("interface {nic} does not exist")
                 }
-                Some(nic) => format!("address {} is not on interface {nic}", wanted.ip),
-                None => format!("address {} is on no interface", wanted.ip),
+                Some(nic) => format!("address {} is not on interface {nic}", config.ip),
+                None => format!("address {} is on no interface", config.ip),
             },
         };
     };
-    let link = seen.link(here.link);
-    if here.dad_failed {
+    let link = snapshot.link(local.link);
+    if local.dad_failed {
         return Health::Failed {
             reason: format!(
                 "address {}: in use by another host (duplicate address detection failed)",
-                wanted.ip
+                config.ip
             ),
         };
     }
-    if let Ok(Some(label)) = kernel_label(wanted, link)
-        && here.label.as_deref() != Some(label.as_str())
+    if let Ok(Some(label)) = kernel_label(config, link)
+        && local.label.as_deref() != Some(label.as_str())
     {
         return Health::Failed {
             reason: format!(
                 "address {} has label '{}', not '{label}'",
-                wanted.ip,
-                here.label.as_deref().unwrap_or("")
+                config.ip,
+                local.label.as_deref().unwrap_or("")
             ),
         };
     }
-    if wanted.check_link && !(link.up && link.carrier) {
+    if config.check_link && !(link.up && link.carrier) {
         return Health::Failed {
             reason: describe_link_problem(link),
         };
@@ -204,19 +209,19 @@ pub(crate) fn describe_link_problem(link: &LinkInfo) -> String {
 /// Returns the interface and prefix for the address: the configured ones, or else those of the
 /// subnet or route that contains it.
 pub(crate) fn find_placement(
-    wanted: &AddressConfig,
-    seen: &NetworkSnapshot,
+    config: &AddressConfig,
+    snapshot: &NetworkSnapshot,
 ) -> Result<AddressPlacement, OcfError> {
-    let nic = match &wanted.nic {
+    let nic = match &config.nic {
         None => None,
-        Some(name) => Some(seen.find_link(name).ok_or_else(|| {
+        Some(name) => Some(snapshot.find_link(name).ok_or_else(|| {
             OcfError::new(
                 OcfExit::NOT_INSTALLED,
                 format!("parameter nic: interface {name} does not exist on this node; `ip link` lists those that do"),
             )
         })?),
     };
-    if let (Some(nic), Some(prefix)) = (nic, wanted.prefix) {
+    if let (Some(nic), Some(prefix)) = (nic, config.prefix) {
         return Ok(AddressPlacement {
             link: nic.index,
             prefix,
@@ -224,14 +229,17 @@ pub(crate) fn find_placement(
     }
     let usable = |link: u32| match nic {
         Some(nic) => nic.index == link,
-        None => seen.links.iter().any(|l| l.index == link && !l.loopback),
+        None => snapshot
+            .links
+            .iter()
+            .any(|l| l.index == link && !l.loopback),
     };
-    let on_subnet = seen
+    let on_subnet = snapshot
         .addresses
         .iter()
-        .filter(|a| a.ip != wanted.ip && a.prefix < full_prefix(a.ip))
+        .filter(|a| a.ip != config.ip && a.prefix < full_prefix(a.ip))
         .map(|a| (a.link, a.ip, a.prefix));
-    let routed = seen
+    let routed = snapshot
         .routes
         .iter()
         .filter(|r| r.prefix > 0 && r.prefix < full_prefix(r.destination))
@@ -239,10 +247,10 @@ pub(crate) fn find_placement(
     let best = |candidates: &mut dyn Iterator<Item = (u32, IpAddr, u8)>| {
         candidates
             .filter(|(link, net, prefix)| {
-                usable(*link) && subnet_contains(*net, *prefix, wanted.ip)
+                usable(*link) && subnet_contains(*net, *prefix, config.ip)
             })
             .max_by_key(|(link, _, prefix)| {
-                let link = seen.link(*link);
+                let link = snapshot.link(*link);
                 (
                     *prefix,
                     link.up && link.carrier,
@@ -252,25 +260,25 @@ pub(crate) fn find_placement(
     };
     let found = best(&mut { on_subnet }).or_else(|| best(&mut { routed }));
     // The address may already be present as the only one in its subnet.
-    let present = managed_instances(wanted, seen).next();
+    let present = managed_instances(config, snapshot).next();
     match (found, nic, present) {
         (Some((link, _, prefix)), _, _) => Ok(AddressPlacement {
             link,
-            prefix: wanted.prefix.unwrap_or(prefix),
+            prefix: config.prefix.unwrap_or(prefix),
         }),
-        (None, _, Some(here)) => Ok(AddressPlacement {
-            link: here.link,
-            prefix: wanted.prefix.unwrap_or(here.prefix),
+        (None, _, Some(local)) => Ok(AddressPlacement {
+            link: local.link,
+            prefix: config.prefix.unwrap_or(local.prefix),
         }),
         (None, Some(nic), None) => Ok(AddressPlacement {
             link: nic.index,
-            prefix: full_prefix(wanted.ip),
+            prefix: full_prefix(config.ip),
         }),
         (None, None, None) => Err(OcfError::new(
             OcfExit::NOT_INSTALLED,
             format!(
                 "parameter nic: missing, and no interface of this node has a subnet or route for {}; set nic (and cidr_netmask)",
-                wanted.ip
+                config.ip
             ),
         )),
     }
@@ -279,14 +287,14 @@ pub(crate) fn find_placement(
 /// Returns the managed instances of the address: on the configured interface, or else on any but
 /// loopback.
 fn managed_instances<'a>(
-    wanted: &'a AddressConfig,
-    seen: &'a NetworkSnapshot,
+    config: &'a AddressConfig,
+    snapshot: &'a NetworkSnapshot,
 ) -> impl Iterator<Item = &'a AddressInfo> {
-    seen.addresses.iter().filter(|a| {
-        a.ip == wanted.ip
-            && seen.links.iter().any(|l| {
+    snapshot.addresses.iter().filter(|a| {
+        a.ip == config.ip
+            && snapshot.links.iter().any(|l| {
                 l.index == a.link
-                    && match &wanted.nic {
+                    && match &config.nic {
                         Some(nic) => l.has_name(nic),
                         None => !l.loopback,
                     }
@@ -294,8 +302,8 @@ fn managed_instances<'a>(
     })
 }
 
-fn kernel_label(wanted: &AddressConfig, link: &LinkInfo) -> Result<Option<String>, OcfError> {
-    let Some(label) = &wanted.label else {
+fn kernel_label(config: &AddressConfig, link: &LinkInfo) -> Result<Option<String>, OcfError> {
+    let Some(label) = &config.label else {
         return Ok(None);
     };
     let full = format!("{}:{label}", link.name);

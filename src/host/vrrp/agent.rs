@@ -35,8 +35,8 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             "speak" => {
                 let param = param::parse_params(env)?;
                 ocf::leave();
-                let done = speaker::run(env, param).await;
-                done.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
+                let result = speaker::run(env, param).await;
+                result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
             _ => monitor(env).await,
         }
@@ -46,24 +46,24 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 
 async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     let param = validate(env).await?;
-    if let Some(answer) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
-        return answer.refusal.map_or(Ok(query_status(env).await?), Err);
+    if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
+        return response.error.map_or(Ok(query_status(env).await?), Err);
     }
     await_address_expiry(&param).await?;
     let mut child = spawn(env)
         .map_err(|e| OcfError::error(format!("failed to start the VRRP speaker: {e}")))?;
-    let until = Mono::now().plus(FAULT_CLEAR_WAIT_MS);
+    let deadline = Mono::now().plus(FAULT_CLEAR_WAIT_MS);
     loop {
         if let Ok(Some(_)) = child.try_wait() {
             return Err(startup_error(&mut child));
         }
         match request_speaker(env, &SpeakerRequest::Status).await? {
-            Some(answer) if answer.state != "fault" => return Ok(answer),
-            Some(answer) if Mono::now() >= until => {
+            Some(response) if response.state != "fault" => return Ok(response),
+            Some(response) if Mono::now() >= deadline => {
                 stop_speaker(env, &SpeakerRequest::Stop).await?;
-                return Err(OcfError::error(answer.text));
+                return Err(OcfError::error(response.text));
             }
-            None if Mono::now() >= until => {
+            None if Mono::now() >= deadline => {
                 // The speaker has no control socket to stop it through, so kill it.
                 let _ = child.kill();
                 return Err(OcfError::error(
@@ -83,41 +83,42 @@ fn spawn(env: &Env) -> io::Result<Child> {
 }
 
 fn startup_error(child: &mut Child) -> OcfError {
-    let mut said = String::new();
+    let mut stderr_text = String::new();
     if let Some(stderr) = &mut child.stderr {
-        let _ = stderr.take(4096).read_to_string(&mut said);
+        let _ = stderr.take(4096).read_to_string(&mut stderr_text);
     }
-    let reason = said.trim().trim_start_matches("ocf-exit-reason:");
+    let reason = stderr_text.trim().trim_start_matches("ocf-exit-reason:");
     OcfError::error(format!("the VRRP speaker exited at startup: {reason}"))
 }
 
 async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
-    let answer = request_speaker(env, &SpeakerRequest::Status).await?;
-    answer.ok_or_else(|| OcfError::error("the VRRP speaker exited unexpectedly".to_owned()))
+    let response = request_speaker(env, &SpeakerRequest::Status).await?;
+    response.ok_or_else(|| OcfError::error("the VRRP speaker exited unexpectedly".to_owned()))
 }
 
 /// Waits for the addresses of a killed speaker to expire. Any that remain belong to something else
 /// and are not touched.
 async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
-    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let until = Mono::now().plus(lease::GONE_MS);
+    let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
+    let deadline = Mono::now().plus(lease::GONE_MS);
     loop {
-        let seen = kernel
+        let snapshot = netlink
             .seen(None)
             .await
             .map_err(|e| OcfError::error(e.to_string()))?;
-        let here = seen
-            .addresses
-            .iter()
-            .find(|here| param.all_addresses().any(|wanted| wanted.ip == here.ip));
-        match here {
+        let local = snapshot.addresses.iter().find(|local| {
+            param
+                .all_addresses()
+                .any(|configured| configured.ip == local.ip)
+        });
+        match local {
             None => return Ok(()),
-            Some(here) if Mono::now() >= until => {
-                let name = &seen.link(here.link).name;
+            Some(local) if Mono::now() >= deadline => {
+                let name = &snapshot.link(local.link).name;
                 return Err(OcfError::error(format!(
                     "address {} is already on interface {name}; remove it, because the VRRP \
                      speaker adds it itself",
-                    here.ip
+                    local.ip
                 )));
             }
             Some(_) => tokio::time::sleep(5 * POLL_INTERVAL).await,
@@ -143,17 +144,17 @@ async fn migrate_to(env: &Env) -> Result<(), OcfError> {
 /// Starts the speaker, as master immediately if the source node's speaker was master.
 async fn migrate_from(env: &Env) -> Result<(), OcfError> {
     let source = env.get("OCF_RESKEY_CRM_meta_migrate_source");
-    let was = match source {
+    let source_state = match source {
         // The source node keeps its attribute until its `stop`, which runs after `migrate_from`.
         Some(node) => attribute::state_on_node(env, node).await,
         None => None,
     };
-    let begun = Mono::now();
+    let started = Mono::now();
     start(env).await?;
     let param = param::parse_params(env)?;
     // After the master-down interval, an external peer has taken over, so hold a normal election.
-    let patience_ms = u64::from(param.missed) * u64::from(param.interval_ms);
-    if was.as_deref() == Some("master") && Mono::now() < begun.plus(patience_ms) {
+    let timeout_ms = u64::from(param.missed) * u64::from(param.interval_ms);
+    if source_state.as_deref() == Some("master") && Mono::now() < started.plus(timeout_ms) {
         request_speaker(env, &SpeakerRequest::Inherit).await?;
     }
     Ok(())
@@ -167,7 +168,7 @@ async fn stop(env: &Env) -> Result<(), OcfError> {
 
 /// Stops the speaker, kills it if it does not respond, and waits until its addresses are gone.
 async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfError> {
-    let was_here = control::socket_path(env).exists();
+    let had_socket = control::socket_path(env).exists();
     if control::send_request(env, request).await.is_err() {
         let killed = control::kill(env).await;
         killed.map_err(|e| {
@@ -176,25 +177,25 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     }
     if param::may_have_drop_rules(env) {
         // A killed speaker leaves its rules behind.
-        let opened = no_accept::remove(env).await;
-        opened.map_err(|e| {
+        let removed = no_accept::remove(env).await;
+        removed.map_err(|e| {
             OcfError::error(format!(
                 "failed to remove the nftables rules for accept=false: {e}"
             ))
         })?;
     }
-    if was_here {
+    if had_socket {
         remove_interface(env).await;
     }
     let ours = param::addresses_to_remove(env);
-    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
+    let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     // An address that outlasts this wait was added permanently by something else.
-    let until = Mono::now().plus(lease::GONE_MS);
-    while Mono::now() < until {
-        let seen = kernel.seen(None).await;
-        let seen = seen.map_err(|e| OcfError::error(e.to_string()))?;
+    let deadline = Mono::now().plus(lease::GONE_MS);
+    while Mono::now() < deadline {
+        let snapshot = netlink.seen(None).await;
+        let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;
         let is_ours = |ip| ours.iter().any(|address| address.ip == ip);
-        if !seen.addresses.iter().any(|here| is_ours(here.ip)) {
+        if !snapshot.addresses.iter().any(|local| is_ours(local.ip)) {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -206,19 +207,19 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
 async fn remove_interface(env: &Env) {
     if let Ok(param) = param::parse_params(env)
         && param.vmac
-        && let Ok(holder) = lease::AddressManager::connect()
-        && let Ok(seen) = holder.snapshot().await
-        && let Some(base) = seen.find_link(&param.interface)
-        && let Some(own) = vmac::find(&seen, base.index, param.vrid, param.is_v4)
+        && let Ok(manager) = lease::AddressManager::connect()
+        && let Ok(snapshot) = manager.snapshot().await
+        && let Some(parent) = snapshot.find_link(&param.interface)
+        && let Some(macvlan) = vmac::find(&snapshot, parent.index, param.vrid, param.is_v4)
     {
-        vmac::remove(holder.handle(), own.index).await;
+        vmac::remove(manager.handle(), macvlan.index).await;
     }
 }
 
 async fn reload(env: &Env) -> Result<(), OcfError> {
     param::parse_params(env)?;
     match request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
-        Some(answer) => answer.refusal.map_or(Ok(()), Err),
+        Some(response) => response.error.map_or(Ok(()), Err),
         None => Err(OcfError::new(
             OcfExit::NOT_RUNNING,
             "the VRRP speaker is not running",
@@ -234,10 +235,10 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
             OcfExit::NOT_RUNNING,
             "the VRRP speaker has exited",
         )),
-        Some(answer) if answer.state == "fault" => Err(OcfError::error(answer.text)),
-        Some(answer) => {
+        Some(response) if response.state == "fault" => Err(OcfError::error(response.text)),
+        Some(response) => {
             // This output is for operators; the cluster uses the attribute.
-            drop(writeln!(io::stdout(), "{}", answer.text));
+            drop(writeln!(io::stdout(), "{}", response.text));
             Ok(())
         }
     }
@@ -245,8 +246,8 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
 
 async fn validate(env: &Env) -> Result<VrrpParams, OcfError> {
     let param = param::parse_params(env)?;
-    let kernel = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let seen = kernel
+    let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
+    let snapshot = netlink
         .seen(None)
         .await
         .map_err(|e| OcfError::error(e.to_string()))?;
@@ -258,7 +259,7 @@ async fn validate(env: &Env) -> Result<VrrpParams, OcfError> {
         .all_addresses()
         .filter_map(|address| address.dev.as_ref());
     for name in std::iter::once(&param.interface).chain(named) {
-        if seen.find_link(name).is_none() {
+        if snapshot.find_link(name).is_none() {
             return Err(OcfError::new(
                 OcfExit::NOT_INSTALLED,
                 format!(
@@ -274,8 +275,8 @@ async fn request_speaker(
     env: &Env,
     request: &SpeakerRequest,
 ) -> Result<Option<SpeakerResponse>, OcfError> {
-    let answer = control::send_request(env, request).await;
-    answer.map_err(|e| {
+    let response = control::send_request(env, request).await;
+    response.map_err(|e| {
         OcfError::error(format!(
             "the VRRP speaker is running but does not respond: {e}"
         ))

@@ -29,7 +29,7 @@ const ATTRD_UPDATER: &str = "attrd_updater";
 /// Fails if the thread cannot be started.
 pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
     let env = env.clone();
-    let (sender, mut stories) = watch::channel(Story::default());
+    let (sender, mut statuses) = watch::channel(Story::default());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -37,33 +37,33 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
         .name("attribute".into())
         .spawn(move || {
             runtime.block_on(async {
-                let mut changed = stories.changed().await;
-                let (mut said, mut times, mut next) = (String::new(), 0, Mono::now());
+                let mut changed = statuses.changed().await;
+                let (mut published, mut updates, mut next) = (String::new(), 0, Mono::now());
                 while changed.is_ok() {
-                    let story = stories.borrow_and_update().clone();
+                    let status = statuses.borrow_and_update().clone();
                     // Refresh periodically, since a restarted daemon has lost the attribute.
-                    let _ = run_attrd_updater(&env, "", &["-U", &story.state]).await;
-                    let value = story.value();
-                    times += 1;
-                    let is_new = value != said;
+                    let _ = run_attrd_updater(&env, "", &["-U", &status.state]).await;
+                    let value = status.value();
+                    updates += 1;
+                    let is_new = value != published;
                     // Rate-limit, or two peers alternating as master would cause a cluster-wide
                     // write per advert. After a stop, which removes both attributes, neither may be
                     // set again.
-                    let is_due = Mono::now() >= next && stories.has_changed().is_ok();
-                    if is_due && (is_new || times >= STATUS_REFRESH_EVERY) {
-                        let is_known = run_attrd_updater(&env, "#", &["-U", &value])
+                    let is_due = Mono::now() >= next && statuses.has_changed().is_ok();
+                    if is_due && (is_new || updates >= STATUS_REFRESH_EVERY) {
+                        let succeeded = run_attrd_updater(&env, "#", &["-U", &value])
                             .await
                             .is_some();
-                        said = if is_known { value } else { String::new() };
-                        (times, next) = (0, Mono::now().plus(STATUS_MIN_INTERVAL_MS));
+                        published = if succeeded { value } else { String::new() };
+                        (updates, next) = (0, Mono::now().plus(STATUS_MIN_INTERVAL_MS));
                     }
                     let pause = if is_due || !is_new {
                         REFRESH_INTERVAL
                     } else {
                         next.wait_from(Mono::now())
                     };
-                    let next_word = tokio::time::timeout(pause, stories.changed()).await;
-                    changed = next_word.unwrap_or(Ok(()));
+                    let next_change = tokio::time::timeout(pause, statuses.changed()).await;
+                    changed = next_change.unwrap_or(Ok(()));
                 }
             });
         })?;
@@ -72,24 +72,24 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
 
 /// Removes both attributes from this node.
 pub(super) async fn remove(env: &Env) {
-    for kind in ["", "#"] {
+    for prefix in ["", "#"] {
         // Outside a cluster there is no attribute to remove.
-        let _ = run_attrd_updater(env, kind, &["-D"]).await;
+        let _ = run_attrd_updater(env, prefix, &["-D"]).await;
     }
 }
 
 /// Returns the state attribute of another node.
 pub(super) async fn state_on_node(env: &Env, node: &str) -> Option<String> {
-    let said = run_attrd_updater(env, "", &["-Q", "-N", node])
+    let stdout = run_attrd_updater(env, "", &["-Q", "-N", node])
         .await?
         .stdout
         .text();
-    let (_, value) = said.split_once("value=\"")?;
+    let (_, value) = stdout.split_once("value=\"")?;
     Some(value.split('"').next()?.to_owned())
 }
 
-/// Runs `attrd_updater`. `kind` is the prefix of the attribute name.
-async fn run_attrd_updater(env: &Env, kind: &str, words: &[&str]) -> Option<ProcessOutput> {
+/// Runs `attrd_updater`. `prefix` is the prefix of the attribute name.
+async fn run_attrd_updater(env: &Env, prefix: &str, args: &[&str]) -> Option<ProcessOutput> {
     let path = env
         .get("PATH")
         .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
@@ -101,14 +101,14 @@ async fn run_attrd_updater(env: &Env, kind: &str, words: &[&str]) -> Option<Proc
     let resource = resource_name(env).split(':').next().unwrap_or_default();
     let mut spec = ProcessSpec::new(tool)
         .arg("-n")
-        .arg(format!("{kind}vrrp-{resource}"))
+        .arg(format!("{prefix}vrrp-{resource}"))
         .timeout(UPDATE_TIMEOUT);
-    for word in words {
+    for word in args {
         spec = spec.arg(word);
     }
     for (name, value) in env {
         spec = spec.env(name, value);
     }
-    let ended = run(spec, std::future::pending()).await;
-    (ended.how == ProcessExit::Exited(0)).then_some(ended)
+    let output = run(spec, std::future::pending()).await;
+    (output.how == ProcessExit::Exited(0)).then_some(output)
 }

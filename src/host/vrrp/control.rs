@@ -36,7 +36,8 @@ pub(super) enum SpeakerRequest {
     /// Exit silently, because another speaker of the cluster takes over.
     HandOver,
     /// State update from another local speaker in the same sync group.
-    Together(SyncMemberState),
+    #[serde(rename = "Together")]
+    MemberState(SyncMemberState),
 }
 
 /// The speaker's response.
@@ -47,10 +48,11 @@ pub(super) struct SpeakerResponse {
     /// Human-readable status.
     pub(super) text: String,
     /// Error, if the request failed.
-    pub(super) refusal: Option<OcfError>,
+    #[serde(rename = "refusal")]
+    pub(super) error: Option<OcfError>,
     /// State for the other members of the sync group.
-    #[serde(default)]
-    pub(super) stand: Option<SyncMemberState>,
+    #[serde(default, rename = "stand")]
+    pub(super) member_state: Option<SyncMemberState>,
 }
 
 /// Returns the path of the resource's control socket.
@@ -93,7 +95,7 @@ pub(super) async fn send_request_to(
     env: &Env,
     name: &str,
     request: &SpeakerRequest,
-    patience: Duration,
+    timeout: Duration,
 ) -> io::Result<Option<SpeakerResponse>> {
     let Ok(mut stream) = UnixStream::connect(socket_path_for(env, name)).await else {
         return Ok(None);
@@ -101,23 +103,23 @@ pub(super) async fn send_request_to(
     let mut line = serde_json::to_vec(request)?;
     line.push(b'\n');
     let mut reader = BufReader::new(&mut stream);
-    let talk = async {
+    let round_trip = async {
         reader.write_all(&line).await?;
-        let mut answer = String::new();
-        reader.read_line(&mut answer).await?;
-        Ok::<_, io::Error>(serde_json::from_str(&answer)?)
+        let mut response = String::new();
+        reader.read_line(&mut response).await?;
+        Ok::<_, io::Error>(serde_json::from_str(&response)?)
     };
-    let answer = match tokio::time::timeout(patience, talk).await? {
+    let response = match tokio::time::timeout(timeout, round_trip).await? {
         // The speaker was killed and the kernel was still closing its sockets.
         Err(error) if is_disconnect(&error) => return Ok(None),
-        answer => answer?,
+        response => response?,
     };
     if matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver) {
         // The connection closes once the speaker has cleaned up.
         let mut rest = String::new();
-        tokio::time::timeout(patience, reader.read_to_string(&mut rest)).await??;
+        tokio::time::timeout(timeout, reader.read_to_string(&mut rest)).await??;
     }
-    Ok(Some(answer))
+    Ok(Some(response))
 }
 
 fn is_disconnect(error: &io::Error) -> bool {
@@ -143,7 +145,7 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
     match rustix::process::kill_process(pid, rustix::process::Signal::KILL) {
         // It has already exited.
         Err(rustix::io::Errno::SRCH) => Ok(()),
-        done => Ok(done?),
+        result => Ok(result?),
     }
 }
 
@@ -190,9 +192,9 @@ async fn serve(mut stream: UnixStream, speaker: mpsc::Sender<PendingRequest>) ->
     reader.read_line(&mut line).await.ok()?;
     let request: SpeakerRequest = serde_json::from_str(&line).ok()?;
     let is_last = matches!(request, SpeakerRequest::Stop | SpeakerRequest::HandOver);
-    let (answer, answered) = oneshot::channel();
-    speaker.send((request, answer)).await.ok()?;
-    let mut line = serde_json::to_vec(&answered.await.ok()?).ok()?;
+    let (response, response_rx) = oneshot::channel();
+    speaker.send((request, response)).await.ok()?;
+    let mut line = serde_json::to_vec(&response_rx.await.ok()?).ok()?;
     line.push(b'\n');
     writer.write_all(&line).await.ok()?;
     if is_last {

@@ -14,7 +14,7 @@ pub(super) const RENEW_INTERVAL_US: u64 = RENEW_MS * 1000;
 
 /// Netlink handle for managing a speaker's addresses.
 pub(super) struct AddressManager {
-    kernel: RouteNetlink,
+    netlink: RouteNetlink,
     handle: Handle,
 }
 
@@ -27,7 +27,7 @@ impl AddressManager {
         let (connection, handle, _) = rtnetlink::new_connection().map_err(LinkError::Socket)?;
         tokio::spawn(connection);
         Ok(Self {
-            kernel: RouteNetlink::connect()?,
+            netlink: RouteNetlink::connect()?,
             handle,
         })
     }
@@ -42,7 +42,7 @@ impl AddressManager {
     /// # Errors
     /// Returns the kernel's error.
     pub(super) async fn snapshot(&self) -> Result<NetworkSnapshot, LinkError> {
-        self.kernel.seen(None).await
+        self.netlink.seen(None).await
     }
 
     /// Adds an address or renews its lease.
@@ -55,7 +55,7 @@ impl AddressManager {
         address: &VirtualAddress,
     ) -> Result<(), String> {
         let (ip, prefix) = (address.ip, address.prefix);
-        let wanted = NewAddress {
+        let new_address = NewAddress {
             link,
             ip,
             prefix,
@@ -68,8 +68,8 @@ impl AddressManager {
             nodad: true,
             noprefixroute: false,
         };
-        let held = self.kernel.hold(&wanted).await;
-        held.map_err(|e| e.to_string())
+        let result = self.netlink.hold(&new_address).await;
+        result.map_err(|e| e.to_string())
     }
 
     /// Removes an address. Succeeds if it is already absent.
@@ -82,7 +82,7 @@ impl AddressManager {
         address: &VirtualAddress,
     ) -> Result<(), LinkError> {
         let VirtualAddress { ip, prefix, .. } = *address;
-        self.kernel
+        self.netlink
             .apply(&NetworkChange::Remove { link, ip, prefix })
             .await
     }
@@ -95,14 +95,14 @@ impl AddressManager {
 /// Names the missing interface.
 pub(super) fn resolve_interfaces<'a>(
     addresses: impl Iterator<Item = &'a VirtualAddress>,
-    home: u32,
-    seen: &NetworkSnapshot,
+    default_link: u32,
+    snapshot: &NetworkSnapshot,
 ) -> Result<Vec<(u32, VirtualAddress)>, String> {
     addresses
         .map(|address| {
             let link = match &address.dev {
-                None => seen.link(home),
-                Some(dev) => seen.find_link(dev).ok_or_else(|| {
+                None => snapshot.link(default_link),
+                Some(dev) => snapshot.find_link(dev).ok_or_else(|| {
                     format!("interface {dev} of address {} does not exist", address.ip)
                 })?,
             };

@@ -145,11 +145,11 @@ impl State {
     /// Returns a human-readable status that includes the local priority.
     pub fn text(&self, priority: u8) -> String {
         match self {
-            Self::Fault(why) => format!("fault: {why}"),
+            Self::Fault(reason) => format!("fault: {reason}"),
             Self::Backup(None) => format!("backup, no master seen yet (priority {priority})"),
-            Self::Backup(Some(other)) => format!(
+            Self::Backup(Some(peer)) => format!(
                 "backup of {} (priority {}, ours {priority})",
-                other.from, other.priority
+                peer.from, peer.priority
             ),
             Self::Contested(mac) => format!(
                 "contested: no valid adverts from a master, but {} has the address; compare both \
@@ -168,11 +168,11 @@ struct MasterDownTimer {
     /// Time at which this speaker becomes master.
     down_us: u64,
     /// Time of the first probe.
-    ask_us: u64,
+    first_probe_us: u64,
     /// Number of probes sent.
-    asked: u32,
+    probes_sent: u32,
     /// Whether the master resigned, so that no probe is needed.
-    is_free: bool,
+    master_resigned: bool,
 }
 
 /// Number of probes before taking the addresses, since one may be lost.
@@ -185,15 +185,15 @@ pub struct Machine {
     state: State,
     /// Advert interval of the current master, or the local one if there is none.
     master_interval_us: u64,
-    patience: MasterDownTimer,
+    down_timer: MasterDownTimer,
     next_advert_us: u64,
     /// Times of the first and last advert from a lower-priority master.
-    lower_us: Option<(u64, u64)>,
+    lower_adverts_us: Option<(u64, u64)>,
     /// Whether the speaker has not yet joined an election.
     is_new: bool,
-    others: SyncGroupState,
+    group_state: SyncGroupState,
     /// Until this time, another speaker counts as master and must not be replaced.
-    obeys_until_us: u64,
+    defer_until_us: u64,
 }
 
 impl Machine {
@@ -203,24 +203,24 @@ impl Machine {
             master_interval_us: settings.interval_us,
             settings,
             state: State::Fault("the interface has not been checked yet".to_owned()),
-            patience: MasterDownTimer::default(),
+            down_timer: MasterDownTimer::default(),
             next_advert_us: 0,
-            lower_us: None,
+            lower_adverts_us: None,
             is_new: true,
-            others: SyncGroupState::Free,
-            obeys_until_us: 0,
+            group_state: SyncGroupState::Free,
+            defer_until_us: 0,
         }
     }
 
     /// Returns the state of the sync group.
     pub fn others(&self) -> SyncGroupState {
-        self.others
+        self.group_state
     }
 
     /// Returns the time until which this speaker, and thus its sync group, defers to another
     /// master.
     pub fn obeys_until_us(&self) -> u64 {
-        self.obeys_until_us
+        self.defer_until_us
     }
 
     /// Returns the election state.
@@ -239,8 +239,10 @@ impl Machine {
             State::Fault(_) | State::Ended => None,
             State::Master => Some(self.next_advert_us),
             State::Backup(_) | State::Contested(_) => {
-                let question = self.next_probe_us().filter(|_| self.settings.ask);
-                Some(question.map_or(self.patience.down_us, |at| at.min(self.patience.down_us)))
+                let probe_us = self.next_probe_us().filter(|_| self.settings.ask);
+                Some(probe_us.map_or(self.down_timer.down_us, |at| {
+                    at.min(self.down_timer.down_us)
+                }))
             }
         }
     }
@@ -259,12 +261,12 @@ impl Machine {
         match event {
             Event::Fit => {
                 if matches!(self.state, State::Fault(_)) {
-                    self.begin(now_us, effects);
+                    self.join_election(now_us, effects);
                 }
             }
-            Event::Unfit(why) => {
+            Event::Unfit(reason) => {
                 self.resign(true, effects);
-                self.state = State::Fault(why);
+                self.state = State::Fault(reason);
             }
             Event::Stopped => {
                 self.resign(true, effects);
@@ -289,18 +291,18 @@ impl Machine {
                     self.become_master(now_us, effects);
                 }
             }
-            Event::Others(others) => self.follow_sync_group(now_us, others, effects),
+            Event::Others(group_state) => self.follow_sync_group(now_us, group_state, effects),
             Event::Claimed(mac) => self.on_address_claimed(now_us, mac),
             Event::Heard {
                 from,
                 priority,
                 interval_us,
             } => {
-                let other = PeerMaster { from, priority };
+                let peer = PeerMaster { from, priority };
                 match self.state {
-                    State::Master => self.on_advert_as_master(now_us, other, interval_us, effects),
+                    State::Master => self.on_advert_as_master(now_us, peer, interval_us, effects),
                     State::Backup(_) | State::Contested(_) => {
-                        self.on_advert_as_backup(now_us, other, interval_us);
+                        self.on_advert_as_backup(now_us, peer, interval_us);
                     }
                     State::Fault(_) | State::Ended => {}
                 }
@@ -313,7 +315,7 @@ impl Machine {
         }
     }
 
-    fn begin(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
+    fn join_election(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         // On first start, wait only one interval: a master advertises within it, and the address
         // probe covers a lost advert.
         let is_short = self.is_new && self.settings.ask;
@@ -324,13 +326,15 @@ impl Machine {
             0
         };
         self.is_new = false;
-        self.lower_us = None;
+        self.lower_adverts_us = None;
         self.master_interval_us = self.settings.interval_us;
         self.become_backup(now_us + delay_us, None, intervals);
         // An existing master will have advertised by this time. Until then, the sync group must not
         // take over either.
-        self.obeys_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
-        if self.settings.priority == u8::MAX && delay_us == 0 && self.others != SyncGroupState::Wait
+        self.defer_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
+        if self.settings.priority == u8::MAX
+            && delay_us == 0
+            && self.group_state != SyncGroupState::Wait
         {
             self.become_master(now_us, effects);
         }
@@ -340,23 +344,24 @@ impl Machine {
     fn follow_sync_group(
         &mut self,
         now_us: u64,
-        others: SyncGroupState,
+        group_state: SyncGroupState,
         effects: &mut Vec<Effect>,
     ) {
-        self.others = others;
+        self.group_state = group_state;
         let is_backup = matches!(self.state, State::Backup(_) | State::Contested(_));
-        if others == SyncGroupState::Wait && self.state == State::Master {
+        if group_state == SyncGroupState::Wait && self.state == State::Master {
             // Resign, so that the group's new master can take these addresses without waiting.
             self.resign(true, effects);
             self.become_backup(now_us, None, self.settings.missed);
-        } else if others == SyncGroupState::Lead && is_backup && now_us >= self.obeys_until_us {
+        } else if group_state == SyncGroupState::Lead && is_backup && now_us >= self.defer_until_us
+        {
             self.become_master(now_us, effects);
         }
     }
 
-    fn resign(&mut self, says_farewell: bool, effects: &mut Vec<Effect>) {
+    fn resign(&mut self, send_priority_zero: bool, effects: &mut Vec<Effect>) {
         if self.state == State::Master {
-            if says_farewell {
+            if send_priority_zero {
                 effects.push(Effect::Advertise(0));
             }
             effects.push(Effect::Drop);
@@ -365,10 +370,10 @@ impl Machine {
 
     fn become_master(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         self.state = State::Master;
-        self.obeys_until_us = 0;
+        self.defer_until_us = 0;
         self.master_interval_us = self.settings.interval_us;
         self.next_advert_us = now_us + self.settings.interval_us;
-        self.lower_us = None;
+        self.lower_adverts_us = None;
         effects.extend([
             Effect::Advertise(self.settings.priority),
             Effect::Take,
@@ -378,8 +383,8 @@ impl Machine {
 
     /// Whether this master has stalled for as long as its backups wait.
     fn has_stalled(&self, now_us: u64) -> bool {
-        let patience_us = u64::from(self.settings.missed) * self.settings.interval_us;
-        now_us > self.next_advert_us + patience_us
+        let timeout_us = u64::from(self.settings.missed) * self.settings.interval_us;
+        now_us > self.next_advert_us + timeout_us
     }
 
     fn advertise_if_due(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
@@ -396,20 +401,20 @@ impl Machine {
     fn on_advert_as_master(
         &mut self,
         now_us: u64,
-        other: PeerMaster,
+        peer: PeerMaster,
         interval_us: u64,
         effects: &mut Vec<Effect>,
     ) {
         let ours = (self.settings.priority, self.settings.source);
-        if other.priority == 0 {
+        if peer.priority == 0 {
             self.advertise(now_us, effects);
-        } else if (other.priority, other.from) > ours {
+        } else if (peer.priority, peer.from) > ours {
             if self.settings.last_word {
                 effects.push(Effect::Advertise(self.settings.priority));
             }
             effects.push(Effect::Drop);
             self.adopt_interval(interval_us);
-            self.defer_to_master(now_us, other);
+            self.defer_to_master(now_us, peer);
         } else {
             if self.settings.answer_lower {
                 self.advertise(now_us, effects);
@@ -418,32 +423,32 @@ impl Machine {
         }
     }
 
-    fn on_advert_as_backup(&mut self, now_us: u64, other: PeerMaster, interval_us: u64) {
-        if other.priority == 0 {
-            self.lower_us = None;
-            self.obeys_until_us = 0;
-            self.patience = MasterDownTimer {
+    fn on_advert_as_backup(&mut self, now_us: u64, peer: PeerMaster, interval_us: u64) {
+        if peer.priority == 0 {
+            self.lower_adverts_us = None;
+            self.defer_until_us = 0;
+            self.down_timer = MasterDownTimer {
                 down_us: now_us + self.skew_us(),
-                is_free: true,
+                master_resigned: true,
                 ..MasterDownTimer::default()
             };
             self.state = State::Backup(None);
             return;
         }
         self.adopt_interval(interval_us);
-        if other.priority >= self.settings.priority {
-            self.lower_us = None;
-            self.defer_to_master(now_us, other);
+        if peer.priority >= self.settings.priority {
+            self.lower_adverts_us = None;
+            self.defer_to_master(now_us, peer);
             return;
         }
-        let (first_us, _) = self.lower_us.unwrap_or((now_us, now_us));
-        let is_obeyed =
+        let (first_us, _) = self.lower_adverts_us.unwrap_or((now_us, now_us));
+        let should_defer =
             !self.settings.preempt || now_us < first_us + self.settings.preempt_delay_us;
-        if is_obeyed {
-            self.defer_to_master(now_us, other);
+        if should_defer {
+            self.defer_to_master(now_us, peer);
         }
-        self.lower_us = Some((first_us, now_us));
-        self.state = State::Backup(Some(other));
+        self.lower_adverts_us = Some((first_us, now_us));
+        self.state = State::Backup(Some(peer));
     }
 
     /// Defers to a master that was just heard. For the sync group, it counts as present until its
@@ -453,7 +458,7 @@ impl Machine {
         let intervals = u64::from(self.settings.missed.min(2));
         // Defer for at least 500 ms, since sync group members exchange state only a few times per
         // second.
-        self.obeys_until_us = now_us + (intervals * self.master_interval_us).max(500_000);
+        self.defer_until_us = now_us + (intervals * self.master_interval_us).max(500_000);
     }
 
     /// With version 3, a backup adopts the master's interval.
@@ -481,11 +486,11 @@ impl Machine {
         } else {
             interval_us / 4
         };
-        self.patience = MasterDownTimer {
+        self.down_timer = MasterDownTimer {
             down_us: silent_us + self.skew_us(),
-            ask_us: silent_us - early_us,
-            asked: 0,
-            is_free: false,
+            first_probe_us: silent_us - early_us,
+            probes_sent: 0,
+            master_resigned: false,
         };
         self.state = State::Backup(master);
     }
@@ -494,43 +499,45 @@ impl Machine {
     fn next_probe_us(&self) -> Option<u64> {
         let MasterDownTimer {
             down_us,
-            ask_us,
-            asked,
-            is_free,
-        } = self.patience;
-        let pause_us = down_us.saturating_sub(ask_us) / u64::from(PROBE_COUNT);
-        (!is_free && asked < PROBE_COUNT).then(|| ask_us + u64::from(asked) * pause_us)
+            first_probe_us,
+            probes_sent,
+            master_resigned,
+        } = self.down_timer;
+        let pause_us = down_us.saturating_sub(first_probe_us) / u64::from(PROBE_COUNT);
+        (!master_resigned && probes_sent < PROBE_COUNT)
+            .then(|| first_probe_us + u64::from(probes_sent) * pause_us)
     }
 
     /// Whether a lower-priority master was heard recently. It needs no probe, since it yields on
     /// receiving our advert.
     fn has_lower_priority_master(&self, now_us: u64) -> bool {
-        self.lower_us
+        self.lower_adverts_us
             .is_some_and(|(_, last_us)| now_us < last_us + 2 * self.master_interval_us)
     }
 
     fn on_backup_timer(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        let asks =
-            self.settings.ask && !self.patience.is_free && !self.has_lower_priority_master(now_us);
-        if asks && self.patience.asked == 0 && now_us >= self.patience.down_us {
+        let should_probe = self.settings.ask
+            && !self.down_timer.master_resigned
+            && !self.has_lower_priority_master(now_us);
+        if should_probe && self.down_timer.probes_sent == 0 && now_us >= self.down_timer.down_us {
             // This speaker stalled. Give a peer that took over meanwhile time to answer.
-            let window_us = self.patience.down_us - self.patience.ask_us;
-            self.patience.ask_us = now_us;
-            self.patience.down_us = now_us + window_us;
+            let window_us = self.down_timer.down_us - self.down_timer.first_probe_us;
+            self.down_timer.first_probe_us = now_us;
+            self.down_timer.down_us = now_us + window_us;
         }
         if let Some(at_us) = self.next_probe_us()
             && now_us >= at_us
-            && now_us < self.patience.down_us
+            && now_us < self.down_timer.down_us
         {
-            self.patience.asked += 1;
-            if asks {
+            self.down_timer.probes_sent += 1;
+            if should_probe {
                 effects.push(Effect::Ask);
             }
         }
-        if now_us < self.patience.down_us {
+        if now_us < self.down_timer.down_us {
             return;
         }
-        if self.others == SyncGroupState::Wait {
+        if self.group_state == SyncGroupState::Wait {
             // Another sync group member cannot be master, so stay backup and restart the timer.
             self.become_backup(now_us, None, 1);
         } else {
@@ -539,14 +546,15 @@ impl Machine {
     }
 
     fn on_address_claimed(&mut self, now_us: u64, mac: Mac) {
-        let asks =
-            self.settings.ask && self.patience.asked > 0 && !self.has_lower_priority_master(now_us);
-        if !asks || !matches!(self.state, State::Backup(_) | State::Contested(_)) {
+        let should_probe = self.settings.ask
+            && self.down_timer.probes_sent > 0
+            && !self.has_lower_priority_master(now_us);
+        if !should_probe || !matches!(self.state, State::Backup(_) | State::Contested(_)) {
             return;
         }
         // Probe again after one interval.
         self.become_backup(now_us, None, 2);
-        self.obeys_until_us = self.patience.down_us;
+        self.defer_until_us = self.down_timer.down_us;
         self.state = State::Contested(mac);
     }
 }

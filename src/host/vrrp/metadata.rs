@@ -349,14 +349,14 @@ mod tests {
         let plain = param::parse_params(&env(None)).unwrap();
         for Parameter { name, default, .. } in PARAMETERS {
             if let Some(default) = default {
-                let said = param::parse_params(&env(Some((name, default)))).unwrap();
-                assert_eq!(said, plain, "default of {name}");
+                let parsed = param::parse_params(&env(Some((name, default)))).unwrap();
+                assert_eq!(parsed, plain, "default of {name}");
             }
             // Any text is a valid interface, resource or user name, or password.
             if !["interface", "auth_pass", "together", "notify_user"].contains(name) {
-                let refusal = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
+                let error = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");
-                assert!(refusal.reason.starts_with(&prefix), "{}", refusal.reason);
+                assert!(error.reason.starts_with(&prefix), "{}", error.reason);
             }
         }
     }

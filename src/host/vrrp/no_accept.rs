@@ -23,13 +23,13 @@ fn nft_table_name(env: &Env) -> String {
 /// Returns the `nft` error, prefixed with the parameter.
 pub(super) async fn apply_rules(env: &Env, param: &VrrpParams) -> Result<(), String> {
     let ips: Vec<IpAddr> = param.all_addresses().map(|address| address.ip).collect();
-    let done = match Nft::find() {
+    let result = match Nft::find() {
         _ if !param.drops_packets() => remove(env).await,
         Ok(nft) => nft.apply(render_table(&nft_table_name(env), &ips)).await,
         Err(missing) => Err(missing),
     };
     let accept = param.accept;
-    done.map_err(|error| format!("accept={accept}: {error}"))
+    result.map_err(|error| format!("accept={accept}: {error}"))
 }
 
 /// Removes the rules, if present.
@@ -39,10 +39,10 @@ pub(super) async fn apply_rules(env: &Env, param: &VrrpParams) -> Result<(), Str
 pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
     // Without `nft`, no rules can have been installed.
     let Ok(nft) = Nft::find() else { return Ok(()) };
-    let done = nft
+    let result = nft
         .ask(&["delete", "table", "inet", &nft_table_name(env)])
         .await;
-    match done {
+    match result {
         Err(error) if !error.is_absent() => Err(error),
         _ => Ok(()),
     }
@@ -50,11 +50,11 @@ pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
 
 /// Renders the table. IPv6 neighbour discovery is exempt, so that the addresses stay resolvable.
 fn render_table(table: &str, ips: &[IpAddr]) -> String {
-    let side = |word: &str| -> String {
+    let side = |direction: &str| -> String {
         let rule = |ip: &IpAddr| match ip {
-            IpAddr::V4(_) => format!("    ip {word} {ip} drop\n"),
+            IpAddr::V4(_) => format!("    ip {direction} {ip} drop\n"),
             IpAddr::V6(_) => format!(
-                "    ip6 {word} {ip} icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept\n    ip6 {word} {ip} drop\n"
+                "    ip6 {direction} {ip} icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept\n    ip6 {direction} {ip} drop\n"
             ),
         };
         ips.iter().map(rule).collect()
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_of_neighbours_are_let_in() {
+    fn drop_rules_exempt_neighbour_discovery() {
         let ips = ["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
         insta::assert_snapshot!(render_table("systole_vrrp_gw", &ips));
     }

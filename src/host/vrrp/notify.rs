@@ -50,7 +50,7 @@ pub(super) struct NotifyConfig {
     fifo: Option<String>,
     user: Option<String>,
     /// `INSTANCE` or `GROUP`, and its name.
-    who: Option<(String, String)>,
+    subject: Option<(String, String)>,
 }
 
 impl NotifyConfig {
@@ -62,39 +62,39 @@ impl NotifyConfig {
         text: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Result<Self, (&'static str, String)> {
         let program = |name| {
-            let said = text(name).unwrap_or_default();
-            let words = split_quoted(said);
+            let value = text(name).unwrap_or_default();
+            let words = split_quoted(value);
             match words.as_ref().map(|words| words.first()) {
                 Some(None) => Ok(Vec::new()),
                 Some(Some(first)) if first.starts_with('/') => Ok(words.unwrap_or_default()),
                 _ => Err((
                     name,
                     format!(
-                        "'{said}' is not a valid command line; use an absolute path and close all \
+                        "'{value}' is not a valid command line; use an absolute path and close all \
                          quotes"
                     ),
                 )),
             }
         };
-        let who = match text("notify_as") {
+        let subject = match text("notify_as") {
             None => None,
-            Some(said) => match said.split_once(' ') {
+            Some(value) => match value.split_once(' ') {
                 Some((kind @ ("INSTANCE" | "GROUP"), name)) => {
                     Some((kind.to_owned(), name.trim().to_owned()))
                 }
                 _ => {
-                    let why = format!(
-                        "'{said}' is not INSTANCE or GROUP followed by a name; use, for example, \
+                    let reason = format!(
+                        "'{value}' is not INSTANCE or GROUP followed by a name; use, for example, \
                          INSTANCE VI_1"
                     );
-                    return Err(("notify_as", why));
+                    return Err(("notify_as", reason));
                 }
             },
         };
         let fifo = text("notify_fifo");
         if let Some(fifo) = fifo.filter(|fifo| !fifo.starts_with('/')) {
-            let why = format!("'{fifo}' is not an absolute path");
-            return Err(("notify_fifo", why));
+            let reason = format!("'{fifo}' is not an absolute path");
+            return Err(("notify_fifo", reason));
         }
         Ok(Self {
             master: program("notify_master")?,
@@ -105,7 +105,7 @@ impl NotifyConfig {
             any: program("notify")?,
             fifo: fifo.map(str::to_owned),
             user: text("notify_user").map(str::to_owned),
-            who,
+            subject,
         })
     }
 
@@ -115,8 +115,8 @@ impl NotifyConfig {
     }
 
     /// Returns the command lines to run for a state, in order.
-    fn command_lines(&self, word: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
-        let own = match word {
+    fn command_lines(&self, state: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
+        let script = match state {
             "MASTER" => &self.master,
             "BACKUP" => &self.backup,
             "FAULT" => &self.fault,
@@ -125,19 +125,19 @@ impl NotifyConfig {
             "STOP" => &self.stop,
             _ => &self.lower,
         };
-        let mut calls = vec![own.clone()];
-        if word != LOWER_PRIORITY_EVENT && !self.any.is_empty() {
+        let mut commands = vec![script.clone()];
+        if state != LOWER_PRIORITY_EVENT && !self.any.is_empty() {
             let (kind, name, priority) = self.script_arguments(resource, priority);
-            let more = [kind, name, word.to_owned(), priority];
-            calls.push(self.any.iter().cloned().chain(more).collect());
+            let more = [kind, name, state.to_owned(), priority];
+            commands.push(self.any.iter().cloned().chain(more).collect());
         }
-        calls.retain(|words| !words.is_empty());
-        calls
+        commands.retain(|words| !words.is_empty());
+        commands
     }
 
     /// Returns the kind, name and priority passed to scripts. Groups have priority 0.
     fn script_arguments(&self, resource: &str, priority: u8) -> (String, String, String) {
-        let (kind, name) = match &self.who {
+        let (kind, name) = match &self.subject {
             Some((kind, name)) => (kind.as_str(), name.as_str()),
             None => ("INSTANCE", resource),
         };
@@ -151,13 +151,13 @@ const LOWER_PRIORITY_EVENT: &str = "MASTER_RX_LOWER_PRI";
 /// A queued notification.
 struct QueuedNotification {
     notify: NotifyConfig,
-    said: NotifyEvent,
+    event: NotifyEvent,
     priority: u8,
 }
 
 /// Handle to the notification thread.
 pub(super) struct ScriptNotifier {
-    calls: mpsc::UnboundedSender<QueuedNotification>,
+    queue: mpsc::UnboundedSender<QueuedNotification>,
     /// Whether a lower-priority notification is queued. These are coalesced, since adverts arrive
     /// faster than scripts finish.
     lower: Arc<AtomicBool>,
@@ -170,57 +170,57 @@ impl ScriptNotifier {
     /// # Errors
     /// Fails if the thread cannot be started.
     pub(super) fn start(env: &Env, log: fn(&Env, &str)) -> io::Result<Self> {
-        let (calls, mut called) = mpsc::unbounded_channel::<QueuedNotification>();
+        let (queue, mut queue_rx) = mpsc::unbounded_channel::<QueuedNotification>();
         let env = env.clone();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         let lower = Arc::new(AtomicBool::new(false));
-        let waits = Arc::clone(&lower);
+        let lower_queued = Arc::clone(&lower);
         let thread = std::thread::Builder::new().name("notify".into());
         let thread = thread.spawn(move || {
             // Scripts of the previous speaker may still be running.
-            let _turn = acquire_notify_lock(&env);
+            let _lock = acquire_notify_lock(&env);
             runtime.block_on(async {
-                while let Some(call) = called.recv().await {
-                    if call.said == NotifyEvent::Lower {
-                        waits.store(false, Ordering::Relaxed);
+                while let Some(notification) = queue_rx.recv().await {
+                    if notification.event == NotifyEvent::Lower {
+                        lower_queued.store(false, Ordering::Relaxed);
                     }
-                    run_notification(&env, call, log).await;
+                    run_notification(&env, notification, log).await;
                 }
             });
         })?;
         Ok(Self {
-            calls,
+            queue,
             lower,
             thread,
         })
     }
 
     /// Queues a notification after all earlier ones.
-    pub(super) fn enqueue(&self, notify: &NotifyConfig, said: NotifyEvent, priority: u8) {
-        let waits = said == NotifyEvent::Lower && self.lower.load(Ordering::Relaxed);
-        if notify.is_configured() && !waits {
-            if said == NotifyEvent::Lower {
+    pub(super) fn enqueue(&self, notify: &NotifyConfig, event: NotifyEvent, priority: u8) {
+        let lower_queued = event == NotifyEvent::Lower && self.lower.load(Ordering::Relaxed);
+        if notify.is_configured() && !lower_queued {
+            if event == NotifyEvent::Lower {
                 self.lower.store(true, Ordering::Relaxed);
             }
             let notify = notify.clone();
-            let call = QueuedNotification {
+            let notification = QueuedNotification {
                 notify,
-                said,
+                event,
                 priority,
             };
             // The thread runs as long as this process.
-            let _ = self.calls.send(call);
+            let _ = self.queue.send(notification);
         }
     }
 
     /// Waits until all notifications are done or the timeout expires.
     pub(super) async fn finish(self) {
-        let Self { calls, thread, .. } = self;
-        drop(calls);
-        let ended = tokio::task::spawn_blocking(move || thread.join());
-        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, ended).await;
+        let Self { queue, thread, .. } = self;
+        drop(queue);
+        let output = tokio::task::spawn_blocking(move || thread.join());
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, output).await;
     }
 }
 
@@ -237,13 +237,13 @@ fn acquire_notify_lock(env: &Env) -> io::Result<std::fs::File> {
     Ok(file)
 }
 
-async fn run_notification(env: &Env, call: QueuedNotification, log: fn(&Env, &str)) {
+async fn run_notification(env: &Env, notification: QueuedNotification, log: fn(&Env, &str)) {
     let QueuedNotification {
         notify,
-        said,
+        event,
         priority,
-    } = call;
-    let word = match said {
+    } = notification;
+    let state = match event {
         NotifyEvent::Master => "MASTER",
         NotifyEvent::Backup => "BACKUP",
         NotifyEvent::Fault => "FAULT",
@@ -251,14 +251,14 @@ async fn run_notification(env: &Env, call: QueuedNotification, log: fn(&Env, &st
         NotifyEvent::Lower => LOWER_PRIORITY_EVENT,
     };
     let resource = super::control::resource_name(env);
-    for words in notify.command_lines(word, resource, priority) {
-        if let Err(why) = run_script(&words, notify.user.as_deref()).await {
-            log(env, &format!("{}: {why}", words.join(" ")));
+    for words in notify.command_lines(state, resource, priority) {
+        if let Err(reason) = run_script(&words, notify.user.as_deref()).await {
+            log(env, &format!("{}: {reason}", words.join(" ")));
         }
     }
     if let Some(fifo) = &notify.fifo {
         let (kind, name, priority) = notify.script_arguments(resource, priority);
-        let line = format!("{kind} \"{name}\" {word} {priority}");
+        let line = format!("{kind} \"{name}\" {state} {priority}");
         if let Err(error) = write_line(Path::new(fifo), &line) {
             log(
                 env,
@@ -282,12 +282,12 @@ async fn run_script(words: &[String], user: Option<&str>) -> Result<(), String> 
             .map_or((user, None), |it| (it.0, Some(it.1)));
         spec.run_as = Some(ids(user, group.filter(|it| !it.is_empty()))?);
     }
-    let ended = run(spec, std::future::pending()).await;
-    match ended.how {
+    let output = run(spec, std::future::pending()).await;
+    match output.how {
         ProcessExit::Exited(0) => Ok(()),
         ProcessExit::Exited(status) => Err(format!(
             "exit status {status}: {}",
-            ended.stderr.text().trim()
+            output.stderr.text().trim()
         )),
         ProcessExit::Signaled(signal) => Err(signal_text(signal)),
         ProcessExit::TimedOut | ProcessExit::Stopped => {
@@ -300,10 +300,10 @@ async fn run_script(words: &[String], user: Option<&str>) -> Result<(), String> 
 /// Whether this node is leaving the cluster, according to its `shutdown` attribute.
 pub(super) async fn is_node_shutting_down(env: &Env) -> bool {
     let path = env.get("PATH").map_or(PATH, String::as_str);
-    let mut places = path
+    let mut candidates = path
         .split(':')
         .map(|dir| Path::new(dir).join("crm_attribute"));
-    let Some(tool) = places.find(|tool| tool.is_file()) else {
+    let Some(tool) = candidates.find(|tool| tool.is_file()) else {
         return false;
     };
     let mut spec = ProcessSpec::new(tool).timeout(Duration::from_secs(2));
@@ -319,28 +319,28 @@ pub(super) async fn is_node_shutting_down(env: &Env) -> bool {
     for (name, value) in env {
         spec = spec.env(name, value);
     }
-    let ended = run(spec, std::future::pending()).await;
-    let since = ended.stdout.text();
-    ended.how == ProcessExit::Exited(0) && !["", "0"].contains(&since.trim())
+    let output = run(spec, std::future::pending()).await;
+    let since = output.stdout.text();
+    output.how == ProcessExit::Exited(0) && !["", "0"].contains(&since.trim())
 }
 
 /// Splits at whitespace outside quotes. No shell is involved.
 fn split_quoted(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
-    let mut open: Option<String> = None;
+    let mut current: Option<String> = None;
     let mut quote = None;
     for c in text.chars() {
         match quote {
             Some(mark) if c == mark => quote = None,
             None if c == '"' || c == '\'' => {
                 quote = Some(c);
-                open.get_or_insert_default();
+                current.get_or_insert_default();
             }
-            None if c.is_whitespace() => words.extend(open.take()),
-            _ => open.get_or_insert_default().push(c),
+            None if c.is_whitespace() => words.extend(current.take()),
+            _ => current.get_or_insert_default().push(c),
         }
     }
-    words.extend(open);
+    words.extend(current);
     quote.is_none().then_some(words)
 }
 
@@ -348,19 +348,14 @@ fn split_quoted(text: &str) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    fn notify(given: &'static [(&'static str, &'static str)]) -> NotifyConfig {
-        let text = |name| {
-            given
-                .iter()
-                .find(|(known, _)| *known == name)
-                .map(|it| it.1)
-        };
+    fn notify(params: &'static [(&'static str, &'static str)]) -> NotifyConfig {
+        let text = |name| params.iter().find(|(key, _)| *key == name).map(|it| it.1);
         NotifyConfig::parse(text).unwrap()
     }
 
-    fn calls(notify: &NotifyConfig, word: &str) -> String {
-        let calls = notify.command_lines(word, "gw", 150);
-        let lines: Vec<String> = calls.iter().map(|words| words.join("|")).collect();
+    fn commands_for(notify: &NotifyConfig, state: &str) -> String {
+        let commands = notify.command_lines(state, "gw", 150);
+        let lines: Vec<String> = commands.iter().map(|words| words.join("|")).collect();
         lines.join(" then ")
     }
 
@@ -373,26 +368,32 @@ mod tests {
             ("notify", "/bin/any x"),
         ]);
         assert_eq!(
-            calls(&all, "MASTER"),
+            commands_for(&all, "MASTER"),
             "/bin/n|a b|master then /bin/any|x|INSTANCE|gw|MASTER|150"
         );
         assert_eq!(
-            calls(&all, "STOP"),
+            commands_for(&all, "STOP"),
             "/bin/n|backup then /bin/any|x|INSTANCE|gw|STOP|150"
         );
-        assert_eq!(calls(&all, "FAULT"), "/bin/any|x|INSTANCE|gw|FAULT|150");
-        assert_eq!(calls(&all, LOWER_PRIORITY_EVENT), "/bin/lower");
+        assert_eq!(
+            commands_for(&all, "FAULT"),
+            "/bin/any|x|INSTANCE|gw|FAULT|150"
+        );
+        assert_eq!(commands_for(&all, LOWER_PRIORITY_EVENT), "/bin/lower");
         let group = notify(&[("notify", "/bin/any"), ("notify_as", "GROUP G 1")]);
-        assert_eq!(calls(&group, "MASTER"), "/bin/any|GROUP|G 1|MASTER|0");
+        assert_eq!(
+            commands_for(&group, "MASTER"),
+            "/bin/any|GROUP|G 1|MASTER|0"
+        );
     }
 
     #[tokio::test]
     async fn lower_priority_notifications_are_coalesced() {
         let dir = tempfile::tempdir().unwrap();
-        let heard = dir.path().join("heard");
-        let line = |word: &str, then: &str| {
-            let heard = heard.display();
-            format!("/bin/sh -c 'echo {word} >> {heard}; {then}'")
+        let log = dir.path().join("heard");
+        let line = |state: &str, then: &str| {
+            let log = log.display();
+            format!("/bin/sh -c 'echo {state} >> {log}; {then}'")
         };
         let (lower, backup) = (line("lower", "sleep 0.3"), line("backup", ":"));
         let notify = NotifyConfig::parse(|name| match name {
@@ -401,14 +402,14 @@ mod tests {
             _ => None,
         });
         let env = Env::from([("HA_RSCTMP".to_owned(), dir.path().display().to_string())]);
-        let caller = ScriptNotifier::start(&env, |_, _| {}).unwrap();
+        let notifier = ScriptNotifier::start(&env, |_, _| {}).unwrap();
         for _ in 0..100 {
-            caller.enqueue(notify.as_ref().unwrap(), NotifyEvent::Lower, 150);
+            notifier.enqueue(notify.as_ref().unwrap(), NotifyEvent::Lower, 150);
         }
-        caller.enqueue(notify.as_ref().unwrap(), NotifyEvent::Backup, 150);
-        caller.finish().await;
-        let heard = std::fs::read_to_string(heard).unwrap();
-        let heard: Vec<&str> = heard.lines().collect();
-        assert!(heard.len() < 5 && heard.ends_with(&["backup"]), "{heard:?}");
+        notifier.enqueue(notify.as_ref().unwrap(), NotifyEvent::Backup, 150);
+        notifier.finish().await;
+        let log = std::fs::read_to_string(log).unwrap();
+        let log: Vec<&str> = log.lines().collect();
+        assert!(log.len() < 5 && log.ends_with(&["backup"]), "{log:?}");
     }
 }

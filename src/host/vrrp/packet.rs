@@ -157,17 +157,17 @@ impl<'a> Datagram<'a> {
         if header_len < 20 || packet.len() < header_len {
             return Err(short());
         }
-        let (seal, message_at) = if packet[9] == AH {
+        let (auth_header, message_at) = if packet[9] == AH {
             let sequence = packet
                 .get(header_len + 8..header_len + AH_HEADER_LEN)
                 .ok_or_else(short)?;
             let sequence = u32::from_be_bytes([sequence[0], sequence[1], sequence[2], sequence[3]]);
-            let seal = AuthHeader {
+            let auth_header = AuthHeader {
                 sequence,
                 packet,
                 header_len,
             };
-            (Some(seal), header_len + AH_HEADER_LEN)
+            (Some(auth_header), header_len + AH_HEADER_LEN)
         } else {
             (None, header_len)
         };
@@ -175,7 +175,7 @@ impl<'a> Datagram<'a> {
             from: read_ipv4(&packet[12..16]).into(),
             to: read_ipv4(&packet[16..20]).into(),
             ttl: packet[8],
-            seal,
+            seal: auth_header,
             message: &packet[message_at..],
         })
     }
@@ -219,7 +219,7 @@ impl<'a> Datagram<'a> {
         let message = message
             .get(..expected)
             .ok_or(MalformedAdvert::Short(message.len()))?;
-        let form = self
+        let variant = self
             .detect_checksum_variant(version, message)
             .ok_or(MalformedAdvert::Checksum)?;
         let addresses = message[HEADER_LEN..end].chunks(size).map(read_ip).collect();
@@ -244,13 +244,13 @@ impl<'a> Datagram<'a> {
             addresses,
             auth,
         };
-        Ok((advert, form))
+        Ok((advert, variant))
     }
 
     fn detect_checksum_variant(&self, version: Version, message: &[u8]) -> Option<Checksum> {
         [Checksum::Pseudo, Checksum::Plain, Checksum::Group]
             .into_iter()
-            .find(|form| compute_checksum(version, *form, self.from, self.to, message) == 0)
+            .find(|variant| compute_checksum(version, *variant, self.from, self.to, message) == 0)
     }
 }
 
@@ -264,7 +264,7 @@ impl AuthHeader<'_> {
 
 impl Advert {
     /// Encodes the VRRP message, without IP headers.
-    pub fn message(&self, from: IpAddr, to: IpAddr, form: Checksum) -> Vec<u8> {
+    pub fn message(&self, from: IpAddr, to: IpAddr, variant: Checksum) -> Vec<u8> {
         let mut bytes = vec![
             self.version.number() << 4 | 1,
             self.vrid,
@@ -296,7 +296,7 @@ impl Advert {
                 Auth::None | Auth::Ah => [0; PASSWORD_LEN],
             });
         }
-        let sum = compute_checksum(self.version, form, from, to, &bytes);
+        let sum = compute_checksum(self.version, variant, from, to, &bytes);
         bytes[6..8].copy_from_slice(&sum.to_be_bytes());
         bytes
     }
@@ -370,12 +370,12 @@ fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST_LEN] 
 /// Computes the checksum. The result is 0 for a message that already contains the correct one.
 fn compute_checksum(
     version: Version,
-    form: Checksum,
+    variant: Checksum,
     from: IpAddr,
     to: IpAddr,
     message: &[u8],
 ) -> u16 {
-    let addresses = match (version, form, from, to) {
+    let addresses = match (version, variant, from, to) {
         (Version::V2, _, IpAddr::V4(_), _) | (_, Checksum::Plain, IpAddr::V4(_), _) => {
             return fold_checksum(message, 0);
         }

@@ -64,33 +64,33 @@ pub(super) struct VrrpParams {
     pub(super) preempt: bool,
     pub(super) preempt_delay_ms: u32,
     /// Whether to probe for the addresses before taking them.
-    pub(super) ask: bool,
+    pub(super) probe_first: bool,
     /// Whether a master answers a lower-priority advert with its own.
     pub(super) answer_lower: bool,
     /// Whether a master sends one more advert before yielding.
-    pub(super) last_word: bool,
+    pub(super) advert_before_yield: bool,
     pub(super) startup_delay_ms: u32,
     /// Accept mode. If false, a non-owner drops packets sent to the addresses.
     pub(super) accept: bool,
     /// Other resources in the sync group.
-    pub(super) together: Vec<String>,
-    pub(super) announcing: GarpSettings,
+    pub(super) sync_group: Vec<String>,
+    pub(super) garp: GarpSettings,
     pub(super) notify: NotifyConfig,
 }
 
 /// Parses the parameters.
 pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
-    let given = RawParams(env);
-    let interface = given.text("interface").ok_or_else(|| {
+    let raw = RawParams(env);
+    let interface = raw.text("interface").ok_or_else(|| {
         param_error(
             "interface",
             "missing; set it to the interface on which the other speakers are, for example eth0",
         )
     })?;
-    let addresses = parse_addresses("addresses", given.text("addresses").unwrap_or_default())?;
-    let excluded = self::parse_addresses("excluded", given.text("excluded").unwrap_or_default())?;
-    let source: Option<IpAddr> = given.parsed("source", "an address")?;
-    let peers = given
+    let addresses = parse_addresses("addresses", raw.text("addresses").unwrap_or_default())?;
+    let excluded = self::parse_addresses("excluded", raw.text("excluded").unwrap_or_default())?;
+    let source: Option<IpAddr> = raw.parsed("source", "an address")?;
+    let peers = raw
         .text("peers")
         .unwrap_or_default()
         .split([',', ' '])
@@ -113,49 +113,49 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
             ),
         ));
     }
-    let version = match given.number("version", if is_v4 { 2 } else { 3 }, 2, 3)? {
+    let version = match raw.number("version", if is_v4 { 2 } else { 3 }, 2, 3)? {
         2 => Version::V2,
         _ => Version::V3,
     };
-    let (auth, ah_password) = parse_auth(&given, version == Version::V2 && is_v4)?;
+    let (auth, ah_password) = parse_auth(&raw, version == Version::V2 && is_v4)?;
     let multicast_ttl = if peers.is_empty() { 255 } else { 0 };
     Ok(VrrpParams {
         interface: interface.to_owned(),
-        vrid: match given.text("vrid") {
+        vrid: match raw.text("vrid") {
             None => {
                 return Err(param_error(
                     "vrid",
                     "missing; set it to the virtual_router_id of the other speakers",
                 ));
             }
-            Some(_) => given.number("vrid", 0, 1, 255)? as u8,
+            Some(_) => raw.number("vrid", 0, 1, 255)? as u8,
         },
         is_v4,
-        vmac: given.boolean("vmac", false)?,
+        vmac: raw.boolean("vmac", false)?,
         version,
         addresses,
         excluded,
         source,
-        group: given.parsed("group", "an address")?.unwrap_or(if is_v4 {
+        group: raw.parsed("group", "an address")?.unwrap_or(if is_v4 {
             GROUP_V4.into()
         } else {
             GROUP_V6.into()
         }),
         // For IPv6 unicast, keepalived uses the kernel's default.
-        ttl: given.number(
+        ttl: raw.number(
             "ttl",
             if is_v4 || peers.is_empty() { 255 } else { 64 },
             1,
             255,
         )? as u8,
         ttl_accepted: (
-            given.number("min_ttl", multicast_ttl, 0, 255)? as u8,
-            given.number("max_ttl", 255, 1, 255)? as u8,
+            raw.number("min_ttl", multicast_ttl, 0, 255)? as u8,
+            raw.number("max_ttl", 255, 1, 255)? as u8,
         ),
         peers,
         auth,
         ah_password,
-        checksum: match given.text("checksum") {
+        checksum: match raw.text("checksum") {
             None | Some("auto") => None,
             Some("pseudo") => Some(Checksum::Pseudo),
             Some("plain") => Some(Checksum::Plain),
@@ -167,25 +167,25 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
                 ));
             }
         },
-        trusts_master: given.boolean("skip_check_adv_addr", false)?,
-        priority: given.number("priority", 100, 1, 255)? as u8,
-        interval_ms: parse_interval_ms(&given, version)?,
-        missed: given.number("missed", 3, 1, 100)?,
-        preempt: given.boolean("preempt", true)?,
-        preempt_delay_ms: given.number("preempt_delay", 0, 0, 1000)? * 1000,
-        ask: given.boolean("ask", true)?,
-        answer_lower: !given.boolean("lower_prio_no_advert", false)?,
-        last_word: given.boolean("higher_prio_send_advert", false)?,
-        startup_delay_ms: given.number("startup_delay", 0, 0, 1000)? * 1000,
-        accept: given.boolean("accept", true)?,
-        together: parse_sync_group(&given)?,
-        announcing: GarpSettings {
-            count: given.number("arp_count", 5, 0, 10_000)?,
-            interval_ms: given.number("arp_interval", 200, 1, 3_600_000)?.into(),
-            again_ms: given.number("arp_again", 5000, 0, 3_600_000)?.into(),
-            refresh_ms: u64::from(given.number("arp_refresh", 0, 0, 1_000_000)?) * 1000,
+        trusts_master: raw.boolean("skip_check_adv_addr", false)?,
+        priority: raw.number("priority", 100, 1, 255)? as u8,
+        interval_ms: parse_interval_ms(&raw, version)?,
+        missed: raw.number("missed", 3, 1, 100)?,
+        preempt: raw.boolean("preempt", true)?,
+        preempt_delay_ms: raw.number("preempt_delay", 0, 0, 1000)? * 1000,
+        probe_first: raw.boolean("ask", true)?,
+        answer_lower: !raw.boolean("lower_prio_no_advert", false)?,
+        advert_before_yield: raw.boolean("higher_prio_send_advert", false)?,
+        startup_delay_ms: raw.number("startup_delay", 0, 0, 1000)? * 1000,
+        accept: raw.boolean("accept", true)?,
+        sync_group: parse_sync_group(&raw)?,
+        garp: GarpSettings {
+            count: raw.number("arp_count", 5, 0, 10_000)?,
+            interval_ms: raw.number("arp_interval", 200, 1, 3_600_000)?.into(),
+            again_ms: raw.number("arp_again", 5000, 0, 3_600_000)?.into(),
+            refresh_ms: u64::from(raw.number("arp_refresh", 0, 0, 1_000_000)?) * 1000,
         },
-        notify: NotifyConfig::parse(|name| given.text(name))
+        notify: NotifyConfig::parse(|name| raw.text(name))
             .map_err(|(name, reason)| param_error(name, reason))?,
     })
 }
@@ -193,10 +193,10 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
 /// Parses only the addresses, for removal. Errors are ignored, since such a resource cannot have
 /// started.
 pub(super) fn addresses_to_remove(env: &Env) -> Vec<VirtualAddress> {
-    let given = RawParams(env);
+    let raw = RawParams(env);
     ["addresses", "excluded"]
         .iter()
-        .filter_map(|name| parse_addresses(name, given.text(name)?).ok())
+        .filter_map(|name| parse_addresses(name, raw.text(name)?).ok())
         .flatten()
         .collect()
 }
@@ -221,9 +221,9 @@ impl VrrpParams {
             missed: self.missed,
             preempt: self.preempt,
             preempt_delay_us: u64::from(self.preempt_delay_ms) * 1000,
-            ask: self.ask,
+            ask: self.probe_first,
             answer_lower: self.answer_lower,
-            last_word: self.last_word,
+            last_word: self.advert_before_yield,
             source,
             startup_delay_us: u64::from(self.startup_delay_ms) * 1000,
         }
@@ -250,9 +250,9 @@ impl VrrpParams {
     }
 }
 
-fn parse_sync_group(given: &RawParams<'_>) -> Result<Vec<String>, OcfError> {
-    let own = given.0.get("OCF_RESOURCE_INSTANCE");
-    let words = given.text("together").unwrap_or_default();
+fn parse_sync_group(raw: &RawParams<'_>) -> Result<Vec<String>, OcfError> {
+    let own = raw.0.get("OCF_RESOURCE_INSTANCE");
+    let words = raw.text("together").unwrap_or_default();
     let words = words.split([',', ' ']).filter(|word| !word.is_empty());
     // Skip this resource, so that all members can use the same list.
     let others = words.filter(|word| own.is_none_or(|own| own != word));
@@ -269,12 +269,9 @@ fn parse_sync_group(given: &RawParams<'_>) -> Result<Vec<String>, OcfError> {
     }
 }
 
-fn parse_auth(
-    given: &RawParams<'_>,
-    is_possible: bool,
-) -> Result<(Auth, Option<String>), OcfError> {
-    let password = given.text("auth_pass");
-    let kind = given
+fn parse_auth(raw: &RawParams<'_>, is_possible: bool) -> Result<(Auth, Option<String>), OcfError> {
+    let password = raw.text("auth_pass");
+    let kind = raw
         .text("auth_type")
         .map(str::to_ascii_lowercase)
         .unwrap_or_else(|| if password.is_some() { "pass" } else { "none" }.to_owned());
@@ -304,12 +301,12 @@ fn parse_auth(
     }
 }
 
-fn parse_interval_ms(given: &RawParams<'_>, version: Version) -> Result<u32, OcfError> {
-    let (least, greatest) = match version {
+fn parse_interval_ms(raw: &RawParams<'_>, version: Version) -> Result<u32, OcfError> {
+    let (min, max) = match version {
         Version::V2 => (1.0, 255.0),
         Version::V3 => (0.01, 40.95),
     };
-    let seconds: f64 = given
+    let seconds: f64 = raw
         .parsed("advert_int", "a number of seconds")?
         .unwrap_or(1.0);
     let seconds = match version {
@@ -317,11 +314,11 @@ fn parse_interval_ms(given: &RawParams<'_>, version: Version) -> Result<u32, Ocf
         Version::V2 => seconds.ceil(),
         Version::V3 => seconds,
     };
-    if !(least..=greatest).contains(&seconds) {
+    if !(min..=max).contains(&seconds) {
         return Err(param_error(
             "advert_int",
             format!(
-                "{seconds} s is outside the range of {least} to {greatest} s that version {} \
+                "{seconds} s is outside the range of {min} to {max} s that version {} \
                  supports",
                 version.number()
             ),
@@ -350,15 +347,15 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
             format!("{ip} can't be a host's address; use a unicast address"),
         ));
     }
-    let longest = if ip.is_ipv4() { 32 } else { 128 };
+    let max_prefix = if ip.is_ipv4() { 32 } else { 128 };
     let prefix = match prefix {
-        "" => longest,
+        "" => max_prefix,
         text => match text.parse() {
-            Ok(prefix) if prefix <= longest => prefix,
+            Ok(prefix) if prefix <= max_prefix => prefix,
             _ => {
                 return Err(param_error(
                     parameter,
-                    format!("'{first}' has an invalid prefix length; use 0 to {longest}"),
+                    format!("'{first}' has an invalid prefix length; use 0 to {max_prefix}"),
                 ));
             }
         },
@@ -412,13 +409,13 @@ impl RawParams<'_> {
             .map_err(|_| param_error(name, format!("'{text}' is not {what}")))
     }
 
-    fn number(&self, name: &str, default: u32, least: u32, greatest: u32) -> Result<u32, OcfError> {
+    fn number(&self, name: &str, default: u32, min: u32, max: u32) -> Result<u32, OcfError> {
         match self.text(name).map(|text| (text, text.parse())) {
             None => Ok(default),
-            Some((_, Ok(number))) if (least..=greatest).contains(&number) => Ok(number),
+            Some((_, Ok(number))) if (min..=max).contains(&number) => Ok(number),
             Some((text, _)) => Err(param_error(
                 name,
-                format!("'{text}' is not a number from {least} to {greatest}"),
+                format!("'{text}' is not a number from {min} to {max}"),
             )),
         }
     }
@@ -455,12 +452,12 @@ mod tests {
         );
         assert_eq!(param.addresses[1].dev.as_deref(), Some("eth1"));
         assert!(param.excluded[0].ip.is_ipv6());
-        let six = parse_params(&env(
+        let ipv6 = parse_params(&env(
             "interface=eth0; vrid=1; addresses=fe80::1/64; advert_int=0.01",
         ));
-        let six = six.unwrap();
-        assert_eq!((six.version, six.interval_ms), (Version::V3, 10));
-        assert_eq!(six.group, IpAddr::from(GROUP_V6));
+        let ipv6 = ipv6.unwrap();
+        assert_eq!((ipv6.version, ipv6.interval_ms), (Version::V3, 10));
+        assert_eq!(ipv6.group, IpAddr::from(GROUP_V6));
     }
 
     #[test]
@@ -499,9 +496,9 @@ mod tests {
                 "advert_int: 41 s is outside the range of 0.01 to 40.95 s that version 3 supports",
             ),
         ] {
-            let refusal = parse_params(&env(text)).unwrap_err();
-            assert_eq!(refusal.exit, OcfExit::NOT_CONFIGURED);
-            assert_eq!(refusal.reason, format!("parameter {reason}"), "{text}");
+            let error = parse_params(&env(text)).unwrap_err();
+            assert_eq!(error.exit, OcfExit::NOT_CONFIGURED);
+            assert_eq!(error.reason, format!("parameter {reason}"), "{text}");
         }
     }
 }

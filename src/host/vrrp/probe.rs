@@ -54,13 +54,13 @@ impl AddressProbe {
             // A send error is treated as a lost probe, which is repeated.
             match (ip, &self.icmp) {
                 (IpAddr::V4(ip), _) => {
-                    let question = build_arp_probe(self.mac, ip);
-                    let _ = send(&self.arp, &question, SendFlags::empty());
+                    let probe = build_arp_probe(self.mac, ip);
+                    let _ = send(&self.arp, &probe, SendFlags::empty());
                 }
                 (IpAddr::V6(ip), Some(socket)) => {
                     let to = SocketAddrV6::new(solicited_node_group(ip), 0, 0, self.index);
-                    let question = build_solicitation(self.mac, ip);
-                    drop(socket.get_ref().send_to(&question, &SockAddr::from(to)));
+                    let probe = build_solicitation(self.mac, ip);
+                    drop(socket.get_ref().send_to(&probe, &SockAddr::from(to)));
                 }
                 (IpAddr::V6(_), None) => {}
             }
@@ -219,13 +219,13 @@ mod tests {
     fn replies_are_distinguished_from_probes() {
         let mac = [2, 0, 0, 0, 0, 9];
         let ip = Ipv4Addr::new(192, 0, 2, 100);
-        let question = build_arp_probe(mac, ip);
-        assert_eq!(question[38..42], ip.octets());
-        assert_eq!(parse_arp_claim(&question), None, "a probe claims nothing");
-        let mut answer = question;
-        answer[21] = 2;
-        answer[28..32].copy_from_slice(&ip.octets());
-        assert_eq!(parse_arp_claim(&answer), Some((mac, ip.into())));
+        let probe = build_arp_probe(mac, ip);
+        assert_eq!(probe[38..42], ip.octets());
+        assert_eq!(parse_arp_claim(&probe), None, "a probe claims nothing");
+        let mut reply = probe;
+        reply[21] = 2;
+        reply[28..32].copy_from_slice(&ip.octets());
+        assert_eq!(parse_arp_claim(&reply), Some((mac, ip.into())));
 
         let ip: Ipv6Addr = "2001:db8::12:3456".parse().unwrap();
         assert_eq!(solicited_node_group(ip).to_string(), "ff02::1:ff12:3456");

@@ -27,31 +27,31 @@ pub(super) struct AdvertSocket {
     receiver: AsyncFd<Socket>,
     /// Socket for AH adverts, which use another IP protocol. Open even without a password, to
     /// report the mismatch.
-    signed: Option<AsyncFd<Socket>>,
-    number: u32,
+    ah_receiver: Option<AsyncFd<Socket>>,
+    sequence: u32,
     buffer: Vec<u8>,
 }
 
 impl AdvertSocket {
-    /// Opens the sockets and joins the group. `home` is the interface that carries the virtual
-    /// addresses.
+    /// Opens the sockets and joins the group. `address_link` is the interface that carries the
+    /// virtual addresses.
     ///
     /// # Errors
     /// Returns the kernel's error.
     pub(super) fn open(
         param: &VrrpParams,
         link: &LinkInfo,
-        home: &LinkInfo,
+        address_link: &LinkInfo,
         from: IpAddr,
     ) -> io::Result<Self> {
         let group = param.peers.is_empty().then_some(param.group);
-        let (sender, receiver, signed) = match from {
+        let (sender, receiver, ah_receiver) = match from {
             IpAddr::V4(_) => {
                 let sender = Socket::new(Domain::IPV4, Type::RAW, Some(IPPROTO_RAW.into()))?;
                 sender.set_header_included_v4(true)?;
                 sender.set_multicast_loop_v4(false)?;
                 // Send from the virtual MAC, if any, so that switches learn its port.
-                sender.bind_device(Some(home.name.as_bytes()))?;
+                sender.bind_device(Some(address_link.name.as_bytes()))?;
                 let receiver = receiver_v4(VRRP, group, link)?;
                 (sender, receiver, Some(receiver_v4(AH, group, link)?))
             }
@@ -67,10 +67,10 @@ impl AdvertSocket {
             link: link.index,
             sender,
             receiver: register_fd(receiver)?,
-            signed: signed.map(register_fd).transpose()?,
+            ah_receiver: ah_receiver.map(register_fd).transpose()?,
             // Start the sequence number from the wall clock: peers drop AH packets whose number
             // does not increase, even across a restart.
-            number: crate::clock::wall_s() as u32,
+            sequence: crate::clock::wall_s() as u32,
             buffer: vec![0; 4096],
         })
     }
@@ -87,27 +87,27 @@ impl AdvertSocket {
     pub(super) fn send(
         &mut self,
         advert: &Advert,
-        form: Checksum,
+        variant: Checksum,
         ah_password: Option<&str>,
     ) -> io::Result<()> {
         let mut outcome = Ok(());
         // Use one sequence number for all peers. Incrementing per peer would outrun the wall clock,
         // from which the next speaker starts counting.
-        self.number = self.number.wrapping_add(1);
+        self.sequence = self.sequence.wrapping_add(1);
         for to in &self.to {
-            let message = advert.message(self.from, *to, form);
+            let message = advert.message(self.from, *to, variant);
             let sent = match (self.from, to) {
                 (IpAddr::V4(from), IpAddr::V4(to)) => {
-                    let envelope = Ipv4HeaderFields {
+                    let header = Ipv4HeaderFields {
                         from,
                         to: *to,
                         ttl: self.ttl,
-                        number: self.number,
+                        number: self.sequence,
                         ah_password,
                     };
                     let to = SocketAddr::new((*to).into(), 0);
                     self.sender
-                        .send_to(&envelope.around(&message), &SockAddr::from(to))
+                        .send_to(&header.around(&message), &SockAddr::from(to))
                 }
                 (_, IpAddr::V6(to)) => {
                     let to = SocketAddrV6::new(*to, 0, 0, self.link);
@@ -129,8 +129,8 @@ impl AdvertSocket {
         tokio::select! {
             ready = self.receiver.readable() => drop(ready?),
             ready = async {
-                match &self.signed {
-                    Some(signed) => signed.readable().await,
+                match &self.ah_receiver {
+                    Some(ah_receiver) => ah_receiver.readable().await,
                     None => std::future::pending().await,
                 }
             } => drop(ready?),
@@ -156,7 +156,7 @@ impl AdvertSocket {
         {
             Some(len) => len,
             None => self
-                .signed
+                .ah_receiver
                 .as_ref()?
                 .try_io_now(|socket| read(socket, &mut self.buffer))?,
         };

@@ -39,8 +39,8 @@ enum WakeReason {
     Packets,
     Claimed(garp::Mac, std::net::IpAddr),
     Links,
-    Asked(SpeakerRequest, oneshot::Sender<SpeakerResponse>),
-    Told(String, Option<SyncMemberState>),
+    Request(SpeakerRequest, oneshot::Sender<SpeakerResponse>),
+    MemberState(String, Option<SyncMemberState>),
     Terminated,
     Time,
 }
@@ -51,7 +51,7 @@ enum WakeReason {
 /// Fails if the control socket or netlink cannot be opened.
 pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     let attribute = attribute::spawn_publisher(env)?;
-    let caller = ScriptNotifier::start(env, log)?;
+    let notifier = ScriptNotifier::start(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     if let Err(error) = crate::process::favour_this_thread() {
         log(env, &format!("running without realtime priority: {error}"));
@@ -61,37 +61,41 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     let (connection, _handle, mut links) = rtnetlink::new_multicast_connection(&groups)?;
     tokio::spawn(connection);
     let mut terminated = signal(SignalKind::terminate())?;
-    let mut speaker = Speaker::new(env.clone(), param, attribute, caller)?;
+    let mut speaker = Speaker::new(env.clone(), param, attribute, notifier)?;
     if speaker.param.drops_packets() {
-        let closed = no_accept::apply_rules(env, &speaker.param).await;
-        closed.map_err(io::Error::other)?;
+        let applied = no_accept::apply_rules(env, &speaker.param).await;
+        applied.map_err(io::Error::other)?;
     }
     speaker.check_interface().await;
     // Listen only after the first interface check, so that clients get a meaningful state.
-    let mut asked = control::listen(env)?;
-    let (answers, mut told) = mpsc::channel(16);
-    let stand = speaker.stand.subscribe();
-    tokio::spawn(sync_group::run_state_exchange(env.clone(), stand, answers));
-    let alarm = BootTimer::new()?;
+    let mut requests = control::listen(env)?;
+    let (member_tx, mut member_rx) = mpsc::channel(16);
+    let member_state = speaker.member_state.subscribe();
+    tokio::spawn(sync_group::run_state_exchange(
+        env.clone(),
+        member_state,
+        member_tx,
+    ));
+    let timer = BootTimer::new()?;
     while *speaker.machine.state() != State::Ended {
-        let woken = tokio::select! {
+        let wake_reason = tokio::select! {
             biased;
             // Process a late advert before a timer that expired meanwhile.
             () = speaker.wait_for_packets() => WakeReason::Packets,
             (mac, ip) = speaker.wait_for_claim() => WakeReason::Claimed(mac, ip),
-            Some((request, answer)) = asked.recv() => WakeReason::Asked(request, answer),
-            Some((name, stand)) = told.recv() => WakeReason::Told(name, stand),
+            Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
+            Some((name, member_state)) = member_rx.recv() => WakeReason::MemberState(name, member_state),
             Some(_) = links.next() => WakeReason::Links,
             _ = terminated.recv() => WakeReason::Terminated,
-            done = alarm.sleep_until(speaker.wake_us()) => {
+            done = timer.sleep_until(speaker.wake_us()) => {
                 done?;
                 WakeReason::Time
             }
         };
-        speaker.handle(woken).await;
+        speaker.handle(wake_reason).await;
         speaker.publish_member_state();
     }
-    speaker.shut_down(asked).await;
+    speaker.shut_down(requests).await;
     Ok(())
 }
 
@@ -99,40 +103,40 @@ struct Speaker {
     env: Env,
     param: VrrpParams,
     machine: Machine,
-    ear: AdvertValidator,
-    holder: AddressManager,
+    validator: AdvertValidator,
+    address_manager: AddressManager,
     /// Sockets of the interface, while it is usable.
-    place: Option<InterfaceState>,
+    interface: Option<InterfaceState>,
     /// Checksum variant for outgoing adverts.
-    form: Checksum,
+    checksum_variant: Checksum,
     renew_us: Option<u64>,
     bursts: AnnounceSchedule,
-    look_us: Option<u64>,
-    answers_until_us: u64,
+    recheck_us: Option<u64>,
+    probe_replies_until_us: u64,
     /// The last advert that was dropped.
     dropped: Option<(u64, String)>,
     dropped_count: u64,
     attribute: watch::Sender<Story>,
-    teller: SpeakerStatusTracker,
-    caller: ScriptNotifier,
+    status_tracker: SpeakerStatusTracker,
+    notifier: ScriptNotifier,
     /// Whether it is handing over to another speaker of the cluster.
     is_moving: bool,
     /// Whether it was a backup when it stopped, so that no backup notification is due.
     was_backup: bool,
-    together: SyncGroupTracker,
+    sync_group: SyncGroupTracker,
     /// Local fault, independent of the sync group.
     fault: Option<String>,
     /// Members of the sync group, and the state sent to them.
-    stand: watch::Sender<(Vec<String>, SyncMemberState)>,
+    member_state: watch::Sender<(Vec<String>, SyncMemberState)>,
 }
 
 /// Sockets and state tied to the interface.
 struct InterfaceState {
     link: LinkInfo,
-    wire: AdvertSocket,
+    socket: AdvertSocket,
     probe: Option<AddressProbe>,
     /// All virtual addresses with their interface indexes.
-    homes: Vec<(u32, VirtualAddress)>,
+    addresses: Vec<(u32, VirtualAddress)>,
     links: Vec<LinkInfo>,
 }
 
@@ -141,56 +145,62 @@ impl Speaker {
         env: Env,
         param: VrrpParams,
         attribute: watch::Sender<Story>,
-        caller: ScriptNotifier,
+        notifier: ScriptNotifier,
     ) -> io::Result<Self> {
         let unknown = if param.is_v4 {
             std::net::Ipv4Addr::UNSPECIFIED.into()
         } else {
             std::net::Ipv6Addr::UNSPECIFIED.into()
         };
-        let mut together = SyncGroupTracker::default();
-        together.set_members(&param.together);
+        let mut sync_group = SyncGroupTracker::default();
+        sync_group.set_members(&param.sync_group);
         Ok(Self {
-            stand: watch::Sender::new((param.together.clone(), SyncMemberState::default())),
-            together,
+            member_state: watch::Sender::new((
+                param.sync_group.clone(),
+                SyncMemberState::default(),
+            )),
+            sync_group,
             fault: None,
-            caller,
+            notifier,
             is_moving: false,
             was_backup: false,
             machine: Machine::new(param.settings(unknown)),
-            form: param.checksum.unwrap_or(Checksum::Pseudo),
+            checksum_variant: param.checksum.unwrap_or(Checksum::Pseudo),
             env,
             param,
-            ear: AdvertValidator::default(),
-            holder: AddressManager::connect().map_err(io::Error::other)?,
-            place: None,
+            validator: AdvertValidator::default(),
+            address_manager: AddressManager::connect().map_err(io::Error::other)?,
+            interface: None,
             renew_us: None,
             bursts: AnnounceSchedule::default(),
-            look_us: None,
-            answers_until_us: 0,
+            recheck_us: None,
+            probe_replies_until_us: 0,
             dropped: None,
             dropped_count: 0,
             attribute,
-            teller: SpeakerStatusTracker::default(),
+            status_tracker: SpeakerStatusTracker::default(),
         })
     }
 
     async fn wait_for_packets(&self) {
-        let Some(place) = &self.place else {
+        let Some(interface) = &self.interface else {
             return std::future::pending().await;
         };
-        if place.wire.readable().await.is_err() {
+        if interface.socket.readable().await.is_err() {
             // The interface disappeared; netlink reports that separately.
             std::future::pending::<()>().await;
         }
     }
 
     async fn wait_for_claim(&self) -> (garp::Mac, std::net::IpAddr) {
-        let probe = self.place.as_ref().and_then(|place| place.probe.as_ref());
-        if let Some(probe) = probe.filter(|_| boot_us() < self.answers_until_us)
-            && let Ok(answer) = probe.recv_claim().await
+        let probe = self
+            .interface
+            .as_ref()
+            .and_then(|interface| interface.probe.as_ref());
+        if let Some(probe) = probe.filter(|_| boot_us() < self.probe_replies_until_us)
+            && let Ok(reply) = probe.recv_claim().await
         {
-            return answer;
+            return reply;
         }
         std::future::pending().await
     }
@@ -200,7 +210,7 @@ impl Speaker {
             self.machine.wake_us(),
             self.renew_us,
             self.bursts.next_us(),
-            self.look_us,
+            self.recheck_us,
         ]
         .into_iter()
         .flatten()
@@ -210,8 +220,8 @@ impl Speaker {
         .unwrap_or_else(|| boot_us() + 10 * RECHECK_INTERVAL_US)
     }
 
-    async fn handle(&mut self, woken: WakeReason) {
-        match woken {
+    async fn handle(&mut self, wake_reason: WakeReason) {
+        match wake_reason {
             WakeReason::Packets => self.receive_adverts().await,
             WakeReason::Claimed(mac, ip) => {
                 if self.param.all_addresses().any(|address| address.ip == ip) {
@@ -220,20 +230,22 @@ impl Speaker {
             }
             WakeReason::Links => self.check_interface().await,
             WakeReason::Terminated => self.step(Event::Stopped).await,
-            WakeReason::Asked(request, answer) => {
-                let said = self.handle_request(request).await;
+            WakeReason::Request(request, reply) => {
+                let response = self.handle_request(request).await;
                 // The client may have disconnected.
-                let _ = answer.send(said);
+                let _ = reply.send(response);
             }
-            WakeReason::Told(name, stand) => self.on_member_state(&name, stand).await,
+            WakeReason::MemberState(name, member_state) => {
+                self.on_member_state(&name, member_state).await
+            }
             WakeReason::Time => self.on_timer().await,
         }
     }
 
     /// Handles a state update from a sync group member; `None` if it is unreachable.
-    async fn on_member_state(&mut self, name: &str, stand: Option<SyncMemberState>) {
-        self.together.record_state(boot_us(), name, stand);
-        if self.together.fault().is_some() != matches!(self.machine.state(), State::Fault(_)) {
+    async fn on_member_state(&mut self, name: &str, member_state: Option<SyncMemberState>) {
+        self.sync_group.record_state(boot_us(), name, member_state);
+        if self.sync_group.fault().is_some() != matches!(self.machine.state(), State::Fault(_)) {
             self.check_interface().await;
         }
         self.follow_sync_group().await;
@@ -241,10 +253,11 @@ impl Speaker {
 
     /// Passes the sync group's state to the election.
     async fn follow_sync_group(&mut self) {
-        let others = self.together.group_state(boot_us());
-        let is_behind = others == SyncGroupState::Lead && *self.machine.state() != State::Master;
-        if others != self.machine.others() || is_behind {
-            self.step(Event::Others(others)).await;
+        let group_state = self.sync_group.group_state(boot_us());
+        let is_behind =
+            group_state == SyncGroupState::Lead && *self.machine.state() != State::Master;
+        if group_state != self.machine.others() || is_behind {
+            self.step(Event::Others(group_state)).await;
         }
     }
 
@@ -253,37 +266,38 @@ impl Speaker {
             name: control::resource_name(&self.env).to_owned(),
             fault: self.fault.clone(),
             is_master: *self.machine.state() == State::Master,
-            obeys_until_us: self.machine.obeys_until_us(),
+            defer_until_us: self.machine.obeys_until_us(),
             is_moving: false,
         }
     }
 
     /// Updates the state for the sync group, sending it immediately if the change is significant.
     fn publish_member_state(&self) {
-        let now = (self.param.together.clone(), self.member_state());
+        let now = (self.param.sync_group.clone(), self.member_state());
         let is_new = |(names, before): &(Vec<String>, SyncMemberState)| {
             *names != now.0
                 || before.is_master != now.1.is_master
                 || before.fault != now.1.fault
-                || (before.obeys_until_us == 0) != (now.1.obeys_until_us == 0)
+                || (before.defer_until_us == 0) != (now.1.defer_until_us == 0)
         };
-        self.stand.send_if_modified(|said| {
-            let is_new = is_new(said);
-            *said = now.clone();
+        self.member_state.send_if_modified(|published| {
+            let is_new = is_new(published);
+            *published = now.clone();
             is_new
         });
     }
 
     /// Cleans up on exit and runs the final notifications.
-    async fn shut_down(self, asked: mpsc::Receiver<control::PendingRequest>) {
-        self.stand
+    async fn shut_down(self, requests: mpsc::Receiver<control::PendingRequest>) {
+        self.member_state
             .send_replace((Vec::new(), SyncMemberState::default()));
         if self.param.vmac
-            && let Ok(seen) = self.holder.snapshot().await
-            && let Some(base) = seen.find_link(&self.param.interface)
-            && let Some(own) = vmac::find(&seen, base.index, self.param.vrid, self.param.is_v4)
+            && let Ok(snapshot) = self.address_manager.snapshot().await
+            && let Some(parent) = snapshot.find_link(&self.param.interface)
+            && let Some(macvlan) =
+                vmac::find(&snapshot, parent.index, self.param.vrid, self.param.is_v4)
         {
-            vmac::remove(self.holder.handle(), own.index).await;
+            vmac::remove(self.address_manager.handle(), macvlan.index).await;
         }
         if self.param.drops_packets()
             && let Err(error) = no_accept::remove(&self.env).await
@@ -295,19 +309,21 @@ impl Speaker {
         self.log("the VRRP speaker has stopped");
         // Dropping the receiver lets the agent's action return. During a move, network clients are
         // waiting for the new speaker, so drop it before the notifications.
-        let asked = Some(asked).filter(|_| !self.is_moving);
+        let requests = Some(requests).filter(|_| !self.is_moving);
         if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
             self.notify(NotifyEvent::Stop);
         } else if !self.was_backup {
             self.notify(NotifyEvent::Backup);
         }
         let Self {
-            attribute, caller, ..
+            attribute,
+            notifier,
+            ..
         } = self;
         // Stop publishing: the agent removes the attribute, and it must not be set again.
         drop(attribute);
-        drop(asked);
-        caller.finish().await;
+        drop(requests);
+        notifier.finish().await;
     }
 
     async fn on_timer(&mut self) {
@@ -321,21 +337,21 @@ impl Speaker {
         if self.renew_us.is_some_and(|at| at <= now_us) {
             self.renew_addresses().await;
         }
-        if self.bursts.is_due(now_us, self.param.announcing) {
+        if self.bursts.is_due(now_us, self.param.garp) {
             self.announce();
         }
-        if self.look_us.is_some_and(|at| at <= now_us) {
+        if self.recheck_us.is_some_and(|at| at <= now_us) {
             self.check_interface().await;
         }
     }
 
     async fn handle_request(&mut self, request: SpeakerRequest) -> SpeakerResponse {
-        let mut refusal = None;
+        let mut error = None;
         match request {
             SpeakerRequest::Status => self.check_interface().await,
-            SpeakerRequest::Reload(env) => refusal = self.reload(env).await.err(),
+            SpeakerRequest::Reload(env) => error = self.reload(env).await.err(),
             SpeakerRequest::Inherit => {
-                self.together.start_move_grace(boot_us());
+                self.sync_group.start_move_grace(boot_us());
                 self.follow_sync_group().await;
                 self.step(Event::Inherited).await;
             }
@@ -345,49 +361,49 @@ impl Speaker {
                     is_moving: true,
                     ..self.member_state()
                 };
-                sync_group::exchange_state(&self.env, &self.param.together, &moving).await;
+                sync_group::exchange_state(&self.env, &self.param.sync_group, &moving).await;
                 self.is_moving = true;
                 self.step(Event::HandedOver).await;
             }
-            SpeakerRequest::Together(stand) => {
-                let name = stand.name.clone();
-                self.on_member_state(&name, Some(stand)).await;
+            SpeakerRequest::MemberState(member_state) => {
+                let name = member_state.name.clone();
+                self.on_member_state(&name, Some(member_state)).await;
             }
         }
         let state = self.machine.state();
         let mut text = state.text(self.param.priority);
-        if let Some((at_us, why)) = &self.dropped
+        if let Some((at_us, reason)) = &self.dropped
             && boot_us() < at_us + LOG_INTERVAL_US
         {
-            text = format!("{text}; {why}");
+            text = format!("{text}; {reason}");
         }
         if matches!(state, State::Backup(_))
-            && let Some(why) = self.together.wait_reason(boot_us())
+            && let Some(reason) = self.sync_group.wait_reason(boot_us())
         {
-            text = format!("{text}; {why}");
+            text = format!("{text}; {reason}");
         }
         SpeakerResponse {
             state: state.word().to_owned(),
             text,
-            refusal,
-            stand: Some(self.member_state()),
+            error,
+            member_state: Some(self.member_state()),
         }
     }
 
     async fn reload(&mut self, env: Env) -> Result<(), OcfError> {
         let param = param::parse_params(&env)?;
         // As on start, an address that is already on this host belongs to something else.
-        if let Ok(seen) = self.holder.snapshot().await {
+        if let Ok(snapshot) = self.address_manager.snapshot().await {
             let is_new = |ip: std::net::IpAddr| {
                 param.all_addresses().any(|a| a.ip == ip)
                     && !self.param.all_addresses().any(|a| a.ip == ip)
             };
-            if let Some(here) = seen.addresses.iter().find(|here| is_new(here.ip)) {
+            if let Some(local) = snapshot.addresses.iter().find(|local| is_new(local.ip)) {
                 let reason = format!(
                     "address {} is already on interface {}; remove it, because the VRRP speaker \
                      adds it itself",
-                    here.ip,
-                    seen.link(here.link).name
+                    local.ip,
+                    snapshot.link(local.link).name
                 );
                 return Err(OcfError::new(crate::terms::OcfExit::ERROR, reason));
             }
@@ -396,24 +412,27 @@ impl Speaker {
         if param.drops_packets() != self.param.drops_packets()
             || (param.drops_packets() && !param.all_addresses().eq(self.param.all_addresses()))
         {
-            let closed = no_accept::apply_rules(&env, &param).await;
-            closed.map_err(OcfError::error)?;
+            let applied = no_accept::apply_rules(&env, &param).await;
+            applied.map_err(OcfError::error)?;
         }
         self.env = env;
         if param == self.param {
             return Ok(());
         }
-        let had = self.held_addresses();
-        self.form = param.checksum.unwrap_or(self.form);
+        let old_addresses = self.held_addresses();
+        self.checksum_variant = param.checksum.unwrap_or(self.checksum_variant);
         self.param = param;
-        self.together.set_members(&self.param.together);
-        self.ear.forget();
-        self.teller.clear_rejection();
+        self.sync_group.set_members(&self.param.sync_group);
+        self.validator.forget();
+        self.status_tracker.clear_rejection();
         // Reopen the sockets, since the peers may have changed.
-        self.place = None;
+        self.interface = None;
         self.check_interface().await;
-        let has = self.held_addresses();
-        for (link, address) in had.iter().filter(|home| !has.contains(home)) {
+        let new_addresses = self.held_addresses();
+        for (link, address) in old_addresses
+            .iter()
+            .filter(|entry| !new_addresses.contains(entry))
+        {
             self.release(*link, address).await;
         }
         if *self.machine.state() == State::Master {
@@ -425,21 +444,24 @@ impl Speaker {
 
     /// Returns the addresses currently held, with their interface indexes.
     fn held_addresses(&self) -> Vec<(u32, VirtualAddress)> {
-        let place = self.place.as_ref();
-        place
+        let interface = self.interface.as_ref();
+        interface
             .filter(|_| *self.machine.state() == State::Master)
-            .map(|place| place.homes.clone())
+            .map(|interface| interface.addresses.clone())
             .unwrap_or_default()
     }
 
     /// Checks whether the interface is usable, and opens it.
     async fn check_interface(&mut self) {
-        self.look_us = None;
-        let settled = self.open_interface().await;
-        self.fault = settled.as_ref().err().cloned();
-        match settled.and_then(|()| self.together.fault().map_or(Ok(()), Err)) {
+        self.recheck_us = None;
+        let opened = self.open_interface().await;
+        self.fault = opened.as_ref().err().cloned();
+        match opened.and_then(|()| self.sync_group.fault().map_or(Ok(()), Err)) {
             Ok(()) => {
-                let from = self.place.as_ref().map(|place| place.wire.source_ip());
+                let from = self
+                    .interface
+                    .as_ref()
+                    .map(|interface| interface.socket.source_ip());
                 if let Some(from) = from {
                     let settings = self.param.settings(from);
                     if settings != *self.machine.settings() {
@@ -450,29 +472,31 @@ impl Speaker {
                     self.step(Event::Fit).await;
                 }
             }
-            Err(why) => {
-                self.look_us = Some(boot_us() + RECHECK_INTERVAL_US);
-                self.step(Event::Unfit(why)).await;
+            Err(reason) => {
+                self.recheck_us = Some(boot_us() + RECHECK_INTERVAL_US);
+                self.step(Event::Unfit(reason)).await;
             }
         }
     }
 
     async fn open_interface(&mut self) -> Result<(), String> {
         let name = &self.param.interface;
-        let seen = match self.holder.snapshot().await {
+        let snapshot = match self.address_manager.snapshot().await {
             // A dump may miss an entry while links change, so two dumps must confirm that it is
             // gone.
-            Ok(seen) if seen.find_link(name).is_none() => self.holder.snapshot().await,
-            seen => seen,
+            Ok(snapshot) if snapshot.find_link(name).is_none() => {
+                self.address_manager.snapshot().await
+            }
+            snapshot => snapshot,
         };
-        let seen = match seen {
-            Ok(seen) => seen,
+        let snapshot = match snapshot {
+            Ok(snapshot) => snapshot,
             // Tolerate a failed query; the next check retries it.
-            Err(_) if self.place.is_some() => return Ok(()),
+            Err(_) if self.interface.is_some() => return Ok(()),
             Err(error) => return Err(error.to_string()),
         };
-        let Some(link) = seen.find_link(name) else {
-            self.place = None;
+        let Some(link) = snapshot.find_link(name) else {
+            self.interface = None;
             return Err(format!("interface {name} does not exist"));
         };
         if !link.up {
@@ -486,14 +510,14 @@ impl Speaker {
                 "interface {name} has no link (state {state}); check cable and switch"
             ));
         }
-        let source = socket::source_address(&self.param, link, &seen.addresses);
-        let is_open = self.place.as_ref().is_some_and(|place| {
+        let source = socket::source_address(&self.param, link, &snapshot.addresses);
+        let is_open = self.interface.as_ref().is_some_and(|interface| {
             // Reopen if the source address is no longer local; it may have moved to another host.
-            let from = place.wire.source_ip();
+            let from = interface.socket.source_ip();
             let stays = self.param.source == Some(from)
                 || source.is_none()
-                || seen.addresses.iter().any(|here| here.ip == from);
-            place.link.index == link.index && place.link.mac == link.mac && stays
+                || snapshot.addresses.iter().any(|local| local.ip == from);
+            interface.link.index == link.index && interface.link.mac == link.mac && stays
         });
         if is_open {
             return Ok(());
@@ -510,16 +534,17 @@ impl Speaker {
             ));
         };
         let (vrid, is_v4) = (self.param.vrid, self.param.is_v4);
-        let home = if !self.param.vmac {
+        let address_link = if !self.param.vmac {
             link
-        } else if let Some(own) = vmac::find(&seen, link.index, vrid, is_v4) {
-            own
+        } else if let Some(macvlan) = vmac::find(&snapshot, link.index, vrid, is_v4) {
+            macvlan
         } else {
-            vmac::create(self.holder.handle(), &seen, link, vrid, is_v4).await?;
+            vmac::create(self.address_manager.handle(), &snapshot, link, vrid, is_v4).await?;
             return Err("waiting for the virtual MAC interface to come up".to_owned());
         };
-        let homes = lease::resolve_interfaces(self.param.all_addresses(), home.index, &seen)?;
-        let wire = AdvertSocket::open(&self.param, link, home, from)
+        let addresses =
+            lease::resolve_interfaces(self.param.all_addresses(), address_link.index, &snapshot)?;
+        let socket = AdvertSocket::open(&self.param, link, address_link, from)
             .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
         let probe = AddressProbe::open(link);
         if let Err(error) = &probe {
@@ -527,11 +552,11 @@ impl Speaker {
                 "addresses will be taken over without probing: {error}"
             ));
         }
-        self.place = Some(InterfaceState {
-            wire,
+        self.interface = Some(InterfaceState {
+            socket,
             probe: probe.ok(),
-            homes,
-            links: seen.links.clone(),
+            addresses,
+            links: snapshot.links.clone(),
             link: link.clone(),
         });
         Ok(())
@@ -540,35 +565,35 @@ impl Speaker {
     async fn receive_adverts(&mut self) {
         let expected = self.param.expected_advert();
         loop {
-            let Some(place) = &mut self.place else {
+            let Some(interface) = &mut self.interface else {
                 return;
             };
-            let Some(datagram) = place.wire.try_recv() else {
+            let Some(datagram) = interface.socket.try_recv() else {
                 return;
             };
             // Some switches reflect our own adverts.
             if datagram.from == self.machine.settings().source {
                 continue;
             }
-            match self.ear.hear(&datagram, &expected) {
+            match self.validator.hear(&datagram, &expected) {
                 Ok(None) => {}
-                Ok(Some(heard)) => self.on_advert(heard).await,
+                Ok(Some(advert)) => self.on_advert(advert).await,
                 Err(dropped) => self.on_rejected_advert(&dropped),
             }
         }
     }
 
-    async fn on_advert(&mut self, heard: AcceptedAdvert) {
-        self.teller.record_advert(boot_us());
+    async fn on_advert(&mut self, advert: AcceptedAdvert) {
+        self.status_tracker.record_advert(boot_us());
         if self.param.checksum.is_none() {
-            self.form = heard.checksum;
+            self.checksum_variant = advert.checksum;
         }
         let was_master = *self.machine.state() == State::Master;
-        let is_lower = heard.priority > 0;
+        let is_lower = advert.priority > 0;
         self.step(Event::Heard {
-            from: heard.from,
-            priority: heard.priority,
-            interval_us: u64::from(heard.interval_ms) * 1000,
+            from: advert.from,
+            priority: advert.priority,
+            interval_us: u64::from(advert.interval_ms) * 1000,
         })
         .await;
         if was_master && is_lower && *self.machine.state() == State::Master {
@@ -576,22 +601,25 @@ impl Speaker {
         }
     }
 
-    fn notify(&self, said: NotifyEvent) {
+    fn notify(&self, event: NotifyEvent) {
         let VrrpParams {
             notify, priority, ..
         } = &self.param;
-        self.caller.enqueue(notify, said, *priority);
+        self.notifier.enqueue(notify, event, *priority);
     }
 
     fn on_rejected_advert(&mut self, dropped: &RejectedAdvert) {
         self.dropped_count += 1;
-        let (now_us, why) = (boot_us(), dropped.to_string());
-        self.teller.record_rejection(now_us, dropped);
+        let (now_us, reason) = (boot_us(), dropped.to_string());
+        self.status_tracker.record_rejection(now_us, dropped);
         self.publish_status();
         let is_old = |(at_us, _): &(u64, String)| now_us >= at_us + LOG_INTERVAL_US;
         if self.dropped.as_ref().is_none_or(is_old) {
-            self.log(&format!("{why} ({} dropped in total)", self.dropped_count));
-            self.dropped = Some((now_us, why));
+            self.log(&format!(
+                "{reason} ({} dropped in total)",
+                self.dropped_count
+            ));
+            self.dropped = Some((now_us, reason));
         }
     }
 
@@ -604,8 +632,8 @@ impl Speaker {
             let mut effects = Vec::new();
             self.machine.step(boot_us(), event, &mut effects);
             for effect in effects {
-                if let Err(why) = self.perform(effect).await {
-                    next = Some(Event::Unfit(why));
+                if let Err(reason) = self.perform(effect).await {
+                    next = Some(Event::Unfit(reason));
                     is_broken = true;
                 }
             }
@@ -614,7 +642,7 @@ impl Speaker {
                 let text = state.text(self.param.priority);
                 self.log(&text);
                 if *state == State::Master {
-                    self.ear.forget();
+                    self.validator.forget();
                 }
                 match (&before, state) {
                     (_, State::Master) => self.notify(NotifyEvent::Master),
@@ -630,15 +658,15 @@ impl Speaker {
         }
         if is_broken {
             self.fault = match self.machine.state() {
-                State::Fault(why) => Some(why.clone()),
+                State::Fault(reason) => Some(reason.clone()),
                 _ => None,
             };
             // Reopen the interface after any failure.
-            self.place = None;
+            self.interface = None;
         }
         self.publish_status();
-        if matches!(self.machine.state(), State::Fault(_)) && self.look_us.is_none() {
-            self.look_us = Some(boot_us() + RECHECK_INTERVAL_US);
+        if matches!(self.machine.state(), State::Fault(_)) && self.recheck_us.is_none() {
+            self.recheck_us = Some(boot_us() + RECHECK_INTERVAL_US);
         }
     }
 
@@ -649,11 +677,13 @@ impl Speaker {
             return;
         }
         let (now_us, priority) = (boot_us(), self.param.priority);
-        let story = self.teller.status(now_us, wall_s(), state, priority);
-        self.attribute.send_if_modified(|known| {
-            let is_new = known != story;
+        let status = self
+            .status_tracker
+            .status(now_us, wall_s(), state, priority);
+        self.attribute.send_if_modified(|published| {
+            let is_new = published != status;
             if is_new {
-                known.clone_from(story);
+                published.clone_from(status);
             }
             is_new
         });
@@ -666,15 +696,22 @@ impl Speaker {
             Effect::Drop => {
                 self.renew_us = None;
                 self.bursts = AnnounceSchedule::default();
-                let homes = self.place.as_ref().map(|place| place.homes.clone());
-                for (link, address) in homes.unwrap_or_default() {
+                let addresses = self
+                    .interface
+                    .as_ref()
+                    .map(|interface| interface.addresses.clone());
+                for (link, address) in addresses.unwrap_or_default() {
                     self.release(link, &address).await;
                 }
             }
             Effect::Announce => self.begin_announcing(),
             Effect::Ask => {
-                self.answers_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
-                if let Some(probe) = self.place.as_ref().and_then(|place| place.probe.as_ref()) {
+                self.probe_replies_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
+                if let Some(probe) = self
+                    .interface
+                    .as_ref()
+                    .and_then(|interface| interface.probe.as_ref())
+                {
                     probe.send_probes(self.param.all_addresses().map(|address| address.ip));
                 }
             }
@@ -692,8 +729,10 @@ impl Speaker {
             auth: self.param.auth,
         };
         let password = self.param.ah_password.as_deref();
-        if let Some(place) = &mut self.place
-            && let Err(error) = place.wire.send(&advert, self.form, password)
+        if let Some(interface) = &mut self.interface
+            && let Err(error) = interface
+                .socket
+                .send(&advert, self.checksum_variant, password)
         {
             self.log(&format!("failed to send an advert: {error}"));
         }
@@ -701,62 +740,62 @@ impl Speaker {
 
     async fn acquire_addresses(&mut self) -> Result<(), String> {
         self.renew_us = Some(boot_us() + lease::RENEW_INTERVAL_US);
-        let place = self
-            .place
+        let interface = self
+            .interface
             .as_ref()
             .ok_or("the interface no longer exists")?;
-        for (link, address) in &place.homes {
-            self.holder.add_or_renew(*link, address).await?;
+        for (link, address) in &interface.addresses {
+            self.address_manager.add_or_renew(*link, address).await?;
         }
         Ok(())
     }
 
     async fn renew_addresses(&mut self) {
         if *self.machine.state() == State::Master
-            && let Err(why) = self.acquire_addresses().await
+            && let Err(reason) = self.acquire_addresses().await
         {
-            self.step(Event::Unfit(why)).await;
-            self.place = None;
+            self.step(Event::Unfit(reason)).await;
+            self.interface = None;
         }
     }
 
     async fn release(&self, link: u32, address: &VirtualAddress) {
-        if let Err(error) = self.holder.release(link, address).await {
+        if let Err(error) = self.address_manager.release(link, address).await {
             // The address is no longer renewed, so it expires within two seconds.
             self.log(&error.to_string());
         }
     }
 
     fn begin_announcing(&mut self) {
-        if self.param.announcing.count > 0 {
+        if self.param.garp.count > 0 {
             self.announce();
         }
-        self.bursts.begin(boot_us(), self.param.announcing);
+        self.bursts.begin(boot_us(), self.param.garp);
     }
 
     /// Sends one announcement for each address.
     fn announce(&self) {
-        let Some(place) = &self.place else {
+        let Some(interface) = &self.interface else {
             return;
         };
-        for link in place.links.iter().filter(|link| link.is_ethernet()) {
-            let here: Vec<_> = place
-                .homes
+        for link in interface.links.iter().filter(|link| link.is_ethernet()) {
+            let local: Vec<_> = interface
+                .addresses
                 .iter()
                 .filter(|(index, _)| *index == link.index)
                 .collect();
-            if here.is_empty() {
+            if local.is_empty() {
                 continue;
             }
-            let Ok(mut wire) = garp::PacketSocket::open(link) else {
+            let Ok(mut socket) = garp::PacketSocket::open(link) else {
                 continue;
             };
-            for (_, address) in here {
+            for (_, address) in local {
                 // A full queue is not fatal; the announcement is repeated.
-                drop(wire.announce(address.ip));
+                drop(socket.announce(address.ip));
             }
             // Closing a packet socket blocks.
-            tokio::task::spawn_blocking(move || drop(wire));
+            tokio::task::spawn_blocking(move || drop(socket));
         }
     }
 

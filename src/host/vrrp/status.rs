@@ -59,8 +59,8 @@ pub struct RejectionDetails {
 }
 
 impl RejectionDetails {
-    fn from_rejected(dropped: &RejectedAdvert) -> Self {
-        let cure = match &dropped.why {
+    fn from_rejected(rejected: &RejectedAdvert) -> Self {
+        let hint = match &rejected.why {
             RejectReason::Version(theirs, _) => Some(("version", theirs.to_string())),
             RejectReason::AuthType(theirs @ ("none" | "pass" | "ah"), _) => {
                 Some(("auth_type", (*theirs).to_owned()))
@@ -69,9 +69,9 @@ impl RejectionDetails {
             _ => None,
         };
         Self {
-            from: dropped.from,
-            why: dropped.why.to_string(),
-            cure: cure.map(|(name, value)| (name.to_owned(), value)),
+            from: rejected.from,
+            why: rejected.why.to_string(),
+            cure: hint.map(|(name, value)| (name.to_owned(), value)),
         }
     }
 }
@@ -100,32 +100,32 @@ impl Story {
 /// wall-clock.
 #[derive(Debug, Default)]
 pub(super) struct SpeakerStatusTracker {
-    story: Story,
-    heard_us: Option<u64>,
-    dropped_us: u64,
+    status: Story,
+    last_advert_us: Option<u64>,
+    last_rejection_us: u64,
     /// Time when the rejection reason was last updated.
-    refused_us: u64,
+    reason_updated_us: u64,
 }
 
 impl SpeakerStatusTracker {
     /// Records a valid advert from a peer.
     pub(super) fn record_advert(&mut self, now_us: u64) {
-        self.heard_us = Some(now_us);
+        self.last_advert_us = Some(now_us);
     }
 
     /// Records a rejected advert from a peer.
-    pub(super) fn record_rejection(&mut self, now_us: u64, dropped: &RejectedAdvert) {
-        (self.heard_us, self.dropped_us) = (Some(now_us), now_us);
+    pub(super) fn record_rejection(&mut self, now_us: u64, rejected: &RejectedAdvert) {
+        (self.last_advert_us, self.last_rejection_us) = (Some(now_us), now_us);
         // Rate-limit updates: some reasons contain a different number for each advert.
-        if self.story.refused.is_none() || now_us >= self.refused_us + REJECTION_HOLD_US {
-            self.refused_us = now_us;
-            self.story.refused = Some(RejectionDetails::from_rejected(dropped));
+        if self.status.refused.is_none() || now_us >= self.reason_updated_us + REJECTION_HOLD_US {
+            self.reason_updated_us = now_us;
+            self.status.refused = Some(RejectionDetails::from_rejected(rejected));
         }
     }
 
     /// Clears the rejection after a parameter change, which may have fixed it.
     pub(super) fn clear_rejection(&mut self) {
-        self.story.refused = None;
+        self.status.refused = None;
     }
 
     /// Returns the current status.
@@ -136,22 +136,22 @@ impl SpeakerStatusTracker {
         state: &State,
         priority: u8,
     ) -> &Story {
-        let last = &self.story;
-        let word = state.word();
+        let last = &self.status;
+        let state_name = state.word();
         let (master, mac) = match state {
             State::Backup(other) => (other.as_ref(), None),
             State::Contested(mac) => (None, Some(mac_text(mac))),
             _ => (None, None),
         };
-        let silent_us = now_us.saturating_sub(*self.heard_us.get_or_insert(now_us));
+        let silent_us = now_us.saturating_sub(*self.last_advert_us.get_or_insert(now_us));
         let began_s = now_s - i64::try_from(silent_us / 1_000_000).unwrap_or(0);
-        self.story = Story {
-            since_s: if last.state == word {
+        self.status = Story {
+            since_s: if last.state == state_name {
                 last.since_s
             } else {
                 now_s
             },
-            state: word.to_owned(),
+            state: state_name.to_owned(),
             text: state.text(priority),
             priority,
             master: master.map(|other| other.from),
@@ -160,10 +160,10 @@ impl SpeakerStatusTracker {
             refused: last
                 .refused
                 .clone()
-                .filter(|_| now_us < self.dropped_us + REJECTION_EXPIRY_US),
+                .filter(|_| now_us < self.last_rejection_us + REJECTION_EXPIRY_US),
             quiet_since_s: (silent_us > QUIET_US).then(|| last.quiet_since_s.unwrap_or(began_s)),
         };
-        &self.story
+        &self.status
     }
 }
 
@@ -180,52 +180,54 @@ mod tests {
 
     #[test]
     fn status_changes_only_on_significant_events() {
-        let mut teller = SpeakerStatusTracker::default();
+        let mut tracker = SpeakerStatusTracker::default();
         let from = "192.0.2.7".parse().unwrap();
         let other = |priority| State::Backup(Some(PeerMaster { from, priority }));
-        let first = teller.status(0, 1000, &other(110), 100).clone();
+        let first = tracker.status(0, 1000, &other(110), 100).clone();
         assert_eq!(first.text, "backup of 192.0.2.7 (priority 110, ours 100)");
         assert_eq!((first.since_s, first.master_priority), (1000, Some(110)));
-        teller.record_advert(SECOND_US);
-        assert_eq!(*teller.status(SECOND_US, 1001, &other(110), 100), first);
-        let dropped = RejectedAdvert {
+        tracker.record_advert(SECOND_US);
+        assert_eq!(*tracker.status(SECOND_US, 1001, &other(110), 100), first);
+        let rejected = RejectedAdvert {
             from,
             why: RejectReason::Interval(2, 1),
         };
-        teller.record_rejection(2 * SECOND_US, &dropped);
-        let told = teller.status(2 * SECOND_US, 1002, &other(110), 100).clone();
-        let refused = told.refused.clone().unwrap();
-        let cure = Some(("advert_int".into(), "2".into()));
-        assert_eq!(refused.cure, cure);
-        assert_eq!(Story::read(&told.value()), Some(told));
+        tracker.record_rejection(2 * SECOND_US, &rejected);
+        let published = tracker
+            .status(2 * SECOND_US, 1002, &other(110), 100)
+            .clone();
+        let refused = published.refused.clone().unwrap();
+        let hint = Some(("advert_int".into(), "2".into()));
+        assert_eq!(refused.cure, hint);
+        assert_eq!(Story::read(&published.value()), Some(published));
         let other_way = RejectedAdvert {
             from,
             why: RejectReason::Replayed(1, 2),
         };
-        teller.record_rejection(3 * SECOND_US, &other_way);
-        let later = teller.status(3 * SECOND_US, 1003, &other(110), 100);
+        tracker.record_rejection(3 * SECOND_US, &other_way);
+        let later = tracker.status(3 * SECOND_US, 1003, &other(110), 100);
         assert_eq!(later.refused, Some(refused));
         assert_eq!(
-            *teller.status(200 * SECOND_US, 1200, &other(110), 100),
+            *tracker.status(200 * SECOND_US, 1200, &other(110), 100),
             first
         );
     }
 
     #[test]
     fn quiet_period_starts_at_last_advert() {
-        let mut teller = SpeakerStatusTracker::default();
-        teller.record_advert(0);
+        let mut tracker = SpeakerStatusTracker::default();
+        tracker.record_advert(0);
         let hour_us = 3600 * SECOND_US;
         let mut quiet = |now_us: u64| {
             let now_s = i64::try_from(now_us / SECOND_US).unwrap();
-            let told = teller.status(now_us, now_s, &State::Master, 100);
-            told.quiet_since_s
+            let published = tracker.status(now_us, now_s, &State::Master, 100);
+            published.quiet_since_s
         };
         assert_eq!(quiet(hour_us), None);
         assert_eq!(quiet(hour_us + 5 * SECOND_US), Some(0));
         assert_eq!(quiet(30 * hour_us), Some(0));
-        teller.record_advert(31 * hour_us);
-        let told = teller.status(31 * hour_us, 0, &State::Master, 100);
-        assert_eq!(told.quiet_since_s, None);
+        tracker.record_advert(31 * hour_us);
+        let published = tracker.status(31 * hour_us, 0, &State::Master, 100);
+        assert_eq!(published.quiet_since_s, None);
     }
 }

@@ -29,7 +29,8 @@ pub(super) struct SyncMemberState {
     pub(super) fault: Option<String>,
     pub(super) is_master: bool,
     /// Time until which it defers to another master.
-    pub(super) obeys_until_us: u64,
+    #[serde(rename = "obeys_until_us")]
+    pub(super) defer_until_us: u64,
     /// Whether it is moving to another node.
     pub(super) is_moving: bool,
 }
@@ -38,26 +39,33 @@ pub(super) struct SyncMemberState {
 #[derive(Debug, Default)]
 pub(super) struct SyncGroupTracker {
     /// State by name; `None` if the member does not respond.
-    known: BTreeMap<String, Option<SyncMemberState>>,
+    members: BTreeMap<String, Option<SyncMemberState>>,
     moving_until_us: u64,
 }
 
 impl SyncGroupTracker {
     /// Sets the member list.
     pub(super) fn set_members(&mut self, names: &[String]) {
-        self.known.retain(|name, _| names.contains(name));
+        self.members.retain(|name, _| names.contains(name));
         for name in names {
-            self.known.entry(name.clone()).or_default();
+            self.members.entry(name.clone()).or_default();
         }
     }
 
     /// Records a member's state, or `None` if it did not respond.
-    pub(super) fn record_state(&mut self, now_us: u64, name: &str, stand: Option<SyncMemberState>) {
-        let Some(known) = self.known.get_mut(name) else {
+    pub(super) fn record_state(
+        &mut self,
+        now_us: u64,
+        name: &str,
+        member_state: Option<SyncMemberState>,
+    ) {
+        let Some(entry) = self.members.get_mut(name) else {
             return;
         };
-        let is_moving = stand.as_ref().is_some_and(|stand| stand.is_moving);
-        *known = stand.filter(|_| !is_moving);
+        let is_moving = member_state
+            .as_ref()
+            .is_some_and(|member_state| member_state.is_moving);
+        *entry = member_state.filter(|_| !is_moving);
         if is_moving {
             self.start_move_grace(now_us);
         }
@@ -70,20 +78,20 @@ impl SyncGroupTracker {
 
     /// Returns a member's fault, which applies to the whole group.
     pub(super) fn fault(&self) -> Option<String> {
-        self.known.iter().find_map(|(name, stand)| {
-            let why = stand.as_ref()?.fault.as_ref()?;
+        self.members.iter().find_map(|(name, member_state)| {
+            let reason = member_state.as_ref()?.fault.as_ref()?;
             Some(format!(
-                "{name}, a member of the same sync group, has a fault: {why}"
+                "{name}, a member of the same sync group, has a fault: {reason}"
             ))
         })
     }
 
     /// Returns the group's constraint on the local election.
     pub(super) fn group_state(&self, now_us: u64) -> SyncGroupState {
-        let mut there = self.known.values().flatten();
+        let mut states = self.members.values().flatten();
         if self.wait_reason(now_us).is_some() {
             SyncGroupState::Wait
-        } else if there.any(|stand| stand.is_master) {
+        } else if states.any(|member_state| member_state.is_master) {
             SyncGroupState::Lead
         } else {
             SyncGroupState::Free
@@ -92,32 +100,34 @@ impl SyncGroupTracker {
 
     /// Describes the member that prevents this speaker from becoming master.
     pub(super) fn wait_reason(&self, now_us: u64) -> Option<String> {
-        self.known.iter().find_map(|(name, stand)| match stand {
-            None if now_us < self.moving_until_us => None,
-            None => Some(format!(
-                "waiting for {name}, whose speaker is not running on this node"
-            )),
-            Some(stand) if stand.fault.is_some() => {
-                Some(format!("waiting for {name}, which has a fault"))
-            }
-            Some(stand) if now_us < stand.obeys_until_us => {
-                Some(format!("waiting for {name}, which is not master"))
-            }
-            Some(_) => None,
-        })
+        self.members
+            .iter()
+            .find_map(|(name, member_state)| match member_state {
+                None if now_us < self.moving_until_us => None,
+                None => Some(format!(
+                    "waiting for {name}, whose speaker is not running on this node"
+                )),
+                Some(member_state) if member_state.fault.is_some() => {
+                    Some(format!("waiting for {name}, which has a fault"))
+                }
+                Some(member_state) if now_us < member_state.defer_until_us => {
+                    Some(format!("waiting for {name}, which is not master"))
+                }
+                Some(_) => None,
+            })
     }
 }
 
 /// Sends state updates to the members until the receiver of their responses is dropped.
 pub(super) async fn run_state_exchange(
     env: Env,
-    mut stand: watch::Receiver<(Vec<String>, SyncMemberState)>,
-    answers: mpsc::Sender<(String, Option<SyncMemberState>)>,
+    mut member_state: watch::Receiver<(Vec<String>, SyncMemberState)>,
+    responses: mpsc::Sender<(String, Option<SyncMemberState>)>,
 ) {
     loop {
-        let (names, ours) = stand.borrow_and_update().clone();
-        for (name, answer) in exchange_state(&env, &names, &ours).await {
-            if answers.send((name, answer)).await.is_err() {
+        let (names, ours) = member_state.borrow_and_update().clone();
+        for (name, response) in exchange_state(&env, &names, &ours).await {
+            if responses.send((name, response)).await.is_err() {
                 return;
             }
         }
@@ -126,7 +136,7 @@ pub(super) async fn run_state_exchange(
         } else {
             UPDATE_INTERVAL
         };
-        if let Ok(Err(_)) = tokio::time::timeout(pause, stand.changed()).await {
+        if let Ok(Err(_)) = tokio::time::timeout(pause, member_state.changed()).await {
             return;
         }
     }
@@ -138,13 +148,16 @@ pub(super) async fn exchange_state(
     names: &[String],
     ours: &SyncMemberState,
 ) -> Vec<(String, Option<SyncMemberState>)> {
-    let asked = names.iter().map(|name| async move {
-        let request = SpeakerRequest::Together(ours.clone());
-        let answer = control::send_request_to(env, name, &request, RESPONSE_TIMEOUT).await;
-        let stand = answer.ok().flatten().and_then(|answer| answer.stand);
-        (name.clone(), stand)
+    let exchanges = names.iter().map(|name| async move {
+        let request = SpeakerRequest::MemberState(ours.clone());
+        let response = control::send_request_to(env, name, &request, RESPONSE_TIMEOUT).await;
+        let member_state = response
+            .ok()
+            .flatten()
+            .and_then(|response| response.member_state);
+        (name.clone(), member_state)
     });
-    futures_util::future::join_all(asked).await
+    futures_util::future::join_all(exchanges).await
 }
 
 #[cfg(test)]
@@ -153,55 +166,56 @@ mod tests {
 
     #[test]
     fn all_are_master_or_none() {
-        let mut together = SyncGroupTracker::default();
+        let mut group = SyncGroupTracker::default();
         assert_eq!(
-            together.group_state(0),
+            group.group_state(0),
             SyncGroupState::Free,
             "a speaker without a group is unconstrained"
         );
-        together.set_members(&["a".to_owned(), "b".to_owned()]);
-        let stand = |name: &str| SyncMemberState {
+        group.set_members(&["a".to_owned(), "b".to_owned()]);
+        let member_state = |name: &str| SyncMemberState {
             name: name.to_owned(),
             ..SyncMemberState::default()
         };
-        together.record_state(1, "a", Some(stand("a")));
+        group.record_state(1, "a", Some(member_state("a")));
         assert_eq!(
-            together.group_state(1),
+            group.group_state(1),
             SyncGroupState::Wait,
             "b has not responded"
         );
-        let obeys = SyncMemberState {
-            obeys_until_us: 9,
-            ..stand("b")
+        let deferring = SyncMemberState {
+            defer_until_us: 9,
+            ..member_state("b")
         };
-        together.record_state(1, "b", Some(obeys));
-        assert_eq!(together.group_state(8), SyncGroupState::Wait);
-        assert_eq!(together.group_state(9), SyncGroupState::Free);
+        group.record_state(1, "b", Some(deferring));
+        assert_eq!(group.group_state(8), SyncGroupState::Wait);
+        assert_eq!(group.group_state(9), SyncGroupState::Free);
         let master = SyncMemberState {
             is_master: true,
-            ..stand("b")
+            ..member_state("b")
         };
-        together.record_state(9, "b", Some(master));
-        assert_eq!(together.group_state(9), SyncGroupState::Lead);
+        group.record_state(9, "b", Some(master));
+        assert_eq!(group.group_state(9), SyncGroupState::Lead);
         let bad = SyncMemberState {
             fault: Some("no cable".to_owned()),
-            ..stand("a")
+            ..member_state("a")
         };
-        together.record_state(9, "a", Some(bad));
-        assert_eq!(together.group_state(9), SyncGroupState::Wait);
-        assert!(together.fault().is_some_and(|why| why.starts_with("a, ")));
-        together.record_state(9, "not-a-member", None);
+        group.record_state(9, "a", Some(bad));
+        assert_eq!(group.group_state(9), SyncGroupState::Wait);
+        assert!(
+            group
+                .fault()
+                .is_some_and(|reason| reason.starts_with("a, "))
+        );
+        group.record_state(9, "not-a-member", None);
 
         // The whole group moves, one member at a time.
         let moving = SyncMemberState {
             is_moving: true,
-            ..stand("a")
+            ..member_state("a")
         };
-        together.record_state(10, "a", Some(moving));
-        assert_eq!(together.group_state(10), SyncGroupState::Lead);
-        assert_eq!(
-            together.group_state(10 + MOVE_GRACE_US),
-            SyncGroupState::Wait
-        );
+        group.record_state(10, "a", Some(moving));
+        assert_eq!(group.group_state(10), SyncGroupState::Lead);
+        assert_eq!(group.group_state(10 + MOVE_GRACE_US), SyncGroupState::Wait);
     }
 }

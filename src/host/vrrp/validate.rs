@@ -107,7 +107,7 @@ impl AdvertValidator {
         let from = datagram.from;
         self.validate(datagram, expected)
             .map(Some)
-            .map_err(|why| RejectedAdvert { from, why })
+            .map_err(|reason| RejectedAdvert { from, why: reason })
     }
 
     fn validate(
@@ -116,9 +116,9 @@ impl AdvertValidator {
         expected: &ExpectedAdvert,
     ) -> Result<AcceptedAdvert, RejectReason> {
         let from = datagram.from;
-        let (least, greatest) = expected.ttl;
-        if !(least..=greatest).contains(&datagram.ttl) {
-            return Err(RejectReason::Ttl(datagram.ttl, least, greatest));
+        let (min, max) = expected.ttl;
+        if !(min..=max).contains(&datagram.ttl) {
+            return Err(RejectReason::Ttl(datagram.ttl, min, max));
         }
         if !expected.peers.is_empty() && !expected.peers.contains(&from) {
             return Err(RejectReason::Stranger);
@@ -146,14 +146,14 @@ impl AdvertValidator {
         if theirs != expected.auth {
             return Err(RejectReason::Password);
         }
-        if let (Some(seal), Some(password)) = (&datagram.seal, &expected.ah_password) {
-            if !seal.is_by(password) {
+        if let (Some(auth_header), Some(password)) = (&datagram.seal, &expected.ah_password) {
+            if !auth_header.is_by(password) {
                 return Err(RejectReason::Password);
             }
             if let Some(last) = self.sequences.get(&from)
-                && seal.sequence <= *last
+                && auth_header.sequence <= *last
             {
-                return Err(RejectReason::Replayed(seal.sequence, *last));
+                return Err(RejectReason::Replayed(auth_header.sequence, *last));
             }
         }
         let is_trusted = expected.trusts_master && self.master == Some(from);
@@ -171,8 +171,8 @@ impl AdvertValidator {
             self.forget();
         } else {
             self.master = Some(from);
-            if let Some(seal) = &datagram.seal {
-                self.sequences.insert(from, seal.sequence);
+            if let Some(auth_header) = &datagram.seal {
+                self.sequences.insert(from, auth_header.sequence);
             }
         }
         Ok(AcceptedAdvert {
@@ -260,7 +260,7 @@ mod tests {
 
     /// Builds a packet from the advert and returns the validation result.
     fn hear(
-        ear: &mut AdvertValidator,
+        validator: &mut AdvertValidator,
         advert: &Advert,
         expected: &ExpectedAdvert,
         ttl: u8,
@@ -275,25 +275,25 @@ mod tests {
             ah_password: (advert.auth == Auth::Ah).then_some("1234"),
         }
         .around(&message);
-        match ear.hear(&Datagram::v4(&packet).unwrap(), expected) {
-            Ok(Some(heard)) => format!("accepted {}", heard.priority),
+        match validator.hear(&Datagram::v4(&packet).unwrap(), expected) {
+            Ok(Some(accepted)) => format!("accepted {}", accepted.priority),
             Ok(None) => "not for us".to_owned(),
-            Err(dropped) => dropped.to_string(),
+            Err(rejected) => rejected.to_string(),
         }
     }
 
     #[test]
     fn rejections_explain_mismatch_and_fix() {
         let (right, ours) = (advert(), expected());
-        let say = |advert: &Advert, expected: &ExpectedAdvert, ttl| {
+        let verdict = |advert: &Advert, expected: &ExpectedAdvert, ttl| {
             hear(&mut AdvertValidator::default(), advert, expected, ttl, 1)
                 .replace("dropped an advert from 192.0.2.7: ", "")
         };
-        assert_eq!(say(&right, &ours, 255), "accepted 100");
+        assert_eq!(verdict(&right, &ours, 255), "accepted 100");
         let with = |change: &dyn Fn(&mut Advert)| {
             let mut advert = right.clone();
             change(&mut advert);
-            say(&advert, &ours, 255)
+            verdict(&advert, &ours, 255)
         };
         assert_eq!(with(&|a| a.vrid = 7), "not for us");
         assert_eq!(
@@ -317,7 +317,7 @@ mod tests {
             "interval is 2 s, expected 1 s; set advert_int=2 here, or 1 on the peer"
         );
         assert_eq!(
-            say(&right, &ours, 64),
+            verdict(&right, &ours, 64),
             "TTL is 64, expected 255 to 255: the advert crossed a router"
         );
         let strict = ExpectedAdvert {
@@ -325,28 +325,34 @@ mod tests {
             ..ours.clone()
         };
         assert_eq!(
-            say(&right, &strict, 255),
+            verdict(&right, &strict, 255),
             "sender is not a configured peer; add it to the parameter peers"
         );
     }
 
     #[test]
     fn a_known_master_may_have_other_addresses() {
-        let mut ear = AdvertValidator::default();
+        let mut validator = AdvertValidator::default();
         let trusting = ExpectedAdvert {
             trusts_master: true,
             ..expected()
         };
         let mut other = advert();
         other.addresses.pop();
-        assert!(hear(&mut ear, &other, &trusting, 255, 1).contains("addresses"));
-        assert_eq!(hear(&mut ear, &advert(), &trusting, 255, 1), "accepted 100");
-        assert_eq!(hear(&mut ear, &other, &trusting, 255, 1), "accepted 100");
+        assert!(hear(&mut validator, &other, &trusting, 255, 1).contains("addresses"));
+        assert_eq!(
+            hear(&mut validator, &advert(), &trusting, 255, 1),
+            "accepted 100"
+        );
+        assert_eq!(
+            hear(&mut validator, &other, &trusting, 255, 1),
+            "accepted 100"
+        );
     }
 
     #[test]
     fn replayed_ah_adverts_are_rejected() {
-        let mut ear = AdvertValidator::default();
+        let mut validator = AdvertValidator::default();
         let ours = ExpectedAdvert {
             auth: Auth::Ah,
             ah_password: Some("1234".to_owned()),
@@ -354,19 +360,19 @@ mod tests {
         };
         let mut signed = advert();
         signed.auth = Auth::Ah;
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 5), "accepted 100");
-        assert!(hear(&mut ear, &signed, &ours, 255, 5).contains("was replayed"));
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 6), "accepted 100");
-        let stranger = ExpectedAdvert {
+        assert_eq!(hear(&mut validator, &signed, &ours, 255, 5), "accepted 100");
+        assert!(hear(&mut validator, &signed, &ours, 255, 5).contains("was replayed"));
+        assert_eq!(hear(&mut validator, &signed, &ours, 255, 6), "accepted 100");
+        let wrong_password = ExpectedAdvert {
             ah_password: Some("4321".to_owned()),
             ..ours.clone()
         };
-        assert!(hear(&mut ear, &signed, &stranger, 255, 7).contains("password"));
+        assert!(hear(&mut validator, &signed, &wrong_password, 255, 7).contains("password"));
         signed.priority = 0;
-        assert_eq!(hear(&mut ear, &signed, &ours, 255, 7), "accepted 0");
+        assert_eq!(hear(&mut validator, &signed, &ours, 255, 7), "accepted 0");
         signed.priority = 100;
         assert_eq!(
-            hear(&mut ear, &signed, &ours, 255, 1),
+            hear(&mut validator, &signed, &ours, 255, 1),
             "accepted 100",
             "the sequence may restart after a priority 0 advert"
         );

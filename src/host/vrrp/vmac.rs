@@ -29,17 +29,22 @@ const VMAC_SYSCTLS: [(&str, &str); 6] = [
 
 /// Returns the candidate interface names: `vrrp.51` as in keepalived or, if another interface uses
 /// the same VRID, with the parent's index appended, as in `vrrp.51.3`.
-fn candidate_names(base: u32, vrid: u8, is_v4: bool) -> [String; 2] {
+fn candidate_names(parent: u32, vrid: u8, is_v4: bool) -> [String; 2] {
     let kind = if is_v4 { "vrrp" } else { "vrrp6" };
-    [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{base}")]
+    [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{parent}")]
 }
 
 /// Finds the existing interface. It is identified by its parent, so it is found again after a
 /// restart.
-pub(super) fn find(seen: &NetworkSnapshot, base: u32, vrid: u8, is_v4: bool) -> Option<&LinkInfo> {
-    let names = candidate_names(base, vrid, is_v4);
-    let mut there = names.iter().filter_map(|name| seen.find_link(name));
-    there.find(|link| link.up && link.below == Some(base))
+pub(super) fn find(
+    snapshot: &NetworkSnapshot,
+    parent: u32,
+    vrid: u8,
+    is_v4: bool,
+) -> Option<&LinkInfo> {
+    let names = candidate_names(parent, vrid, is_v4);
+    let mut existing = names.iter().filter_map(|name| snapshot.find_link(name));
+    existing.find(|link| link.up && link.below == Some(parent))
 }
 
 /// Creates the interface.
@@ -48,35 +53,35 @@ pub(super) fn find(seen: &NetworkSnapshot, base: u32, vrid: u8, is_v4: bool) -> 
 /// Returns the kernel's error.
 pub(super) async fn create(
     handle: &Handle,
-    seen: &NetworkSnapshot,
-    base: &LinkInfo,
+    snapshot: &NetworkSnapshot,
+    parent: &LinkInfo,
     vrid: u8,
     is_v4: bool,
 ) -> Result<(), String> {
-    let mut names = candidate_names(base.index, vrid, is_v4).into_iter();
+    let mut names = candidate_names(parent.index, vrid, is_v4).into_iter();
     // A name is taken if it exists on another parent interface.
     let is_taken = |name: &String| {
-        let there = seen.find_link(name);
-        there.is_some_and(|link| link.below != Some(base.index))
+        let existing = snapshot.find_link(name);
+        existing.is_some_and(|link| link.below != Some(parent.index))
     };
     let name = names.find(|name| !is_taken(name)).ok_or_else(|| {
         format!(
             "interfaces named vrrp.{vrid} already exist, but not on {}; use another vrid, or \
              remove them with `ip link delete`",
-            base.name
+            parent.name
         )
     })?;
     let failed = |e: rtnetlink::Error| format!("failed to create interface {name}: {e}");
     let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
-    let link = LinkMacVlan::new(&name, base.index, MacVlanMode::Private).address(mac);
+    let link = LinkMacVlan::new(&name, parent.index, MacVlanMode::Private).address(mac);
     // If a killed speaker left the interface half configured, finish its setup.
     if let Err(error) = handle.link().add(link.build()).execute().await
         && !matches!(&error, rtnetlink::Error::NetlinkError(e) if e.raw_code() == -17)
     {
         return Err(failed(error));
     }
-    let of_base = PARENT_SYSCTLS.iter().map(|it| (it, &base.name));
-    for ((file, value), link) in of_base.chain(VMAC_SYSCTLS.iter().map(|it| (it, &name))) {
+    let parent_sysctls = PARENT_SYSCTLS.iter().map(|it| (it, &parent.name));
+    for ((file, value), link) in parent_sysctls.chain(VMAC_SYSCTLS.iter().map(|it| (it, &name))) {
         let path = format!("/proc/sys/net/{}", file.replace("{}", link));
         // The IPv6 sysctl does not exist if IPv6 is disabled.
         if let Err(error) = fs::write(&path, value)

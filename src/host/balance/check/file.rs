@@ -18,15 +18,18 @@ static BLOCKED_READS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> =
     Mutex::new(BTreeMap::new());
 
 async fn read(path: &str) -> Result<String, CheckError> {
-    let waits = || BLOCKED_READS.lock().unwrap_or_else(PoisonError::into_inner);
-    let late = || {
+    let blocked_reads = || BLOCKED_READS.lock().unwrap_or_else(PoisonError::into_inner);
+    let timeout_error = || {
         format!(
             "reading {path:?} timed out after {} s",
             READ_TIMEOUT.as_secs()
         )
     };
-    if waits().get(path).is_some_and(|last| !last.is_finished()) {
-        return Err(late());
+    if blocked_reads()
+        .get(path)
+        .is_some_and(|last| !last.is_finished())
+    {
+        return Err(timeout_error());
     }
     let file = path.to_owned();
     let mut reader = tokio::task::spawn_blocking(move || std::fs::read_to_string(file));
@@ -34,21 +37,21 @@ async fn read(path: &str) -> Result<String, CheckError> {
         Ok(Ok(read)) => read.map_err(|error| os_error_text(&error)),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => {
-            waits().insert(path.to_owned(), reader);
-            Err(late())
+            blocked_reads().insert(path.to_owned(), reader);
+            Err(timeout_error())
         }
     }
 }
 
-pub(super) async fn run_check(number: &FileCheck) -> Result<i64, CheckError> {
-    let text = read(&number.path).await?;
-    let word = text.split_whitespace().next().unwrap_or_default();
-    let found: i32 = word
+pub(super) async fn run_check(check: &FileCheck) -> Result<i64, CheckError> {
+    let text = read(&check.path).await?;
+    let token = text.split_whitespace().next().unwrap_or_default();
+    let value: i32 = token
         .parse()
-        .map_err(|_| format!("'{word}' is not a number"))?;
-    match number.factor {
-        Some(factor) => Ok(i64::from(found).saturating_mul(factor)),
-        None if found == 0 => Ok(0),
-        None => Err(format!("file contains {found}")),
+        .map_err(|_| format!("'{token}' is not a number"))?;
+    match check.factor {
+        Some(factor) => Ok(i64::from(value).saturating_mul(factor)),
+        None if value == 0 => Ok(0),
+        None => Err(format!("file contains {value}")),
     }
 }

@@ -24,40 +24,41 @@ const TOTAL_TIMEOUT_FACTOR: u32 = 10;
 
 pub(super) async fn run_check(
     target: &CheckTarget,
-    pages: &HttpCheck,
-    part: CheckScope,
+    check: &HttpCheck,
+    scope: CheckScope,
 ) -> Result<(), CheckError> {
-    let urls = match part {
-        CheckScope::All => &pages.urls[..],
-        CheckScope::One(one) => pages.urls.get(one..=one).unwrap_or_default(),
+    let urls = match scope {
+        CheckScope::All => &check.urls[..],
+        CheckScope::One(one) => check.urls.get(one..=one).unwrap_or_default(),
     };
     for url in urls {
         let limit = Duration::from_millis(target.timeout_ms) * TOTAL_TIMEOUT_FACTOR;
-        let done = tokio::time::timeout(limit, check_url(target, pages, url)).await;
-        done.unwrap_or_else(|_| Err("response did not complete in time".into()))
-            .map_err(|trouble| format!("{}: {trouble}", url.path))?;
+        let result = tokio::time::timeout(limit, check_url(target, check, url)).await;
+        result
+            .unwrap_or_else(|_| Err("response did not complete in time".into()))
+            .map_err(|error| format!("{}: {error}", url.path))?;
     }
     Ok(())
 }
 
 async fn check_url(
     target: &CheckTarget,
-    pages: &HttpCheck,
+    check: &HttpCheck,
     url: &UrlCheck,
 ) -> Result<(), CheckError> {
     let stream = socket::connect(target).await?;
-    let Some(spoken) = &pages.tls else {
-        return exchange(target, pages.version, url, stream).await;
+    let Some(tls_options) = &check.tls else {
+        return exchange(target, check.version, url, stream).await;
     };
     let name = match &url.host {
-        Some(host) if spoken.sni => ServerName::try_from(host.clone())
+        Some(host) if tls_options.sni => ServerName::try_from(host.clone())
             .map_err(|_| format!("'{host}' is not a valid TLS server name"))?,
         // An IP address is never sent as SNI.
         _ => ServerName::from(target.address.ip()),
     };
-    let connector = TlsConnector::from(tls::build_client_config(spoken).await?);
+    let connector = TlsConnector::from(tls::build_client_config(tls_options).await?);
     let stream = with_timeout(target, "TLS", connector.connect(name, stream)).await?;
-    exchange(target, pages.version, url, stream).await
+    exchange(target, check.version, url, stream).await
 }
 
 async fn exchange<S>(
@@ -69,23 +70,25 @@ async fn exchange<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let other = |error: hyper::Error| std::io::Error::other(error.to_string());
+    let to_io_error = |error: hyper::Error| std::io::Error::other(error.to_string());
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
         .map_err(|e| e.to_string())?;
     let request = build_request(target, version, url)?;
     // Poll the request and the connection in this task, so that dropping it closes the connection.
-    let talk = async {
-        let answer = sender.send_request(request);
-        let mut response =
-            with_timeout(target, "request", async { answer.await.map_err(other) }).await?;
+    let round_trip = async {
+        let pending = sender.send_request(request);
+        let mut response = with_timeout(target, "request", async {
+            pending.await.map_err(to_io_error)
+        })
+        .await?;
         verify_response(target, url, &mut response).await
     };
-    tokio::pin!(talk, connection);
+    tokio::pin!(round_trip, connection);
     tokio::select! {
-        done = &mut talk => done,
+        result = &mut round_trip => result,
         // The connection may finish before the response is fully read.
-        _ = &mut connection => talk.await,
+        _ = &mut connection => round_trip.await,
     }
 }
 

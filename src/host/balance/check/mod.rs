@@ -24,18 +24,18 @@ use super::config::{CheckKind, HttpCheck};
 use super::machine::{CheckResult, CheckScope};
 
 /// Runs the check once.
-pub async fn ask(probe: &CheckKind, part: CheckScope) -> CheckResult {
-    let answer = match probe {
+pub async fn ask(probe: &CheckKind, scope: CheckScope) -> CheckResult {
+    let result = match probe {
         CheckKind::Tcp(target) => socket::connect(target).await.map(drop),
-        CheckKind::Http(target, pages) => http::run_check(target, pages, part).await,
+        CheckKind::Http(target, http) => http::run_check(target, http, scope).await,
         CheckKind::Smtp(target, name) => smtp::run_check(target, name).await,
-        CheckKind::Dns(target, question) => dns::run_check(target, question).await,
-        CheckKind::Udp(target, datagram) => udp::run_check(target, datagram).await,
+        CheckKind::Dns(target, query) => dns::run_check(target, query).await,
+        CheckKind::Udp(target, udp) => udp::run_check(target, udp).await,
         CheckKind::Ping(target) => ping::run_check(target).await,
         CheckKind::Program(script) => return to_check_result(script::run_check(script).await),
-        CheckKind::File(number) => return to_check_result(file::run_check(number).await),
+        CheckKind::File(file_check) => return to_check_result(file::run_check(file_check).await),
     };
-    self::to_check_result(answer.map(|()| 0))
+    self::to_check_result(result.map(|()| 0))
 }
 
 /// Verifies that this host has the prerequisites of a check.
@@ -51,9 +51,9 @@ pub async fn is_possible(probe: &CheckKind) -> Result<(), String> {
     }
 }
 
-fn to_check_result(change: Result<i64, CheckError>) -> CheckResult {
-    match change {
-        Ok(change) => CheckResult::Good(change),
+fn to_check_result(adjustment: Result<i64, CheckError>) -> CheckResult {
+    match adjustment {
+        Ok(adjustment) => CheckResult::Good(adjustment),
         Err(reason) => CheckResult::Bad(reason),
     }
 }

@@ -9,12 +9,12 @@ use crate::process::ProcessExit;
 
 pub(super) async fn run_check(script: &ScriptCheck) -> Result<i64, CheckError> {
     let limit = Duration::from_millis(script.timeout_ms);
-    let ended = script::run(&script.program, limit).await?;
-    match (ended.how, script.weight) {
+    let output = script::run(&script.program, limit).await?;
+    match (output.how, script.weight) {
         (ProcessExit::Exited(0), _) => Ok(0),
         (ProcessExit::Exited(status @ 2..), Some(weight)) => {
             Ok(i64::from(status) - 2 - i64::from(weight))
         }
-        (how, _) => Err(script::describe_exit(&how, limit)),
+        (exit, _) => Err(script::describe_exit(&exit, limit)),
     }
 }

@@ -18,10 +18,10 @@ pub(super) async fn run_check(target: &CheckTarget, name: &str) -> Result<(), Ch
         (format!("HELO {name}\r\n"), "250"),
         ("QUIT\r\n".to_owned(), "221"),
     ] {
-        let what = command.split_whitespace().next().unwrap_or_default();
+        let step = command.split_whitespace().next().unwrap_or_default();
         let stream = lines.get_mut().get_mut();
-        with_timeout(target, what, stream.write_all(command.as_bytes())).await?;
-        expect_reply(target, &mut lines, what, code).await?;
+        with_timeout(target, step, stream.write_all(command.as_bytes())).await?;
+        expect_reply(target, &mut lines, step, code).await?;
     }
     Ok(())
 }
@@ -30,18 +30,18 @@ pub(super) async fn run_check(target: &CheckTarget, name: &str) -> Result<(), Ch
 async fn expect_reply(
     target: &CheckTarget,
     lines: &mut BufReader<tokio::io::Take<TcpStream>>,
-    what: &str,
+    step: &str,
     code: &str,
 ) -> Result<(), CheckError> {
     loop {
         let mut line = Vec::new();
-        with_timeout(target, what, lines.read_until(b'\n', &mut line)).await?;
+        with_timeout(target, step, lines.read_until(b'\n', &mut line)).await?;
         let line = String::from_utf8_lossy(&line);
         match line.strip_prefix(code) {
             Some(rest) if rest.starts_with('-') => {}
             Some(_) => return Ok(()),
-            None if line.is_empty() => return Err(format!("{what}: the connection was closed")),
-            None => return Err(format!("{what}: {}", line.trim_end())),
+            None if line.is_empty() => return Err(format!("{step}: the connection was closed")),
+            None => return Err(format!("{step}: {}", line.trim_end())),
         }
     }
 }

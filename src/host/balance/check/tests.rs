@@ -10,13 +10,13 @@ use crate::balance::config::read;
 use crate::balance::machine::{CheckResult, CheckScope};
 
 /// Runs a check given in configuration syntax, with a timeout of one second.
-async fn asked(server: SocketAddr, words: &str) -> CheckResult {
+async fn run_check(server: SocketAddr, check_config: &str) -> CheckResult {
     let config = format!(
-        "connect_timeout 1; protocol TCP; real_server {} {} {{ weight 3; {words} }}",
+        "connect_timeout 1; protocol TCP; real_server {} {} {{ weight 3; {check_config} }}",
         server.ip(),
         server.port()
     );
-    let service = read("192.0.2.1 80", &config).unwrap_or_else(|broken| panic!("{broken}"));
+    let service = read("192.0.2.1 80", &config).unwrap_or_else(|error| panic!("{error}"));
     ask(&service.servers[0].checks[0].probe, CheckScope::All).await
 }
 
@@ -33,8 +33,9 @@ async fn server(greeting: bool, texts: &'static [&'static str]) -> SocketAddr {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {
                 for (number, text) in texts.iter().enumerate() {
-                    let mut heard = [0; 4096];
-                    if !(greeting && number == 0) && stream.read(&mut heard).await.unwrap_or(0) == 0
+                    let mut buffer = [0; 4096];
+                    if !(greeting && number == 0)
+                        && stream.read(&mut buffer).await.unwrap_or(0) == 0
                     {
                         return;
                     }
@@ -46,7 +47,7 @@ async fn server(greeting: bool, texts: &'static [&'static str]) -> SocketAddr {
     address
 }
 
-async fn closed() -> SocketAddr {
+async fn closed_port() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -55,22 +56,22 @@ async fn closed() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn connections() {
+async fn tcp_check_reports_connection_result() {
     let open = server(false, &["x"]).await;
-    assert_eq!(asked(open, "TCP_CHECK { }").await, CheckResult::Good(0));
+    assert_eq!(run_check(open, "TCP_CHECK { }").await, CheckResult::Good(0));
     assert_eq!(
-        asked(open, "TCP_CHECK { bindto 127.0.0.2 }").await,
+        run_check(open, "TCP_CHECK { bindto 127.0.0.2 }").await,
         CheckResult::Good(0)
     );
     assert_eq!(
-        asked(closed().await, "TCP_CHECK { }").await,
+        run_check(closed_port().await, "TCP_CHECK { }").await,
         bad("connect: connection refused")
     );
 }
 
 #[tokio::test]
-async fn pages() {
-    let page = server(false, &["HTTP/1.0 200 OK\r\n\r\nall is well"]).await;
+async fn http_check_validates_response() {
+    let http_server = server(false, &["HTTP/1.0 200 OK\r\n\r\nall is well"]).await;
     // `printf 'all is well' | md5sum`
     let digest = "digest 4409bb950a3826c313c34b46b429ac84".to_owned();
     for (url, expected) in [
@@ -92,48 +93,55 @@ async fn pages() {
         ),
     ] {
         for version in ["1.0", "1.0C", "1.1"] {
-            let words = format!("HTTP_GET {{ http_protocol {version}; url {{ {url} }} }}");
-            assert_eq!(asked(page, &words).await, expected, "{words}");
+            let check_config = format!("HTTP_GET {{ http_protocol {version}; url {{ {url} }} }}");
+            assert_eq!(
+                run_check(http_server, &check_config).await,
+                expected,
+                "{check_config}"
+            );
         }
     }
     let silent = server(false, &[]).await;
     assert!(matches!(
-        asked(silent, "HTTP_GET { url { } }").await,
+        run_check(silent, "HTTP_GET { url { } }").await,
         CheckResult::Bad(_)
     ));
-    let noise = server(false, &["what?\r\n\r\n"]).await;
+    let garbage = server(false, &["what?\r\n\r\n"]).await;
     assert!(matches!(
-        asked(noise, "HTTP_GET { url { } }").await,
+        run_check(garbage, "HTTP_GET { url { } }").await,
         CheckResult::Bad(_)
     ));
     assert!(
-        matches!(asked(page, "SSL_GET { url { } }").await, CheckResult::Bad(text) if text.contains("TLS"))
+        matches!(run_check(http_server, "SSL_GET { url { } }").await, CheckResult::Bad(text) if text.contains("TLS"))
     );
 }
 
 #[tokio::test]
 async fn smtp_check_validates_greeting() {
-    let well = server(
+    let healthy = server(
         true,
         &["220-lb\r\n220 hello\r\n", "250 yes\r\n", "221 bye\r\n"],
     )
     .await;
-    assert_eq!(asked(well, "SMTP_CHECK { }").await, CheckResult::Good(0));
+    assert_eq!(
+        run_check(healthy, "SMTP_CHECK { }").await,
+        CheckResult::Good(0)
+    );
     let full = server(true, &["421 too busy\r\n"]).await;
     assert_eq!(
-        asked(full, "SMTP_CHECK { }").await,
+        run_check(full, "SMTP_CHECK { }").await,
         bad("greeting: 421 too busy")
     );
 }
 
-/// Starts a UDP server that replies with the result of `answer`.
-async fn datagrams(answer: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
+/// Starts a UDP server that replies with the result of `respond`.
+async fn udp_server(respond: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
-        let mut heard = [0; 4096];
-        while let Ok((length, from)) = socket.recv_from(&mut heard).await {
-            let _ = socket.send_to(&answer(&heard[..length]), from).await;
+        let mut buffer = [0; 4096];
+        while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
+            let _ = socket.send_to(&respond(&buffer[..length]), from).await;
         }
     });
     address
@@ -141,8 +149,8 @@ async fn datagrams(answer: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
 
 #[tokio::test]
 async fn dns_check_validates_response_code() {
-    let well = datagrams(|asked| {
-        let mut packet = simple_dns::Packet::parse(asked).unwrap().into_reply();
+    let healthy = udp_server(|query| {
+        let mut packet = simple_dns::Packet::parse(query).unwrap().into_reply();
         *packet.rcode_mut() = match packet.questions[0].qname.to_string().as_str() {
             "gone.example" => simple_dns::RCODE::NameError,
             _ => simple_dns::RCODE::NoError,
@@ -150,40 +158,43 @@ async fn dns_check_validates_response_code() {
         packet.build_bytes_vec().unwrap()
     })
     .await;
-    assert_eq!(asked(well, "DNS_CHECK { }").await, CheckResult::Good(0));
     assert_eq!(
-        asked(well, "DNS_CHECK { type AAAA; name gone.example }").await,
+        run_check(healthy, "DNS_CHECK { }").await,
+        CheckResult::Good(0)
+    );
+    assert_eq!(
+        run_check(healthy, "DNS_CHECK { type AAAA; name gone.example }").await,
         bad("gone.example: NameError")
     );
-    let noise = datagrams(|_| vec![1, 2, 3]).await;
+    let garbage = udp_server(|_| vec![1, 2, 3]).await;
     assert_eq!(
-        asked(noise, "DNS_CHECK { }").await,
+        run_check(garbage, "DNS_CHECK { }").await,
         bad("query: no answer within 1 s")
     );
 }
 
 #[tokio::test]
 async fn udp_check_validates_reply() {
-    let echo = datagrams(<[u8]>::to_vec).await;
+    let echo = udp_server(<[u8]>::to_vec).await;
     assert_eq!(
-        asked(echo, "UDP_CHECK { payload 01ff; require_reply 0 1 xf }").await,
+        run_check(echo, "UDP_CHECK { payload 01ff; require_reply 0 1 xf }").await,
         bad("unexpected reply, 2 bytes")
     );
     assert_eq!(
-        asked(echo, "UDP_CHECK { payload 01ff; require_reply 01xf }").await,
+        run_check(echo, "UDP_CHECK { payload 01ff; require_reply 01xf }").await,
         CheckResult::Good(0)
     );
-    assert_eq!(asked(echo, "UDP_CHECK { }").await, CheckResult::Good(0));
+    assert_eq!(run_check(echo, "UDP_CHECK { }").await, CheckResult::Good(0));
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let silent = socket.local_addr().unwrap();
     assert_eq!(
-        asked(silent, "UDP_CHECK { }").await,
+        run_check(silent, "UDP_CHECK { }").await,
         CheckResult::Good(0),
         "the check passes without a reply"
     );
     drop(socket);
     assert_eq!(
-        asked(silent, "UDP_CHECK { }").await,
+        run_check(silent, "UDP_CHECK { }").await,
         bad("connection refused")
     );
 }
@@ -194,70 +205,83 @@ async fn ping_check_passes_on_loopback() {
         println!("SKIPPED: a raw ICMP socket requires root");
         return;
     }
-    let here = SocketAddr::from(([127, 0, 0, 1], 80));
-    assert_eq!(asked(here, "PING_CHECK { }").await, CheckResult::Good(0));
-    let mut six = read("::1 80", "real_server ::1 80 { PING_CHECK { } }").unwrap();
+    let loopback = SocketAddr::from(([127, 0, 0, 1], 80));
     assert_eq!(
-        ask(&six.servers.remove(0).checks[0].probe, CheckScope::All).await,
+        run_check(loopback, "PING_CHECK { }").await,
+        CheckResult::Good(0)
+    );
+    let mut ipv6 = read("::1 80", "real_server ::1 80 { PING_CHECK { } }").unwrap();
+    assert_eq!(
+        ask(&ipv6.servers.remove(0).checks[0].probe, CheckScope::All).await,
         CheckResult::Good(0)
     );
 }
 
 #[tokio::test]
 async fn script_and_file_checks_report_result_and_weight() {
-    let here = SocketAddr::from(([127, 0, 0, 1], 80));
+    let loopback = SocketAddr::from(([127, 0, 0, 1], 80));
     let program =
         |line: &str| format!("MISC_CHECK {{ misc_timeout 1; misc_path \"/bin/sh -c '{line}'\"");
     assert_eq!(
-        asked(here, &format!("{} }}", program("exit 0"))).await,
+        run_check(loopback, &format!("{} }}", program("exit 0"))).await,
         CheckResult::Good(0)
     );
     assert_eq!(
-        asked(here, &format!("{} }}", program("exit 7"))).await,
+        run_check(loopback, &format!("{} }}", program("exit 7"))).await,
         bad("exit status 7")
     );
     assert_eq!(
-        asked(here, &format!("{}; misc_dynamic }}", program("exit 12"))).await,
+        run_check(
+            loopback,
+            &format!("{}; misc_dynamic }}", program("exit 12"))
+        )
+        .await,
         CheckResult::Good(7),
         "exit status 12 sets weight 10, which is 7 above the configured 3"
     );
     assert_eq!(
-        asked(here, &format!("{}; misc_dynamic }}", program("exit 1"))).await,
+        run_check(loopback, &format!("{}; misc_dynamic }}", program("exit 1"))).await,
         bad("exit status 1")
     );
     // The script's child processes are killed too.
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("w");
     let file = file.display();
-    let hangs = program(&format!("(sleep 2; echo 1 > {file}) & sleep 9"));
+    let hung = program(&format!("(sleep 2; echo 1 > {file}) & sleep 9"));
     assert_eq!(
-        asked(here, &format!("{hangs} }}")).await,
+        run_check(loopback, &format!("{hung} }}")).await,
         bad("killed after 1 s")
     );
     tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
     assert!(!std::path::Path::new(&file.to_string()).exists());
 
-    let words = format!("FILE_CHECK {{ track_file {file}; weight 2; dynamic }}");
-    assert_eq!(asked(here, &words).await, bad("no such file or directory"));
-    std::fs::write(file.to_string(), "-1\n").unwrap();
-    assert_eq!(asked(here, &words).await, CheckResult::Good(-2));
+    let check_config = format!("FILE_CHECK {{ track_file {file}; weight 2; dynamic }}");
     assert_eq!(
-        asked(here, &words.replace("; dynamic", "")).await,
+        run_check(loopback, &check_config).await,
+        bad("no such file or directory")
+    );
+    std::fs::write(file.to_string(), "-1\n").unwrap();
+    assert_eq!(
+        run_check(loopback, &check_config).await,
+        CheckResult::Good(-2)
+    );
+    assert_eq!(
+        run_check(loopback, &check_config.replace("; dynamic", "")).await,
         bad("file contains -1")
     );
 }
 
 #[tokio::test]
 async fn hung_check_does_not_block_others() {
-    let hangs = server(false, &[]).await;
-    let well = server(false, &["HTTP/1.0 200 OK\r\n\r\n"]).await;
+    let hung = server(false, &[]).await;
+    let healthy = server(false, &["HTTP/1.0 200 OK\r\n\r\n"]).await;
     let begin = crate::clock::Mono::now();
-    let slow = tokio::spawn(async move { asked(hangs, "HTTP_GET { url { } }").await });
+    let slow = tokio::spawn(async move { run_check(hung, "HTTP_GET { url { } }").await });
     let all: Vec<_> = (0..300)
         .map(|_| {
-            tokio::spawn(
-                async move { asked(well, "HTTP_GET { connect_timeout 9; url { } }").await },
-            )
+            tokio::spawn(async move {
+                run_check(healthy, "HTTP_GET { connect_timeout 9; url { } }").await
+            })
         })
         .collect();
     for one in all {

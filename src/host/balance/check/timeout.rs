@@ -11,14 +11,14 @@ pub(super) type CheckError = String;
 /// Runs one step of a check, limited to `connect_timeout`.
 pub(super) async fn with_timeout<T>(
     target: &CheckTarget,
-    what: &str,
-    done: impl Future<Output = io::Result<T>>,
+    step: &str,
+    operation: impl Future<Output = io::Result<T>>,
 ) -> Result<T, CheckError> {
     let limit = Duration::from_millis(target.timeout_ms);
-    match tokio::time::timeout(limit, done).await {
-        Ok(done) => done.map_err(|error| format!("{what}: {}", os_error_text(&error))),
+    match tokio::time::timeout(limit, operation).await {
+        Ok(result) => result.map_err(|error| format!("{step}: {}", os_error_text(&error))),
         Err(_) => Err(format!(
-            "{what}: no answer within {} s",
+            "{step}: no answer within {} s",
             target.timeout_ms as f64 / 1000.0
         )),
     }

@@ -8,16 +8,16 @@ use super::timeout::{CheckError, os_error_text, with_timeout};
 use crate::balance::config::{CheckTarget, ExpectedReply, UdpCheck};
 use crate::clock::Mono;
 
-pub(super) async fn run_check(target: &CheckTarget, datagram: &UdpCheck) -> Result<(), CheckError> {
-    let anything = Mono::now().0.to_be_bytes();
-    let payload = datagram.payload.as_deref().unwrap_or(&anything);
+pub(super) async fn run_check(target: &CheckTarget, check: &UdpCheck) -> Result<(), CheckError> {
+    let default_payload = Mono::now().0.to_be_bytes();
+    let payload = check.payload.as_deref().unwrap_or(&default_payload);
     let socket = socket::connect_udp(target).map_err(|error| os_error_text(&error))?;
     socket
         .send(payload)
         .await
         .map_err(|error| os_error_text(&error))?;
     let mut buffer = vec![0; 65_536];
-    let Some(reply) = &datagram.reply else {
+    let Some(reply) = &check.reply else {
         // No reply normally means that the server is healthy.
         let limit = Duration::from_millis(target.timeout_ms);
         return match tokio::time::timeout(limit, socket.recv(&mut buffer)).await {
@@ -33,13 +33,13 @@ pub(super) async fn run_check(target: &CheckTarget, datagram: &UdpCheck) -> Resu
 }
 
 /// Whether the reply matches. Hex digits are compared up to the shorter length.
-fn reply_matches(reply: &ExpectedReply, found: &[u8]) -> bool {
-    let digits = found.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    let (least, most) = reply.length;
-    (least..=most).contains(&found.len())
+fn reply_matches(reply: &ExpectedReply, actual: &[u8]) -> bool {
+    let digits = actual.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let (min, max) = reply.length;
+    (min..=max).contains(&actual.len())
         && reply
             .digits
             .iter()
             .zip(digits)
-            .all(|(wanted, found)| wanted.is_none_or(|wanted| wanted == found))
+            .all(|(expected, actual)| expected.is_none_or(|expected| expected == actual))
 }

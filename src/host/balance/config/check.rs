@@ -47,46 +47,46 @@ pub(super) fn parse_check(
     server: &SocketAddr,
     weight: u32,
     defaults: &Defaults,
-    front: Option<&Frontend>,
+    frontend: Option<&Frontend>,
 ) -> ParseResult<Check> {
     let kind = item.words[0].as_str();
     let lines = item.block.as_deref().unwrap_or_default();
-    let mut common = CommonOptions::new(server, defaults, front);
+    let mut common = CommonOptions::new(server, defaults, frontend);
     // Older configurations put the SMTP server address in a `host` block.
     let inner = lines
         .iter()
         .filter(|line| line.is("host") && kind == "SMTP_CHECK");
-    let mut own = Vec::new();
+    let mut specific_lines = Vec::new();
     for line in lines
         .iter()
         .filter(|line| !line.is("host"))
         .chain(inner.flat_map(|host| host.block.iter().flatten()))
     {
         if !common.parse_line(line)? {
-            own.push(line);
+            specific_lines.push(line);
         }
     }
-    let own = own.as_slice();
+    let specific_lines = specific_lines.as_slice();
     let target = || common.target(item);
     let probe = match kind {
         "TCP_CHECK" => {
-            reject_extra_lines(own, kind)?;
+            reject_extra_lines(specific_lines, kind)?;
             CheckKind::Tcp(target()?)
         }
         "PING_CHECK" => {
-            reject_extra_lines(own, kind)?;
+            reject_extra_lines(specific_lines, kind)?;
             CheckKind::Ping(CheckTarget {
                 address: SocketAddr::new(common.address.ip(), 0),
                 ..common.unchecked_target()
             })
         }
         "HTTP_GET" | "SSL_GET" => {
-            let pages = parse_http_check(item, own, kind == "SSL_GET", &common)?;
-            CheckKind::Http(target()?, pages)
+            let http = parse_http_check(item, specific_lines, kind == "SSL_GET", &common)?;
+            CheckKind::Http(target()?, http)
         }
         "SMTP_CHECK" => {
             let mut name = "localhost".to_owned();
-            for line in own {
+            for line in specific_lines {
                 match line.words[0].as_str() {
                     "helo_name" => {
                         name = values::single_argument(line, "lb1.example.com")?.to_owned()
@@ -103,10 +103,12 @@ pub(super) fn parse_check(
             }
             CheckKind::Smtp(target()?, name)
         }
-        "DNS_CHECK" => CheckKind::Dns(target()?, parse_dns_check(own)?),
-        "UDP_CHECK" => CheckKind::Udp(target()?, parse_udp_check(own)?),
-        "MISC_CHECK" => CheckKind::Program(parse_script_check(item, own, weight, &common)?),
-        "FILE_CHECK" => CheckKind::File(parse_file_check(item, own)?),
+        "DNS_CHECK" => CheckKind::Dns(target()?, parse_dns_check(specific_lines)?),
+        "UDP_CHECK" => CheckKind::Udp(target()?, parse_udp_check(specific_lines)?),
+        "MISC_CHECK" => {
+            CheckKind::Program(parse_script_check(item, specific_lines, weight, &common)?)
+        }
+        "FILE_CHECK" => CheckKind::File(parse_file_check(item, specific_lines)?),
         "BFD_CHECK" => {
             return Err(line_error(
                 item,
@@ -115,7 +117,7 @@ pub(super) fn parse_check(
             ));
         }
         _ => {
-            let known = [
+            let keywords = [
                 "TCP_CHECK",
                 "HTTP_GET",
                 "SSL_GET",
@@ -126,14 +128,14 @@ pub(super) fn parse_check(
                 "PING_CHECK",
                 "FILE_CHECK",
             ];
-            return Err(values::unknown_keyword(item, "a real server", &known));
+            return Err(values::unknown_keyword(item, "a real server", &keywords));
         }
     };
     Ok(Check {
         times: common.schedule(&probe),
         probe,
         alpha: common.defaults.alpha,
-        tell_all: common.tell_all,
+        tell_all: common.log_all_failures,
     })
 }
 
@@ -145,13 +147,13 @@ struct CommonOptions {
     from_port: u16,
     interface: Option<String>,
     mark: Option<u32>,
-    tell_all: bool,
+    log_all_failures: bool,
 }
 
 impl CommonOptions {
-    fn new(server: &SocketAddr, defaults: &Defaults, front: Option<&Frontend>) -> Self {
+    fn new(server: &SocketAddr, defaults: &Defaults, frontend: Option<&Frontend>) -> Self {
         let mut address = *server;
-        if let (0, Some(Frontend::Address(_, port))) = (address.port(), front) {
+        if let (0, Some(Frontend::Address(_, port))) = (address.port(), frontend) {
             address.set_port(*port);
         }
         Self {
@@ -161,7 +163,7 @@ impl CommonOptions {
             from_port: 0,
             interface: None,
             mark: None,
-            tell_all: false,
+            log_all_failures: false,
         }
     }
 
@@ -181,7 +183,7 @@ impl CommonOptions {
             "bind_port" => self.from_port = values::parse_number(line, "1024")?,
             "bind_if" => self.interface = Some(values::single_argument(line, "eth0")?.to_owned()),
             "fwmark" => self.mark = Some(values::parse_number(line, "7")?),
-            "log_all_failures" => self.tell_all = values::parse_bool(line)?,
+            "log_all_failures" => self.log_all_failures = values::parse_bool(line)?,
             _ => return self.defaults.parse_line(line),
         }
         Ok(true)
@@ -241,22 +243,27 @@ impl CommonOptions {
     }
 }
 
-fn unknown_check_keyword(line: &Item, kind: &str, own: &[&str]) -> crate::blocks::BlockSyntaxError {
-    values::unknown_keyword(line, kind, &[own, COMMON_KEYWORDS].concat())
+fn unknown_check_keyword(
+    line: &Item,
+    kind: &str,
+    specific_lines: &[&str],
+) -> crate::blocks::BlockSyntaxError {
+    values::unknown_keyword(line, kind, &[specific_lines, COMMON_KEYWORDS].concat())
 }
 
-fn reject_extra_lines(own: &[&Item], kind: &str) -> ParseResult<()> {
-    own.first()
+fn reject_extra_lines(specific_lines: &[&Item], kind: &str) -> ParseResult<()> {
+    specific_lines
+        .first()
         .map_or(Ok(()), |line| Err(unknown_check_keyword(line, kind, &[])))
 }
 
 fn parse_http_check(
     item: &Item,
-    own: &[&Item],
+    specific_lines: &[&Item],
     tls: bool,
     common: &CommonOptions,
 ) -> ParseResult<HttpCheck> {
-    let mut pages = HttpCheck {
+    let mut http = HttpCheck {
         tls: tls.then_some(TlsOptions {
             sni: false,
             identity: None,
@@ -265,10 +272,10 @@ fn parse_http_check(
         fast_recovery: false,
         urls: Vec::new(),
     };
-    for line in own {
-        match (line.words[0].as_str(), &mut pages.tls) {
+    for line in specific_lines {
+        match (line.words[0].as_str(), &mut http.tls) {
             ("http_protocol", _) => {
-                pages.version = match values::single_argument(line, "1.1")? {
+                http.version = match values::single_argument(line, "1.1")? {
                     "1.0" => HttpVersion::V10,
                     "1.0C" | "1.0c" => HttpVersion::V10Close,
                     "1.1" => HttpVersion::V11,
@@ -281,9 +288,9 @@ fn parse_http_check(
                     }
                 }
             }
-            ("fast_recovery", _) => pages.fast_recovery = values::parse_bool(line)?,
+            ("fast_recovery", _) => http.fast_recovery = values::parse_bool(line)?,
             ("enable_sni", Some(tls)) => tls.sni = values::parse_bool(line)?,
-            ("url", _) => pages.urls.push(parse_url(line, common)?),
+            ("url", _) => http.urls.push(parse_url(line, common)?),
             _ => {
                 return Err(unknown_check_keyword(
                     line,
@@ -293,9 +300,9 @@ fn parse_http_check(
             }
         }
     }
-    match pages.urls.is_empty() {
+    match http.urls.is_empty() {
         true => Err(line_error(item, "no url to check", "add url { path / }")),
-        false => Ok(pages),
+        false => Ok(http),
     }
 }
 
@@ -338,8 +345,8 @@ fn parse_url(item: &Item, common: &CommonOptions) -> ParseResult<UrlCheck> {
         ));
     }
     if let Some((line, text)) = text {
-        let whole = format!("{options}{text}");
-        let built = RegexBuilder::new(&whole)
+        let pattern = format!("{options}{text}");
+        let built = RegexBuilder::new(&pattern)
             .unicode(true)
             .size_limit(1 << 20)
             .build();
@@ -358,7 +365,7 @@ fn parse_url(item: &Item, common: &CommonOptions) -> ParseResult<UrlCheck> {
             )
         })?;
         url.pattern = Some(BodyPattern {
-            text: whole,
+            text: pattern,
             regex,
             absent,
             from,
@@ -449,15 +456,15 @@ fn parse_regex_flags(line: &Item) -> ParseResult<String> {
     })
 }
 
-fn parse_dns_check(own: &[&Item]) -> ParseResult<DnsCheck> {
-    let mut question = DnsCheck {
+fn parse_dns_check(specific_lines: &[&Item]) -> ParseResult<DnsCheck> {
+    let mut query = DnsCheck {
         kind: 6,
         name: ".".into(),
     };
-    for line in own {
+    for line in specific_lines {
         match line.words[0].as_str() {
             "type" => {
-                question.kind = match values::single_argument(line, "A")?
+                query.kind = match values::single_argument(line, "A")?
                     .to_ascii_uppercase()
                     .as_str()
                 {
@@ -480,28 +487,28 @@ fn parse_dns_check(own: &[&Item]) -> ParseResult<DnsCheck> {
             "name" => {
                 let name = values::single_argument(line, "example.com")?;
                 let labels = name.trim_end_matches('.').split('.');
-                let fits =
+                let labels_valid =
                     name == "." || labels.clone().all(|label| (1..=63).contains(&label.len()));
-                if !fits || name.len() > 253 || !name.is_ascii() {
+                if !labels_valid || name.len() > 253 || !name.is_ascii() {
                     return Err(line_error(
                         line,
                         format!("'{name}' is not a valid domain name"),
                         "use, for example, name example.com",
                     ));
                 }
-                question.name = name.to_owned();
+                query.name = name.to_owned();
             }
             _ => return Err(unknown_check_keyword(line, "DNS_CHECK", &["type", "name"])),
         }
     }
-    Ok(question)
+    Ok(query)
 }
 
-fn parse_udp_check(own: &[&Item]) -> ParseResult<UdpCheck> {
+fn parse_udp_check(specific_lines: &[&Item]) -> ParseResult<UdpCheck> {
     let mut payload = None;
     let mut reply: Option<Vec<Option<u8>>> = None;
     let mut length = (0, 255);
-    for line in own {
+    for line in specific_lines {
         match line.words[0].as_str() {
             "payload" => {
                 let digits: Option<Vec<u8>> = values::parse_hex_digits(line, arguments_of(line))?
@@ -520,13 +527,13 @@ fn parse_udp_check(own: &[&Item]) -> ParseResult<UdpCheck> {
             "min_reply_length" => length.0 = values::parse_number(line, "1")?,
             "max_reply_length" => length.1 = values::parse_number(line, "255")?,
             _ => {
-                let known = [
+                let keywords = [
                     "payload",
                     "require_reply",
                     "min_reply_length",
                     "max_reply_length",
                 ];
-                return Err(unknown_check_keyword(line, "UDP_CHECK", &known));
+                return Err(unknown_check_keyword(line, "UDP_CHECK", &keywords));
             }
         }
     }
@@ -538,7 +545,7 @@ fn parse_udp_check(own: &[&Item]) -> ParseResult<UdpCheck> {
 
 fn parse_script_check(
     item: &Item,
-    own: &[&Item],
+    specific_lines: &[&Item],
     weight: u32,
     common: &CommonOptions,
 ) -> ParseResult<ScriptCheck> {
@@ -546,7 +553,7 @@ fn parse_script_check(
     let mut user = None;
     let mut timeout_ms = common.defaults.pause_ms;
     let mut dynamic = false;
-    for line in own {
+    for line in specific_lines {
         match line.words[0].as_str() {
             "misc_path" => program = Some(values::parse_program(line)?),
             "misc_timeout" => timeout_ms = values::parse_millis(line, 1)?,
@@ -594,10 +601,10 @@ fn parse_script_check(
     })
 }
 
-fn parse_file_check(item: &Item, own: &[&Item]) -> ParseResult<FileCheck> {
+fn parse_file_check(item: &Item, specific_lines: &[&Item]) -> ParseResult<FileCheck> {
     let mut path = None;
     let (mut factor, mut dynamic) = (1, false);
-    for line in own {
+    for line in specific_lines {
         match line.words[0].as_str() {
             "track_file" => {
                 let file = values::single_argument(line, "/run/web.weight")?;

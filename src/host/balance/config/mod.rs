@@ -174,7 +174,7 @@ impl CheckKind {
     pub fn word(&self) -> &'static str {
         match self {
             CheckKind::Tcp(_) => "TCP_CHECK",
-            CheckKind::Http(_, pages) if pages.tls.is_some() => "SSL_GET",
+            CheckKind::Http(_, http) if http.tls.is_some() => "SSL_GET",
             CheckKind::Http(..) => "HTTP_GET",
             CheckKind::Smtp(..) => "SMTP_CHECK",
             CheckKind::Dns(..) => "DNS_CHECK",
@@ -189,7 +189,7 @@ impl CheckKind {
     /// checked per interval.
     pub fn parts(&self) -> usize {
         match self {
-            CheckKind::Http(_, pages) if !pages.fast_recovery => pages.urls.len(),
+            CheckKind::Http(_, http) if !http.fast_recovery => http.urls.len(),
             _ => 1,
         }
     }
@@ -207,7 +207,7 @@ impl fmt::Display for CheckKind {
             CheckKind::Program(script) => {
                 write!(f, "{} {}", self.word(), script.program.words.join(" "))
             }
-            CheckKind::File(number) => write!(f, "{} {}", self.word(), number.path),
+            CheckKind::File(file) => write!(f, "{} {}", self.word(), file.path),
         }
     }
 }

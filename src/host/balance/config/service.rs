@@ -155,42 +155,42 @@ pub fn read(address: &str, config: &str) -> Result<VirtualServerConfig, BlockSyn
         servers: Vec::new(),
         without_effect: Vec::new(),
     };
-    let mut lines = DeferredSettings::default();
+    let mut deferred = DeferredSettings::default();
     for item in &items {
         if !defaults.parse_line(item)? {
-            parse_service_line(item, &mut service, &mut defaults, &mut lines)?;
+            parse_service_line(item, &mut service, &mut defaults, &mut deferred)?;
         }
     }
-    let by_family = lines.v6.or_else(|| {
-        lines
-            .reals
+    let by_family = deferred.v6.or_else(|| {
+        deferred
+            .real_servers
             .first()
             .and_then(|item| values::parse_socket_addr(item).ok())
             .map(|a| a.is_ipv6())
     });
     service.fronts = parse_frontends(address, by_family.unwrap_or(false))?;
-    service.persistence = lines.persistence(&service.fronts)?;
-    if let Some((item, address)) = &lines.sorry {
+    service.persistence = deferred.persistence(&service.fronts)?;
+    if let Some((item, address)) = &deferred.sorry {
         check_same_family(
             item,
             address,
             &service,
-            lines.sorry_method.unwrap_or(defaults.method),
+            deferred.sorry_method.unwrap_or(defaults.method),
         )?;
         service.sorry = Some(SorryServer {
             address: *address,
-            method: lines.sorry_method.unwrap_or(defaults.method),
-            inhibit: lines.sorry_inhibit,
+            method: deferred.sorry_method.unwrap_or(defaults.method),
+            inhibit: deferred.sorry_inhibit,
         });
     }
-    if lines.protocol.is_none() {
+    if deferred.protocol.is_none() {
         service.without_effect.push(
             "protocol is not set and defaults to UDP; for web servers and most other services add \
              protocol TCP"
                 .into(),
         );
     }
-    for item in &lines.reals {
+    for item in &deferred.real_servers {
         let real = parse_real_server(item, &defaults, &mut service)?;
         if service
             .servers
@@ -212,7 +212,7 @@ pub fn read(address: &str, config: &str) -> Result<VirtualServerConfig, BlockSyn
 /// Settings that can only be resolved after all lines are parsed.
 #[derive(Default)]
 struct DeferredSettings<'i> {
-    reals: Vec<&'i Item>,
+    real_servers: Vec<&'i Item>,
     sorry: Option<(&'i Item, SocketAddr)>,
     sorry_method: Option<ForwardingMethod>,
     sorry_inhibit: bool,
@@ -224,19 +224,19 @@ struct DeferredSettings<'i> {
 }
 
 impl DeferredSettings<'_> {
-    fn persistence(&self, fronts: &[Frontend]) -> ParseResult<Option<Persistence>> {
-        let v6 = fronts.iter().any(|front| match front {
+    fn persistence(&self, frontends: &[Frontend]) -> ParseResult<Option<Persistence>> {
+        let v6 = frontends.iter().any(|frontend| match frontend {
             Frontend::Address(ip, _) => ip.is_ipv6(),
             Frontend::Mark { v6, .. } => *v6,
         });
-        let longest = if v6 { 128 } else { 32 };
+        let max_prefix = if v6 { 128 } else { 32 };
         if let Some((item, length)) = self.granularity
-            && length > longest
+            && length > max_prefix
         {
             return Err(line_error(
                 item,
                 format!("prefix /{length} is longer than the address"),
-                format!("use a length up to {longest}"),
+                format!("use a length up to {max_prefix}"),
             ));
         }
         // Any persistence keyword enables persistence.
@@ -244,7 +244,7 @@ impl DeferredSettings<'_> {
             self.persistent_s.is_some() || self.granularity.is_some() || self.engine.is_some();
         Ok(is_on.then(|| Persistence {
             timeout_s: self.persistent_s.unwrap_or(360),
-            prefix: self.granularity.map_or(longest, |(_, length)| length),
+            prefix: self.granularity.map_or(max_prefix, |(_, length)| length),
             engine: self.engine.clone(),
         }))
     }
@@ -254,14 +254,14 @@ fn parse_service_line<'i>(
     item: &'i Item,
     service: &mut VirtualServerConfig,
     defaults: &mut Defaults,
-    lines: &mut DeferredSettings<'i>,
+    deferred: &mut DeferredSettings<'i>,
 ) -> ParseResult<()> {
     match item.words[0].as_str() {
         "lvs_sched" | "lb_algo" => service.scheduler = parse_scheduler(item)?,
         "lvs_method" | "lb_kind" => defaults.method = values::parse_method(item)?,
         "protocol" => {
             service.protocol = parse_protocol(item)?;
-            lines.protocol = Some(service.protocol);
+            deferred.protocol = Some(service.protocol);
         }
         "flag-1" | "sh-fallback" | "mh-fallback" => {
             service.flags.fallback = values::parse_bool(item)?
@@ -271,15 +271,15 @@ fn parse_service_line<'i>(
         "ops" => service.one_packet = values::parse_bool(item)?,
         "persistence_timeout" => {
             let is_bare = arguments_of(item).is_empty();
-            lines.persistent_s = Some(if is_bare {
+            deferred.persistent_s = Some(if is_bare {
                 360
             } else {
                 values::parse_number(item, "360")?
             });
         }
-        "persistence_granularity" => lines.granularity = Some((item, parse_granularity(item)?)),
+        "persistence_granularity" => deferred.granularity = Some((item, parse_granularity(item)?)),
         "persistence_engine" => match values::single_argument(item, "sip")? {
-            "sip" => lines.engine = Some("sip".into()),
+            "sip" => deferred.engine = Some("sip".into()),
             other => {
                 return Err(line_error(
                     item,
@@ -295,12 +295,12 @@ fn parse_service_line<'i>(
         "omega" => service.omega = values::parse_bool(item)?,
         "ha_suspend" => service.suspend = values::parse_bool(item)?,
         "inhibit_on_failure" => defaults.inhibit = values::parse_bool(item)?,
-        "sorry_server" => lines.sorry = Some((item, values::parse_socket_addr(item)?)),
-        "sorry_server_inhibit" => lines.sorry_inhibit = values::parse_bool(item)?,
-        "sorry_server_lvs_method" => lines.sorry_method = Some(values::parse_method(item)?),
+        "sorry_server" => deferred.sorry = Some((item, values::parse_socket_addr(item)?)),
+        "sorry_server_inhibit" => deferred.sorry_inhibit = values::parse_bool(item)?,
+        "sorry_server_lvs_method" => deferred.sorry_method = Some(values::parse_method(item)?),
         "ip_family" => match values::single_argument(item, "inet6")? {
-            "inet" => lines.v6 = Some(false),
-            "inet6" => lines.v6 = Some(true),
+            "inet" => deferred.v6 = Some(false),
+            "inet6" => deferred.v6 = Some(true),
             other => {
                 return Err(line_error(
                     item,
@@ -309,7 +309,7 @@ fn parse_service_line<'i>(
                 ));
             }
         },
-        "real_server" => lines.reals.push(item),
+        "real_server" => deferred.real_servers.push(item),
         "smtp_alert" | "snmp_name" => service.without_effect.push(ignored_keyword_warning(item)),
         _ => {
             return Err(values::unknown_keyword(
@@ -363,7 +363,9 @@ fn parse_real_server(
             "smtp_alert" | "snmp_name" => {
                 service.without_effect.push(ignored_keyword_warning(item))
             }
-            word if word.ends_with("_CHECK") || word.ends_with("_GET") => checks.push(item),
+            keyword if keyword.ends_with("_CHECK") || keyword.ends_with("_GET") => {
+                checks.push(item)
+            }
             _ => {
                 return Err(values::unknown_keyword(
                     item,
@@ -416,7 +418,7 @@ fn check_same_family(
     service: &VirtualServerConfig,
     method: ForwardingMethod,
 ) -> ParseResult<()> {
-    let differs = service.fronts.iter().all(|front| match front {
+    let differs = service.fronts.iter().all(|frontend| match frontend {
         Frontend::Address(ip, _) => ip.is_ipv6() != address.is_ipv6(),
         Frontend::Mark { v6, .. } => *v6 != address.is_ipv6(),
     });
@@ -496,9 +498,9 @@ fn parse_granularity(item: &Item) -> ParseResult<u8> {
 
 /// Parses a comma-separated list of `ADDRESS PORT` or `fwmark N`.
 fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>> {
-    let place = SourceLocation::new("address", 1);
-    let bad = |what: String, cure: &str| BlockSyntaxError::at(&place, what).cure(cure);
-    let mut fronts = Vec::new();
+    let location = SourceLocation::new("address", 1);
+    let invalid = |message: String, hint: &str| BlockSyntaxError::at(&location, message).cure(hint);
+    let mut frontends = Vec::new();
     for part in text
         .split(',')
         .map(str::trim)
@@ -511,7 +513,7 @@ fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>>
                 port.parse().ok()?,
             ))
         };
-        let front = match words.as_slice() {
+        let frontend = match words.as_slice() {
             ["fwmark", mark] => {
                 mark.parse()
                     .ok()
@@ -529,72 +531,72 @@ fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>>
             }),
             _ => None,
         };
-        let front = front.ok_or_else(|| {
-            bad(
+        let frontend = frontend.ok_or_else(|| {
+            invalid(
                 format!("'{part}' is not an address with a port"),
                 "use, for example, 192.0.2.100 80 or fwmark 7; separate entries with commas",
             )
         })?;
-        if let Frontend::Address(ip, _) = front
+        if let Frontend::Address(ip, _) = frontend
             && (ip.is_unspecified() || ip.is_multicast())
         {
-            return Err(bad(
+            return Err(invalid(
                 format!("{ip} is not a unicast address"),
                 "specify the virtual address",
             ));
         }
-        if fronts.contains(&front) {
-            return Err(bad(format!("'{part}' is listed twice"), "remove one"));
+        if frontends.contains(&frontend) {
+            return Err(invalid(format!("'{part}' is listed twice"), "remove one"));
         }
-        fronts.push(front);
+        frontends.push(frontend);
     }
-    match fronts.is_empty() {
-        true => Err(bad(
+    match frontends.is_empty() {
+        true => Err(invalid(
             "value is missing".into(),
             "use, for example, address=\"192.0.2.100 80\"",
         )),
-        false => Ok(fronts),
+        false => Ok(frontends),
     }
 }
 
 /// Validates constraints that span several lines.
 fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
-    let bad = |word: &str, what: String, cure: &str| {
-        Err(BlockSyntaxError::new("config", 1, format!("{word}: {what}")).cure(cure))
+    let invalid = |keyword: &str, message: String, hint: &str| {
+        Err(BlockSyntaxError::new("config", 1, format!("{keyword}: {message}")).cure(hint))
     };
-    let is_open = service
+    let has_wildcard_port = service
         .fronts
         .iter()
-        .any(|front| matches!(front, Frontend::Address(_, 0)));
-    if is_open && service.persistence.is_none() {
-        return bad(
+        .any(|frontend| matches!(frontend, Frontend::Address(_, 0)));
+    if has_wildcard_port && service.persistence.is_none() {
+        return invalid(
             "address",
             "balancing all ports of an address requires persistence".into(),
             "add the port, or persistence_timeout",
         );
     }
     if service.servers.is_empty() && service.sorry.is_none() {
-        return bad(
+        return invalid(
             "real_server",
             "none is configured".into(),
             "add real_server 10.0.1.1 80 { TCP_CHECK { } }",
         );
     }
     if service.one_packet && service.protocol != Protocol::Udp {
-        return bad(
+        return invalid(
             "ops",
             "one-packet scheduling requires UDP".into(),
             "remove ops, or use protocol UDP",
         );
     }
-    let all: u64 = service
+    let total_weight: u64 = service
         .servers
         .iter()
         .map(|real| u64::from(real.weight))
         .sum();
     let needed = u64::from(service.quorum) + u64::from(service.hysteresis);
     if service.quorum == 0 || service.hysteresis >= service.quorum {
-        return bad(
+        return invalid(
             "quorum",
             format!(
                 "a quorum of {} with a hysteresis of {} can never be lost",
@@ -603,13 +605,15 @@ fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
             "make quorum at least 1, and hysteresis less than that",
         );
     }
-    if needed > all
+    if needed > total_weight
         && !service.servers.is_empty()
         && service.servers.iter().all(|real| real.weight > 0)
     {
-        return bad(
+        return invalid(
             "quorum",
-            format!("{needed} (including hysteresis) exceeds the total server weight of {all}"),
+            format!(
+                "{needed} (including hysteresis) exceeds the total server weight of {total_weight}"
+            ),
             "reduce the quorum",
         );
     }

@@ -8,7 +8,7 @@ use super::{Check, CheckKind, CheckSchedule, HttpVersion, VirtualServerConfig, r
 const ADDRESS: &str = "192.0.2.100 80";
 
 fn service(config: &str) -> VirtualServerConfig {
-    read(ADDRESS, config).unwrap_or_else(|broken| panic!("{broken}"))
+    read(ADDRESS, config).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn check(words: &str) -> Check {
@@ -18,9 +18,9 @@ fn check(words: &str) -> Check {
     service.servers.remove(0).checks.remove(0)
 }
 
-fn why(config: &str) -> String {
-    let broken = read(ADDRESS, config).expect_err(config);
-    format!("{broken}; {}", broken.cure.clone().unwrap_or_default())
+fn error_text(config: &str) -> String {
+    let error = read(ADDRESS, config).expect_err(config);
+    format!("{error}; {}", error.cure.clone().unwrap_or_default())
 }
 
 #[test]
@@ -42,14 +42,14 @@ fn parses_example_from_manual() {
         panic!("expected two servers")
     };
     assert_eq!((first.weight, second.weight), (3, 1));
-    let CheckKind::Http(_, pages) = &first.checks[0].probe else {
+    let CheckKind::Http(_, http) = &first.checks[0].probe else {
         panic!("expected an HTTP check")
     };
     assert_eq!(
-        (pages.urls[0].path.as_str(), &pages.urls[0].statuses[..]),
+        (http.urls[0].path.as_str(), &http.urls[0].statuses[..]),
         ("/health", &[(200, 200)][..])
     );
-    assert_eq!(pages.version, HttpVersion::V10);
+    assert_eq!(http.version, HttpVersion::V10);
     let CheckKind::Tcp(target) = &second.checks[0].probe else {
         panic!("expected a TCP check")
     };
@@ -93,8 +93,8 @@ fn settings_are_inherited_regardless_of_order() {
         (first.method, service.scheduler),
         (ForwardingMethod::Direct, Scheduler::Rr)
     );
-    let kept = service.persistence.unwrap();
-    assert_eq!((kept.timeout_s, kept.prefix), (360, 32));
+    let persistence = service.persistence.unwrap();
+    assert_eq!((persistence.timeout_s, persistence.prefix), (360, 32));
     assert!(
         service.without_effect[0].contains("defaults to UDP"),
         "{:?}",
@@ -134,11 +134,14 @@ fn parses_all_virtual_server_keywords() {
         })
     );
     assert_eq!((real.upper, real.lower), (10, 5));
-    assert_eq!(service.persistence.map(|kept| kept.prefix), Some(24));
-    let CheckKind::Http(_, pages) = &real.checks[0].probe else {
+    assert_eq!(
+        service.persistence.map(|persistence| persistence.prefix),
+        Some(24)
+    );
+    let CheckKind::Http(_, http) = &real.checks[0].probe else {
         panic!("expected an HTTP check")
     };
-    assert_eq!(pages.urls[0].host.as_deref(), Some("a.example"));
+    assert_eq!(http.urls[0].host.as_deref(), Some("a.example"));
     assert_eq!(
         service.without_effect.len(),
         4,
@@ -158,7 +161,7 @@ fn parses_all_check_keywords() {
     );
     assert!(tls.tell_all);
     assert_eq!(tls.times.retries, 5);
-    let CheckKind::Http(target, pages) = &tls.probe else {
+    let CheckKind::Http(target, http) = &tls.probe else {
         panic!("expected an HTTP check")
     };
     assert_eq!(target.address.to_string(), "10.0.1.7:443");
@@ -171,10 +174,10 @@ fn parses_all_check_keywords() {
         1,
         "fast_recovery checks all URLs at once"
     );
-    let pattern = pages.urls[0].pattern.as_ref().unwrap();
+    let pattern = http.urls[0].pattern.as_ref().unwrap();
     assert!(pattern.regex.is_match(b"so all is well here") && pattern.absent);
-    assert_eq!(pages.urls[0].digest.unwrap()[..2], [0x9b, 0x3a]);
-    assert_eq!(pages.urls[0].statuses, [(200, 299), (401, 401)]);
+    assert_eq!(http.urls[0].digest.unwrap()[..2], [0x9b, 0x3a]);
+    assert_eq!(http.urls[0].statuses, [(200, 299), (401, 401)]);
 
     let CheckKind::Udp(_, udp) =
         check("UDP_CHECK { payload Ab12f 3 456; require_reply 1x; min_reply_length 4 }").probe
@@ -197,11 +200,10 @@ fn parses_all_check_keywords() {
         panic!("expected an SMTP check")
     };
     assert_eq!((target.address.port(), name.as_str()), (25, "lb1"));
-    let CheckKind::Dns(_, question) = check("DNS_CHECK { type AAAA; name example.com }").probe
-    else {
+    let CheckKind::Dns(_, query) = check("DNS_CHECK { type AAAA; name example.com }").probe else {
         panic!("expected a DNS check")
     };
-    assert_eq!((question.kind, question.name.as_str()), (28, "example.com"));
+    assert_eq!((query.kind, query.name.as_str()), (28, "example.com"));
     let CheckKind::Program(script) =
         check("MISC_CHECK { misc_path \"/bin/x y\"; misc_timeout 3; misc_dynamic; user nobody }")
             .probe
@@ -274,10 +276,13 @@ fn errors_give_keyword_line_and_hint() {
         ),
     ];
     for (config, expected) in cases {
-        let said = why(config);
-        assert!(said.starts_with(expected), "{config}\n{said}\n{expected}");
+        let message = error_text(config);
+        assert!(
+            message.starts_with(expected),
+            "{config}\n{message}\n{expected}"
+        );
     }
-    let regex = why("real_server 10.0.1.1 80 { HTTP_GET { url { regex \"(a)\\\\1\" } } }");
+    let regex = error_text("real_server 10.0.1.1 80 { HTTP_GET { url { regex \"(a)\\\\1\" } } }");
     assert!(regex.contains("backreference"), "{regex}");
     let address = |text: &str| read(text, real).expect_err(text).to_string();
     assert_eq!(address(""), "address:1: value is missing");
@@ -295,15 +300,15 @@ fn typos_never_panic() {
     let text = "protocol TCP; persistence_granularity 255.255.255.0; quorum_up \"/bin/up 'a'\" nobody; sorry_server 10.0.3.1 80; \
                 real_server 10.0.1.1 80 { weight 3; HTTP_GET { url { digest 9b3a0c85a887a256d6939da88aabd8cd; regex \"a(b)\"; \
                 status_code 200-299 } } UDP_CHECK { payload Ab12f; require_reply 1x } MISC_CHECK { misc_path \"/bin/x\" } }";
-    let mut refused = 0;
+    let mut rejected = 0;
     for at in 0..text.len() {
         for typed in ["", ";", "{", "}", "\"", "9", "é", "\n"] {
             let mangled = format!("{}{typed}{}", &text[..at], &text[at + 1..]);
-            if let Err(broken) = read(ADDRESS, &mangled) {
-                assert!(!broken.message.is_empty());
-                refused += 1;
+            if let Err(error) = read(ADDRESS, &mangled) {
+                assert!(!error.message.is_empty());
+                rejected += 1;
             }
         }
     }
-    assert!(refused > text.len(), "{refused}");
+    assert!(rejected > text.len(), "{rejected}");
 }

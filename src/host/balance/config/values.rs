@@ -13,24 +13,24 @@ pub(super) type ParseResult<T> = Result<T, BlockSyntaxError>;
 /// Builds an error for a line, prefixed with its keyword.
 pub(super) fn line_error(
     item: &Item,
-    what: impl std::fmt::Display,
-    cure: impl Into<String>,
+    message: impl std::fmt::Display,
+    hint: impl Into<String>,
 ) -> BlockSyntaxError {
-    let word = item.words.first().map_or("{", String::as_str);
-    BlockSyntaxError::at(&item.at, format!("{word}: {what}")).cure(cure)
+    let keyword = item.words.first().map_or("{", String::as_str);
+    BlockSyntaxError::at(&item.at, format!("{keyword}: {message}")).cure(hint)
 }
 
 /// Builds the error for an unknown keyword.
-pub(super) fn unknown_keyword(item: &Item, block: &str, known: &[&str]) -> BlockSyntaxError {
-    let word = item.words.first().map_or("", String::as_str);
-    let cure = match meant(word, known.iter().copied()) {
+pub(super) fn unknown_keyword(item: &Item, block: &str, keywords: &[&str]) -> BlockSyntaxError {
+    let keyword = item.words.first().map_or("", String::as_str);
+    let hint = match meant(keyword, keywords.iter().copied()) {
         Some(meant) => format!("did you mean {meant}?"),
         None => format!(
             "remove it or move it to the correct block; {block} accepts {}",
-            known.join(", ")
+            keywords.join(", ")
         ),
     };
-    BlockSyntaxError::at(&item.at, format!("{word}: unknown keyword in {block}")).cure(cure)
+    BlockSyntaxError::at(&item.at, format!("{keyword}: unknown keyword in {block}")).cure(hint)
 }
 
 /// Returns the arguments after the keyword.
@@ -68,18 +68,18 @@ pub(super) fn parse_number<T: FromStr>(item: &Item, example: &str) -> ParseResul
 }
 
 /// Parses seconds, possibly fractional, into milliseconds.
-pub(super) fn parse_millis(item: &Item, least_ms: u64) -> ParseResult<u64> {
+pub(super) fn parse_millis(item: &Item, min_ms: u64) -> ParseResult<u64> {
     let text = single_argument(item, "2")?;
     let seconds: Option<f64> = text.parse().ok();
     // One day is ample and keeps sums far from overflow.
     let ms = seconds
         .filter(|s| (0.0..=86_400.0).contains(s))
         .map(|s| (s * 1000.0).round() as u64);
-    ms.filter(|ms| *ms >= least_ms).ok_or_else(|| {
-        let least = least_ms as f64 / 1000.0;
+    ms.filter(|ms| *ms >= min_ms).ok_or_else(|| {
+        let min = min_ms as f64 / 1000.0;
         line_error(
             item,
-            format!("'{text}' is not a number of seconds from {least} to 86400"),
+            format!("'{text}' is not a number of seconds from {min} to 86400"),
             format!("use, for example, {} 2", item.words[0]),
         )
     })
@@ -232,21 +232,21 @@ pub(super) fn parse_program(item: &Item) -> ParseResult<Program> {
 /// Splits at whitespace outside quotes. No shell is involved.
 fn split_quoted(text: &str) -> Option<Vec<String>> {
     let mut words: Vec<String> = Vec::new();
-    let mut open: Option<String> = None;
+    let mut current: Option<String> = None;
     let mut quote = None;
     for c in text.chars() {
         match quote {
             Some(mark) if c == mark => quote = None,
-            Some(_) => open.get_or_insert_default().push(c),
+            Some(_) => current.get_or_insert_default().push(c),
             None if c == '"' || c == '\'' => {
                 quote = Some(c);
-                open.get_or_insert_default();
+                current.get_or_insert_default();
             }
-            None if c.is_whitespace() => words.extend(open.take()),
-            None => open.get_or_insert_default().push(c),
+            None if c.is_whitespace() => words.extend(current.take()),
+            None => current.get_or_insert_default().push(c),
         }
     }
-    words.extend(open);
+    words.extend(current);
     quote.is_none().then_some(words)
 }
 

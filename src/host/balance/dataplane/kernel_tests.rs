@@ -19,11 +19,11 @@ use crate::process::{self, ProcessExit, ProcessSpec};
 
 const VIP: &str = "192.0.2.100";
 const SERVERS: [&str; 3] = ["10.0.1.1", "10.0.2.1", "10.0.3.1"];
-const PATIENCE: Duration = Duration::from_secs(3);
+const IO_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the test on a thread in a new network namespace. Reports a skip and passes if that is not
 /// permitted.
-fn alone<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
+fn in_new_namespace<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
     let thread = std::thread::spawn(move || {
         if let Err(error) = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET) {
             skip(&format!("a network namespace needs root ({error})"));
@@ -53,14 +53,14 @@ async fn shell(line: &str) -> String {
         .arg("-c")
         .arg(line)
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-    let ended = process::run(spec, std::future::pending()).await;
+    let output = process::run(spec, std::future::pending()).await;
     assert_eq!(
-        ended.how,
+        output.how,
         ProcessExit::Exited(0),
         "{line}: {}",
-        ended.stderr.text()
+        output.stderr.text()
     );
-    ended.stdout.text()
+    output.stdout.text()
 }
 
 /// Starts a server that answers every request with its address or another name.
@@ -93,25 +93,25 @@ struct Client(TcpStream);
 impl Client {
     async fn connect(to: &str) -> Result<Self, std::io::Error> {
         let to: SocketAddr = to.parse().unwrap();
-        let stream = timeout(PATIENCE, TcpStream::connect(to)).await??;
+        let stream = timeout(IO_TIMEOUT, TcpStream::connect(to)).await??;
         Ok(Self(stream))
     }
 
     /// Returns the name of the server at the other end.
-    async fn ask(&mut self) -> Result<String, std::io::Error> {
+    async fn server_name(&mut self) -> Result<String, std::io::Error> {
         let mut name = [0; 16];
         self.0.write_all(b"?").await?;
-        timeout(PATIENCE, self.0.read_exact(&mut name)).await??;
+        timeout(IO_TIMEOUT, self.0.read_exact(&mut name)).await??;
         Ok(String::from_utf8_lossy(&name).trim().to_owned())
     }
 }
 
 /// Opens `count` connections and returns the server of each.
-async fn askers(to: &str, count: usize) -> Vec<String> {
+async fn servers_reached(to: &str, count: usize) -> Vec<String> {
     let mut names = Vec::new();
     for _ in 0..count {
         let mut client = Client::connect(to).await.unwrap();
-        names.push(client.ask().await.unwrap());
+        names.push(client.server_name().await.unwrap());
     }
     names
 }
@@ -151,14 +151,14 @@ async fn plane() -> DataPlane {
 
 #[test]
 fn connections_are_balanced_by_weight() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         let table = table(&[3, 1]);
         assert!(!plane.holds(&table).await.unwrap());
         assert!(plane.put(&table).await.unwrap());
         assert!(plane.holds(&table).await.unwrap());
         assert!(!plane.put(&table).await.unwrap());
-        let names = askers("192.0.2.100:80", 8).await;
+        let names = servers_reached("192.0.2.100:80", 8).await;
         let first = names.iter().filter(|n| *n == SERVERS[0]).count();
         assert_eq!(first, 6, "{names:?}");
         plane.remove(&table).await.unwrap();
@@ -169,7 +169,7 @@ fn connections_are_balanced_by_weight() {
 
 #[test]
 fn without_servers_clients_are_refused() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         serve("192.0.2.100:80").await;
         plane.put(&table(&[])).await.unwrap();
@@ -180,31 +180,31 @@ fn without_servers_clients_are_refused() {
 
 #[test]
 fn drained_server_keeps_connections_and_removed_server_loses_them() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         plane.put(&table(&[1])).await.unwrap();
         let mut old = Client::connect("192.0.2.100:80").await.unwrap();
-        assert_eq!(old.ask().await.unwrap(), SERVERS[0]);
+        assert_eq!(old.server_name().await.unwrap(), SERVERS[0]);
         assert_eq!(plane.connections(&table(&[1, 1])).await.unwrap(), [1, 0]);
 
         let drained = table(&[0, 1]);
         assert!(plane.put(&drained).await.unwrap());
-        assert_eq!(old.ask().await.unwrap(), SERVERS[0]);
-        assert_eq!(askers("192.0.2.100:80", 3).await, [SERVERS[1]; 3]);
+        assert_eq!(old.server_name().await.unwrap(), SERVERS[0]);
+        assert_eq!(servers_reached("192.0.2.100:80", 3).await, [SERVERS[1]; 3]);
         assert_eq!(plane.connections(&drained).await.unwrap()[0], 1);
 
         let mut removed = drained.clone();
         removed.servers.remove(0);
         plane.put(&removed).await.unwrap();
-        let error = old.ask().await.unwrap_err();
+        let error = old.server_name().await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-        assert_eq!(askers("192.0.2.100:80", 1).await, [SERVERS[1]]);
+        assert_eq!(servers_reached("192.0.2.100:80", 1).await, [SERVERS[1]]);
     });
 }
 
 #[test]
 fn persistence_survives_changes_until_server_is_drained() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         let mut table = table(&[1, 1]);
         table.persistence = Some(Persistence {
@@ -213,26 +213,32 @@ fn persistence_survives_changes_until_server_is_drained() {
             engine: None,
         });
         plane.put(&table).await.unwrap();
-        let first = askers("192.0.2.100:80", 1).await.remove(0);
-        assert_eq!(askers("192.0.2.100:80", 4).await, vec![first.clone(); 4]);
+        let first = servers_reached("192.0.2.100:80", 1).await.remove(0);
+        assert_eq!(
+            servers_reached("192.0.2.100:80", 4).await,
+            vec![first.clone(); 4]
+        );
         table.servers.push(server(SERVERS[2], 5));
         plane.put(&table).await.unwrap();
-        assert_eq!(askers("192.0.2.100:80", 4).await, vec![first.clone(); 4]);
-        let place = table.servers.iter().position(|s| s.ip.to_string() == first);
-        table.servers[place.unwrap()].weight = 0;
+        assert_eq!(
+            servers_reached("192.0.2.100:80", 4).await,
+            vec![first.clone(); 4]
+        );
+        let index = table.servers.iter().position(|s| s.ip.to_string() == first);
+        table.servers[index.unwrap()].weight = 0;
         plane.put(&table).await.unwrap();
-        let next = askers("192.0.2.100:80", 1).await.remove(0);
+        let next = servers_reached("192.0.2.100:80", 1).await.remove(0);
         assert_ne!(next, first);
         // The client is now pinned to the second server, and stays there when the first returns.
-        table.servers[place.unwrap()].weight = 1;
+        table.servers[index.unwrap()].weight = 1;
         plane.put(&table).await.unwrap();
-        assert_eq!(askers("192.0.2.100:80", 4).await, vec![next; 4]);
+        assert_eq!(servers_reached("192.0.2.100:80", 4).await, vec![next; 4]);
     });
 }
 
 #[test]
 fn idle_timeouts_are_applied() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         let mut table = table(&[1]);
         for tcp_s in [900, 901] {
@@ -244,29 +250,29 @@ fn idle_timeouts_are_applied() {
             plane.put(&table).await.unwrap();
             assert!(plane.holds(&table).await.unwrap());
             if plane.name() == "ipvs" {
-                let said = shell("ipvsadm -L --timeout").await;
-                assert!(said.contains(&format!("{tcp_s} 33 ")), "{said}");
+                let listing = shell("ipvsadm -L --timeout").await;
+                assert!(listing.contains(&format!("{tcp_s} 33 ")), "{listing}");
                 continue;
             }
             let mut client = Client::connect("192.0.2.100:80").await.unwrap();
-            client.ask().await.unwrap();
-            let said = shell("cat /proc/thread-self/net/nf_conntrack").await;
-            let line = said.lines().find(|line| line.contains("ESTABLISHED"));
-            let left_s = line.and_then(|line| line.split_whitespace().nth(4));
-            let left_s: u32 = left_s.unwrap().parse().unwrap();
-            assert!((tcp_s - 3..=tcp_s).contains(&left_s), "{said}");
+            client.server_name().await.unwrap();
+            let listing = shell("cat /proc/thread-self/net/nf_conntrack").await;
+            let line = listing.lines().find(|line| line.contains("ESTABLISHED"));
+            let remaining_s = line.and_then(|line| line.split_whitespace().nth(4));
+            let remaining_s: u32 = remaining_s.unwrap().parse().unwrap();
+            assert!((tcp_s - 3..=tcp_s).contains(&remaining_s), "{listing}");
             drop(client);
             // The closed connection is still tracked and must not be mistaken for the next one.
             tokio::time::sleep(Duration::from_millis(50)).await;
-            let said = shell("cat /proc/thread-self/net/nf_conntrack").await;
-            assert!(!said.contains("ESTABLISHED"), "{said}");
+            let listing = shell("cat /proc/thread-self/net/nf_conntrack").await;
+            assert!(!listing.contains("ESTABLISHED"), "{listing}");
         }
     });
 }
 
 #[test]
 fn full_server_gets_no_new_connections() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         let mut table = table(&[100, 1]);
         table.servers[0].upper = 2;
@@ -275,7 +281,7 @@ fn full_server_gets_no_new_connections() {
         let mut names = Vec::new();
         for _ in 0..5 {
             let mut client = Client::connect("192.0.2.100:80").await.unwrap();
-            names.push(client.ask().await.unwrap());
+            names.push(client.server_name().await.unwrap());
             clients.push(client);
         }
         let first = names.iter().filter(|n| *n == SERVERS[0]).count();
@@ -285,7 +291,7 @@ fn full_server_gets_no_new_connections() {
 
 #[test]
 fn every_scheduler_works_with_ipv4_and_ipv6() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         serve("[fd00::1]:80").await;
         let missing = ["twos", "mh", "fo", "ovf"];
@@ -325,13 +331,13 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
                 Err(e) => panic!("{scheduler:?}: {e}"),
             }
             assert!(plane.holds(&table).await.unwrap(), "{scheduler:?}");
-            let name = askers("192.0.2.100:80", 1).await.remove(0);
+            let name = servers_reached("192.0.2.100:80", 1).await.remove(0);
             assert!(
                 SERVERS[..2].contains(&name.as_str()),
                 "{scheduler:?}: {name}"
             );
             assert_eq!(
-                askers("[fd00::100]:80", 1).await,
+                servers_reached("[fd00::100]:80", 1).await,
                 ["fd00::1"],
                 "{scheduler:?}"
             );
@@ -341,7 +347,7 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
 
 #[test]
 fn external_changes_are_detected_and_repaired() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = plane().await;
         let (web, mut mail) = (table(&[1, 1]), table(&[1]));
         mail.name = "mail \u{e9}".to_owned();
@@ -365,7 +371,7 @@ fn external_changes_are_detected_and_repaired() {
 /// Verifies the IPVS state with an independent tool.
 #[test]
 fn ipvsadm_shows_configured_table() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
         if plane.name() != "ipvs" {
             skip("this kernel has no IPVS");
@@ -386,21 +392,21 @@ fn ipvsadm_shows_configured_table() {
             engine: None,
         });
         plane.put(&table).await.unwrap();
-        let said = shell("ipvsadm -Sn").await;
-        let wanted = "-A -t 192.0.2.100:80 -s sh -p 120 -M 255.255.255.0 -b sh-port
+        let listing = shell("ipvsadm -Sn").await;
+        let expected = "-A -t 192.0.2.100:80 -s sh -p 120 -M 255.255.255.0 -b sh-port
 -a -t 192.0.2.100:80 -r 10.7.0.1:80 -g -w 3
 -a -t 192.0.2.100:80 -r 10.7.0.2:8080 -m -w 0
 -A -f 7 -s sh -p 120 -M 255.255.255.0 -b sh-port
 -a -f 7 -r 10.7.0.1:0 -g -w 3
 -a -f 7 -r 10.7.0.2:8080 -m -w 0";
-        let said: Vec<&str> = said.lines().map(str::trim_end).collect();
-        assert_eq!(said, wanted.lines().collect::<Vec<_>>());
+        let listing: Vec<&str> = listing.lines().map(str::trim_end).collect();
+        assert_eq!(listing, expected.lines().collect::<Vec<_>>());
     });
 }
 
 #[test]
 fn sync_daemons_follow_configuration() {
-    alone(|| async {
+    in_new_namespace(|| async {
         let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
         let mut sync = SyncDaemon {
             interface: "lo".to_owned(),
@@ -411,8 +417,8 @@ fn sync_daemons_follow_configuration() {
             ttl: None,
         };
         if plane.name() != "ipvs" {
-            let told = plane.share(&sync, SyncRoles::default()).await;
-            let error = told.unwrap_err().to_string();
+            let result = plane.share(&sync, SyncRoles::default()).await;
+            let error = result.unwrap_err().to_string();
             assert!(
                 error.contains("nftables cannot synchronize connections"),
                 "{error}"
@@ -425,16 +431,16 @@ fn sync_daemons_follow_configuration() {
             tells: true,
             listens: true,
         };
-        let tells = SyncRoles {
+        let sends = SyncRoles {
             listens: false,
             ..both
         };
-        for (id, roles, count) in [(51, both, 2), (51, both, 2), (52, both, 2), (52, tells, 1)] {
+        for (id, roles, count) in [(51, both, 2), (51, both, 2), (52, both, 2), (52, sends, 1)] {
             sync.id = id;
             plane.share(&sync, roles).await.unwrap();
-            let said = shell("ipvsadm -Ln --daemon").await;
-            let known = format!("mcast=sync0, syncid={id}");
-            assert_eq!(said.matches(&known).count(), count, "{said}");
+            let listing = shell("ipvsadm -Ln --daemon").await;
+            let expected_line = format!("mcast=sync0, syncid={id}");
+            assert_eq!(listing.matches(&expected_line).count(), count, "{listing}");
         }
         assert!(
             shell("ipvsadm -Ln --daemon")
@@ -469,7 +475,7 @@ impl Host {
         self.run(async move { shell(&line).await })
     }
 
-    fn has(&self, table: &Table) -> Vec<u32> {
+    fn apply_and_count(&self, table: &Table) -> Vec<u32> {
         let table = table.clone();
         self.run(async move {
             let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
@@ -520,15 +526,20 @@ async fn open(count: usize) -> (Vec<Client>, Vec<String>) {
     for _ in 0..count {
         clients.push(Client::connect("10.9.0.100:80").await.unwrap());
     }
-    let names = ask(&mut clients).await;
+    let names = server_name(&mut clients).await;
     (clients, names)
 }
 
 /// Returns the server name or the error for each connection.
-async fn ask(clients: &mut [Client]) -> Vec<String> {
+async fn server_name(clients: &mut [Client]) -> Vec<String> {
     let mut names = Vec::new();
     for client in clients {
-        names.push(client.ask().await.unwrap_or_else(|e| e.kind().to_string()));
+        names.push(
+            client
+                .server_name()
+                .await
+                .unwrap_or_else(|e| e.kind().to_string()),
+        );
     }
     names
 }
@@ -541,17 +552,20 @@ fn direct_routing_servers_reply_directly() {
     };
     director.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     let mut table = direct([3, 4]);
-    assert_eq!(director.has(&table), [0, 0]);
+    assert_eq!(director.apply_and_count(&table), [0, 0]);
     let (mut clients, names) = client.run(open(20));
     let first = names.iter().filter(|n| *n == "10.9.0.3").count();
     assert!((1..20).contains(&first), "{names:?}");
 
     // Drained: existing connections stay and no new ones arrive.
     table.servers[0].weight = 0;
-    assert_eq!(director.has(&table), [first as u32, 20 - first as u32]);
+    assert_eq!(
+        director.apply_and_count(&table),
+        [first as u32, 20 - first as u32]
+    );
     let (again, new) = client.run(async move {
-        let again = ask(&mut clients).await;
-        (again, askers("10.9.0.100:80", 10).await)
+        let again = server_name(&mut clients).await;
+        (again, servers_reached("10.9.0.100:80", 10).await)
     });
     assert_eq!(again, names);
     assert_eq!(new, ["10.9.0.4"; 10]);
@@ -569,14 +583,14 @@ fn hashed_connections_survive_director_failover() {
     let mut table = direct([4, 5]);
     table.scheduler = Scheduler::Sh;
     table.flags.port = true;
-    old.has(&table);
-    new.has(&table);
+    old.apply_and_count(&table);
+    new.apply_and_count(&table);
     old.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     let (mut clients, names) = client.run(open(count));
     old.shell("ip address del 10.9.0.100/24 dev eth0".to_owned());
     new.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     client.shell("ip neigh flush to 10.9.0.100".to_owned());
-    let again = client.run(async move { ask(&mut clients).await });
+    let again = client.run(async move { server_name(&mut clients).await });
     let survived = names.iter().zip(&again).filter(|(a, b)| a == b).count();
     println!("{survived} of {count} connections survived");
     assert_eq!(again, names);
@@ -592,8 +606,8 @@ fn synchronized_connections_survive_director_failover() {
     };
     let mut table = direct([4, 5]);
     table.scheduler = Scheduler::Rr;
-    for (host, tells) in [(&old, true), (&new, false)] {
-        host.has(&table);
+    for (host, sends) in [(&old, true), (&new, false)] {
+        host.apply_and_count(&table);
         let shared = host.run(async move {
             let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
             let sync = SyncDaemon {
@@ -604,8 +618,16 @@ fn synchronized_connections_survive_director_failover() {
                 port: None,
                 ttl: None,
             };
-            let listens = !tells;
-            let shared = plane.share(&sync, SyncRoles { tells, listens }).await;
+            let receives = !sends;
+            let shared = plane
+                .share(
+                    &sync,
+                    SyncRoles {
+                        tells: sends,
+                        listens: receives,
+                    },
+                )
+                .await;
             plane.shares().then(|| shared.unwrap())
         });
         if shared.is_none() {
@@ -616,7 +638,7 @@ fn synchronized_connections_survive_director_failover() {
     old.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     let (clients, names) = client.run(open(50));
     // The kernel batches sync messages for two seconds.
-    std::thread::sleep(PATIENCE);
+    std::thread::sleep(IO_TIMEOUT);
     old.shell("ip address del 10.9.0.100/24 dev eth0".to_owned());
     new.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     client.shell("ip neigh flush to 10.9.0.100".to_owned());
@@ -624,6 +646,6 @@ fn synchronized_connections_survive_director_failover() {
     let mut pairs: Vec<_> = names.into_iter().zip(clients).collect();
     pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
     let (names, mut clients): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
-    let again = client.run(async move { ask(&mut clients).await });
+    let again = client.run(async move { server_name(&mut clients).await });
     assert_eq!(again, names);
 }

@@ -89,7 +89,7 @@ pub const UNSHARED: &str = "parameter sync: nftables cannot synchronize connecti
 /// A data plane available on this host.
 #[derive(Debug)]
 pub struct DataPlane {
-    way: PlaneBackend,
+    backend: PlaneBackend,
 }
 
 #[derive(Debug)]
@@ -103,12 +103,12 @@ impl DataPlane {
     ///
     /// # Errors
     /// [`DataPlaneError::Missing`] if the requested one is unavailable.
-    pub async fn find(wanted: DataPlaneChoice) -> Result<Self, DataPlaneError> {
-        let ipvs = match wanted {
+    pub async fn find(choice: DataPlaneChoice) -> Result<Self, DataPlaneError> {
+        let ipvs = match choice {
             DataPlaneChoice::Nftables => None,
             DataPlaneChoice::Auto | DataPlaneChoice::Ipvs => Ipvs::detect().await?,
         };
-        let way = match (ipvs, wanted) {
+        let backend = match (ipvs, choice) {
             (Some(ipvs), _) => PlaneBackend::Ipvs(ipvs),
             (None, DataPlaneChoice::Ipvs) => {
                 let missing = "plane=ipvs: this kernel has no IPVS; install its module ip_vs, or set plane=auto";
@@ -116,12 +116,12 @@ impl DataPlane {
             }
             (None, _) => PlaneBackend::Nftables(NftPlane::detect().await?),
         };
-        Ok(Self { way })
+        Ok(Self { backend })
     }
 
     /// `ipvs` or `nftables`.
     pub fn name(&self) -> &'static str {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(_) => "ipvs",
             PlaneBackend::Nftables(_) => "nftables",
         }
@@ -129,11 +129,11 @@ impl DataPlane {
 
     /// Describes the table's unsupported features and the fallback for each.
     pub fn unsupported(&self, table: &Table) -> Vec<String> {
-        let mut said = warnings::table_warnings(table);
-        if let PlaneBackend::Nftables(_) = &self.way {
-            said.extend(nft::unsupported_features(table));
+        let mut messages = warnings::table_warnings(table);
+        if let PlaneBackend::Nftables(_) = &self.backend {
+            messages.extend(nft::unsupported_features(table));
         }
-        said
+        messages
     }
 
     /// Installs the table, replacing any earlier version. Returns whether anything changed.
@@ -141,7 +141,7 @@ impl DataPlane {
     /// # Errors
     /// Returns the kernel's error.
     pub async fn put(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.apply(table).await,
             PlaneBackend::Nftables(nft) => nft.apply(table).await,
         }
@@ -152,7 +152,7 @@ impl DataPlane {
     /// # Errors
     /// Returns the kernel's error.
     pub async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.remove(table).await,
             PlaneBackend::Nftables(nft) => nft.remove(table).await,
         }
@@ -163,7 +163,7 @@ impl DataPlane {
     /// # Errors
     /// Fails if the kernel cannot be queried.
     pub async fn holds(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.is_applied(table).await,
             PlaneBackend::Nftables(nft) => nft.is_applied(table).await,
         }
@@ -174,7 +174,7 @@ impl DataPlane {
     /// # Errors
     /// Fails if the kernel cannot be queried.
     pub async fn connections(&self, table: &Table) -> Result<Vec<u32>, DataPlaneError> {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.connections(table).await,
             PlaneBackend::Nftables(nft) => nft.connections(table).await,
         }
@@ -182,7 +182,7 @@ impl DataPlane {
 
     /// Whether connection synchronization is supported.
     pub fn shares(&self) -> bool {
-        matches!(self.way, PlaneBackend::Ipvs(_))
+        matches!(self.backend, PlaneBackend::Ipvs(_))
     }
 
     /// Configures connection synchronization for the given roles; with no role, stops it. The
@@ -191,7 +191,7 @@ impl DataPlane {
     /// # Errors
     /// Returns the kernel's error. Always fails with nftables.
     pub async fn share(&self, sync: &SyncDaemon, roles: SyncRoles) -> Result<(), DataPlaneError> {
-        match &self.way {
+        match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.configure_sync(sync, roles).await,
             PlaneBackend::Nftables(_) => Err(DataPlaneError::Missing(UNSHARED.to_owned())),
         }

@@ -46,16 +46,16 @@ where
         header.flags = NLM_F_REQUEST | flags;
         let message = NetlinkMessage::new(header, NetlinkPayload::InnerMessage(message));
         let kernel = SocketAddr::new(0, 0);
-        let answers = self.0.request(message, kernel).map_err(io::Error::other)?;
-        let answers: Vec<_> = answers.collect().await;
-        let mut told = Vec::new();
-        for answer in answers {
-            match answer.payload {
-                NetlinkPayload::InnerMessage(inner) => told.push(inner),
+        let responses = self.0.request(message, kernel).map_err(io::Error::other)?;
+        let responses: Vec<_> = responses.collect().await;
+        let mut payloads = Vec::new();
+        for response in responses {
+            match response.payload {
+                NetlinkPayload::InnerMessage(inner) => payloads.push(inner),
                 NetlinkPayload::Error(e) if e.code.is_some() => return Err(e.to_io()),
                 _ => {}
             }
         }
-        Ok(told)
+        Ok(payloads)
     }
 }

@@ -6,10 +6,10 @@ use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
 
 /// Describes the servers that will not receive traffic as configured.
 pub(super) fn table_warnings(table: &Table) -> Vec<String> {
-    let said = |server: &Server| {
+    let warning = |server: &Server| {
         let name = SocketAddr::new(server.ip, server.port);
         let tunnels = matches!(server.method, ForwardingMethod::Tunnel(_));
-        let same_family = |front: &Frontend| match front {
+        let same_family = |frontend: &Frontend| match frontend {
             Frontend::Address(ip, _) => ip.is_ipv6() == server.ip.is_ipv6(),
             Frontend::Mark { v6, .. } => *v6 == server.ip.is_ipv6(),
         };
@@ -19,7 +19,7 @@ pub(super) fn table_warnings(table: &Table) -> Vec<String> {
                  a tunnel"
             ));
         }
-        let other_port = |front: &Frontend| matches!(front, Frontend::Address(_, port) if ![0, *port].contains(&server.port));
+        let other_port = |frontend: &Frontend| matches!(frontend, Frontend::Address(_, port) if ![0, *port].contains(&server.port));
         let keeps_port = server.method != ForwardingMethod::Nat;
         (keeps_port && table.fronts.iter().any(other_port)).then(|| {
             format!(
@@ -28,7 +28,7 @@ pub(super) fn table_warnings(table: &Table) -> Vec<String> {
             )
         })
     };
-    table.servers.iter().filter_map(said).collect()
+    table.servers.iter().filter_map(warning).collect()
 }
 
 #[cfg(test)]

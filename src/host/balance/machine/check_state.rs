@@ -18,9 +18,9 @@ pub(super) enum Verdict {
     /// Not checked yet: treated as healthy, or as unhealthy with `alpha`.
     Unknown,
     /// Healthy, with a weight adjustment.
-    Good(i64),
+    Healthy(i64),
     /// Unhealthy.
-    Bad(String),
+    Unhealthy(String),
 }
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(super) struct CheckState {
     pub(super) check: Arc<Check>,
     pub(super) verdict: Verdict,
     /// Consecutive failures tolerated so far.
-    forgiven: u32,
+    failures: u32,
     /// Number of parts that a recovering server has passed.
     passed: usize,
     /// Next run time; `None` while the check is in progress.
@@ -39,21 +39,21 @@ impl CheckState {
     /// Creates the state of a check. `number` staggers the first run. `previous` is the previous
     /// process's result: `None` if unknown, `Some(None)` if the server was down, and otherwise the
     /// weight adjustment.
-    pub(super) fn new(now: Mono, check: Check, number: u64, was: Option<Option<i64>>) -> Self {
+    pub(super) fn new(now: Mono, check: Check, number: u64, previous: Option<Option<i64>>) -> Self {
         // Fibonacci hashing spreads any number of consecutive values evenly.
         let scattered = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-        let wait_ms = match was {
+        let wait_ms = match previous {
             Some(None) => 0,
             _ => scattered % (check.times.warmup_ms + 1),
         };
         Self {
             check: Arc::new(check),
-            verdict: match was {
+            verdict: match previous {
                 None => Verdict::Unknown,
-                Some(Some(change)) => Verdict::Good(change),
-                Some(None) => Verdict::Bad("down at the previous check".into()),
+                Some(Some(adjustment)) => Verdict::Healthy(adjustment),
+                Some(None) => Verdict::Unhealthy("down at the previous check".into()),
             },
-            forgiven: 0,
+            failures: 0,
             passed: 0,
             due: Some(now.plus(wait_ms)),
         }
@@ -86,18 +86,18 @@ impl CheckState {
     pub(super) fn is_recovering(&self) -> bool {
         match self.verdict {
             Verdict::Unknown => self.check.alpha,
-            Verdict::Good(_) => false,
-            Verdict::Bad(_) => true,
+            Verdict::Healthy(_) => false,
+            Verdict::Unhealthy(_) => true,
         }
     }
 
     /// Records a result. Returns whether the verdict changed.
-    pub(super) fn record_result(&mut self, now: Mono, answer: CheckResult) -> bool {
-        let times = self.check.times;
-        self.due = Some(now.plus(times.pause_ms));
-        let verdict = match answer {
-            CheckResult::Good(change) => {
-                self.forgiven = 0;
+    pub(super) fn record_result(&mut self, now: Mono, result: CheckResult) -> bool {
+        let schedule = self.check.times;
+        self.due = Some(now.plus(schedule.pause_ms));
+        let verdict = match result {
+            CheckResult::Good(adjustment) => {
+                self.failures = 0;
                 if self.is_recovering() {
                     self.passed += 1;
                     if self.passed < self.check.probe.parts() {
@@ -105,21 +105,21 @@ impl CheckState {
                     }
                 }
                 self.passed = 0;
-                Verdict::Good(change)
+                Verdict::Healthy(adjustment)
             }
             CheckResult::Bad(reason) => {
                 self.passed = 0;
-                if !self.is_recovering() && self.forgiven < times.retries {
-                    self.forgiven += 1;
-                    self.due = Some(now.plus(times.retry_pause_ms));
+                if !self.is_recovering() && self.failures < schedule.retries {
+                    self.failures += 1;
+                    self.due = Some(now.plus(schedule.retry_pause_ms));
                     return false;
                 }
-                self.forgiven = 0;
-                Verdict::Bad(reason)
+                self.failures = 0;
+                Verdict::Unhealthy(reason)
             }
         };
-        let differs = self.verdict != verdict;
+        let changed = self.verdict != verdict;
         self.verdict = verdict;
-        differs
+        changed
     }
 }

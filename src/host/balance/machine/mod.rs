@@ -165,13 +165,13 @@ pub enum Effect {
 #[derive(Debug, Default)]
 pub struct Machine {
     pools: BTreeMap<String, Pool>,
-    pulses: BTreeMap<CheckId, CheckState>,
+    check_states: BTreeMap<CheckId, CheckState>,
     /// Virtual servers that use each check.
     users: BTreeMap<CheckId, Vec<String>>,
     /// Next run time of each check that is not in progress.
-    turns: BTreeSet<(Mono, CheckId)>,
+    schedule: BTreeSet<(Mono, CheckId)>,
     addresses: Vec<LocalAddress>,
-    last: u64,
+    last_check_id: u64,
 }
 
 impl Machine {
@@ -182,9 +182,9 @@ impl Machine {
                 name,
                 service,
                 drained,
-                known,
+                known: saved,
             } => {
-                self.configure(now, &name, service, drained, known);
+                self.configure(now, &name, service, drained, saved);
                 self.reevaluate(&name, effects);
                 self.drop_unused_checks(effects);
             }
@@ -194,7 +194,10 @@ impl Machine {
                     self.drop_unused_checks(effects);
                 }
             }
-            Event::Answered { check, answer } => self.on_check_result(now, check, answer, effects),
+            Event::Answered {
+                check,
+                answer: result,
+            } => self.on_check_result(now, check, result, effects),
             Event::Addresses(addresses) => {
                 let before = std::mem::replace(&mut self.addresses, addresses);
                 self.resume(now, &before);
@@ -210,7 +213,7 @@ impl Machine {
 
     /// Returns the next timer deadline.
     pub fn wake(&self) -> Option<Mono> {
-        self.turns.first().map(|(due, _)| *due)
+        self.schedule.first().map(|(due, _)| *due)
     }
 
     /// Whether this host holds the virtual address on an externally reachable interface. `None` if
@@ -230,32 +233,32 @@ impl Machine {
         name: &str,
         service: Arc<VirtualServerConfig>,
         drained: Vec<SocketAddr>,
-        known: Option<PersistedState>,
+        saved: Option<PersistedState>,
     ) {
         let old = self.pools.remove(name);
-        let known = old.as_ref().map(Pool::persisted_state).or(known);
+        let saved = old.as_ref().map(Pool::persisted_state).or(saved);
         let mut checks = Vec::new();
         for real in &service.servers {
-            let was_up = known.as_ref().and_then(|known| {
+            let was_up = saved.as_ref().and_then(|saved| {
                 let is = |list: &[SocketAddr]| list.contains(&real.address);
-                is(&known.up)
+                is(&saved.up)
                     .then_some(true)
-                    .or(is(&known.down).then_some(false))
+                    .or(is(&saved.down).then_some(false))
             });
             let ids = real
                 .checks
                 .iter()
                 .map(|check| {
-                    let change = known.as_ref().and_then(|known| {
+                    let adjustment = saved.as_ref().and_then(|saved| {
                         let name = weight_adjustment_key(&real.address, check);
-                        known.changes.get(&name).copied()
+                        saved.changes.get(&name).copied()
                     });
-                    self.find_or_add_check(now, check, was_up, change.unwrap_or_default())
+                    self.find_or_add_check(now, check, was_up, adjustment.unwrap_or_default())
                 })
                 .collect();
             checks.push(ids);
         }
-        let pool = Pool::new(service, drained, checks, known.as_ref());
+        let pool = Pool::new(service, drained, checks, saved.as_ref());
         self.pools.insert(name.to_owned(), pool);
     }
 
@@ -269,12 +272,12 @@ impl Machine {
         for (wait_ms, id) in (0..).zip(checks) {
             let soon = now.plus(wait_ms);
             // A check in progress needs no rescheduling.
-            if let Some(pulse) = self.pulses.get_mut(&id)
-                && let Some(due) = pulse.due()
+            if let Some(state) = self.check_states.get_mut(&id)
+                && let Some(due) = state.due()
             {
-                self.turns.remove(&(due, id));
-                pulse.expedite(soon);
-                self.turns.insert((soon, id));
+                self.schedule.remove(&(due, id));
+                state.expedite(soon);
+                self.schedule.insert((soon, id));
             }
         }
     }
@@ -285,18 +288,21 @@ impl Machine {
         now: Mono,
         check: &Check,
         was_up: Option<bool>,
-        change: i64,
+        adjustment: i64,
     ) -> CheckId {
-        let there = self.pulses.iter().find(|(_, pulse)| *pulse.check == *check);
-        if let Some((id, _)) = there {
+        let existing = self
+            .check_states
+            .iter()
+            .find(|(_, state)| *state.check == *check);
+        if let Some((id, _)) = existing {
             return *id;
         }
-        self.last += 1;
-        let id = CheckId(self.last);
-        let was = was_up.map(|is_up| is_up.then_some(change));
-        let pulse = CheckState::new(now, check.clone(), self.last, was);
-        self.turns.extend(pulse.due().map(|due| (due, id)));
-        self.pulses.insert(id, pulse);
+        self.last_check_id += 1;
+        let id = CheckId(self.last_check_id);
+        let previous = was_up.map(|is_up| is_up.then_some(adjustment));
+        let state = CheckState::new(now, check.clone(), self.last_check_id, previous);
+        self.schedule.extend(state.due().map(|due| (due, id)));
+        self.check_states.insert(id, state);
         id
     }
 
@@ -304,20 +310,20 @@ impl Machine {
         &mut self,
         now: Mono,
         check: CheckId,
-        answer: CheckResult,
+        result: CheckResult,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(pulse) = self.pulses.get_mut(&check) else {
+        let Some(state) = self.check_states.get_mut(&check) else {
             return;
         };
-        if let CheckResult::Bad(reason) = &answer
-            && pulse.check.tell_all
+        if let CheckResult::Bad(reason) = &result
+            && state.check.tell_all
         {
-            effects.push(Effect::Note(format!("{}: {reason}", pulse.check.probe)));
+            effects.push(Effect::Note(format!("{}: {reason}", state.check.probe)));
         }
-        let differs = pulse.record_result(now, answer);
-        self.turns.extend(pulse.due().map(|due| (due, check)));
-        if !differs {
+        let changed = state.record_result(now, result);
+        self.schedule.extend(state.due().map(|due| (due, check)));
+        if !changed {
             return;
         }
         for name in self.users.get(&check).cloned().unwrap_or_default() {
@@ -327,7 +333,7 @@ impl Machine {
 
     fn reevaluate(&mut self, name: &str, effects: &mut Vec<Effect>) {
         if let Some(pool) = self.pools.get_mut(name) {
-            pool.reevaluate(name, &self.pulses, &self.addresses, effects);
+            pool.reevaluate(name, &self.check_states, &self.addresses, effects);
         }
     }
 
@@ -343,11 +349,11 @@ impl Machine {
                 }
             }
         }
-        let (users, turns) = (&self.users, &mut self.turns);
-        self.pulses.retain(|id, pulse| {
+        let (users, schedule) = (&self.users, &mut self.schedule);
+        self.check_states.retain(|id, state| {
             let is_used = users.contains_key(id);
             if !is_used {
-                pulse.due().map(|due| turns.remove(&(due, *id)));
+                state.due().map(|due| schedule.remove(&(due, *id)));
                 effects.push(Effect::Forget(*id));
             }
             is_used
@@ -356,23 +362,23 @@ impl Machine {
 
     /// Starts the checks that are due, unless all their virtual servers are suspended.
     fn start_due_checks(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let later = self.turns.split_off(&(now.plus(1), CheckId(0)));
-        for (_, id) in std::mem::replace(&mut self.turns, later) {
-            let Some(pulse) = self.pulses.get_mut(&id) else {
+        let later = self.schedule.split_off(&(now.plus(1), CheckId(0)));
+        for (_, id) in std::mem::replace(&mut self.schedule, later) {
+            let Some(state) = self.check_states.get_mut(&id) else {
                 continue;
             };
             let users = self.users.get(&id).into_iter().flatten();
             let mut pools = users.filter_map(|name| self.pools.get(name));
             if pools.any(|pool| !pool.is_suspended(&self.addresses)) {
-                let part = pulse.start_run();
+                let scope = state.start_run();
                 effects.push(Effect::Ask {
                     check: id,
-                    what: Arc::clone(&pulse.check),
-                    part,
+                    what: Arc::clone(&state.check),
+                    part: scope,
                 });
             } else {
-                pulse.skip(now);
-                self.turns.extend(pulse.due().map(|due| (due, id)));
+                state.skip(now);
+                self.schedule.extend(state.due().map(|due| (due, id)));
             }
         }
     }

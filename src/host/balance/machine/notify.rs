@@ -48,7 +48,7 @@ fn push_script_call(name: &str, program: &Option<Program>, effects: &mut Vec<Eff
 fn push_fifo_lines(
     name: &str,
     service: &VirtualServerConfig,
-    what: &str,
+    prefix: &str,
     is_up: bool,
     effects: &mut Vec<Effect>,
 ) {
@@ -56,15 +56,15 @@ fn push_fifo_lines(
         return;
     }
     let state = if is_up { "UP" } else { "DOWN" };
-    effects.extend(service.fronts.iter().map(|front| {
-        let front = match front {
+    effects.extend(service.fronts.iter().map(|frontend| {
+        let frontend = match frontend {
             Frontend::Address(ip, port) => format_endpoint(service.protocol, *ip, *port),
             Frontend::Mark { mark, .. } => format!("FWM {mark}"),
         };
         Effect::Write {
             name: name.to_owned(),
             pipes: service.pipes.clone(),
-            line: format!("{what}{front} {state}"),
+            line: format!("{prefix}{frontend} {state}"),
         }
     }));
 }

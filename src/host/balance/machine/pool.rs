@@ -27,7 +27,7 @@ pub(super) struct Pool {
     is_new: bool,
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
-    told: Option<(bool, String, PersistedState, Picture)>,
+    last_status: Option<(bool, String, PersistedState, Picture)>,
 }
 
 /// One real server.
@@ -39,7 +39,7 @@ struct RealServerState {
     /// Weight adjustment made by each check.
     changes: BTreeMap<String, i64>,
     /// The failed check and its reason.
-    trouble: Option<(&'static str, String)>,
+    failure: Option<(&'static str, String)>,
 }
 
 impl Pool {
@@ -47,7 +47,7 @@ impl Pool {
         service: Arc<VirtualServerConfig>,
         drained: Vec<SocketAddr>,
         checks: Vec<Vec<CheckId>>,
-        known: Option<&PersistedState>,
+        saved: Option<&PersistedState>,
     ) -> Self {
         let states = service
             .servers
@@ -55,20 +55,20 @@ impl Pool {
             .zip(checks)
             .map(|(real, checks)| RealServerState {
                 checks,
-                is_up: known.is_some_and(|known| known.up.contains(&real.address)),
+                is_up: saved.is_some_and(|saved| saved.up.contains(&real.address)),
                 weight: real.weight,
                 changes: BTreeMap::new(),
-                trouble: None,
+                failure: None,
             })
             .collect();
         Self {
             service,
             drained,
             states,
-            quorum: known.is_some_and(|known| known.quorum),
-            is_new: known.is_none(),
+            quorum: saved.is_some_and(|saved| saved.quorum),
+            is_new: saved.is_none(),
             table: None,
-            told: None,
+            last_status: None,
         }
     }
 
@@ -105,64 +105,64 @@ impl Pool {
     pub(super) fn reevaluate(
         &mut self,
         name: &str,
-        pulses: &BTreeMap<CheckId, CheckState>,
+        check_states: &BTreeMap<CheckId, CheckState>,
         addresses: &[LocalAddress],
         effects: &mut Vec<Effect>,
     ) {
         let service = Arc::clone(&self.service);
         // The initial state is not a transition; keepalived runs no script for it either.
-        let is_news = !self.is_new;
+        let should_notify = !self.is_new;
         self.is_new = false;
         for (real, state) in service.servers.iter().zip(&mut self.states) {
             let was_up = state.is_up;
-            state.update_health(real, pulses);
-            if state.is_up != was_up && is_news {
-                let word = match &state.trouble {
+            state.update_health(real, check_states);
+            if state.is_up != was_up && should_notify {
+                let message = match &state.failure {
                     Some((check, reason)) => {
                         format!("{name}: {} is down: {check}: {reason}", real.address)
                     }
                     None => format!("{name}: {} is up", real.address),
                 };
-                effects.push(Effect::Note(word));
+                effects.push(Effect::Note(message));
                 real_server_changed(name, &service, real, state.is_up, effects);
             }
         }
         let had_quorum = self.quorum;
         self.update_quorum();
         if self.quorum != had_quorum {
-            let word = if self.quorum {
+            let message = if self.quorum {
                 "quorum gained"
             } else {
                 "quorum lost"
             };
-            effects.push(Effect::Note(format!("{name}: {word}")));
+            effects.push(Effect::Note(format!("{name}: {message}")));
             quorum_changed(name, &service, self.quorum, effects);
         }
-        let wanted = (self.desired_table(name), !self.is_withheld(addresses));
+        let desired = (self.desired_table(name), !self.is_withheld(addresses));
         // While the table is withheld from the kernel, changes to its contents need no effect.
-        let is_same = |last: &(Table, bool)| *last == wanted || !last.1 && !wanted.1;
+        let is_same = |last: &(Table, bool)| *last == desired || !last.1 && !desired.1;
         if !self.table.as_ref().is_some_and(is_same) {
             effects.push(Effect::Table {
-                table: wanted.0.clone(),
-                is_wanted: wanted.1,
+                table: desired.0.clone(),
+                is_wanted: desired.1,
             });
-            self.table = Some(wanted);
+            self.table = Some(desired);
         }
-        let told = (
+        let last_status = (
             self.quorum,
             self.format_servers(),
             self.persisted_state(),
             self.status(),
         );
-        if self.told.as_ref() != Some(&told) {
+        if self.last_status.as_ref() != Some(&last_status) {
             effects.push(Effect::Tell {
                 name: name.to_owned(),
-                quorum: told.0,
-                servers: told.1.clone(),
-                known: told.2.clone(),
-                picture: told.3.clone(),
+                quorum: last_status.0,
+                servers: last_status.1.clone(),
+                known: last_status.2.clone(),
+                picture: last_status.3.clone(),
             });
-            self.told = Some(told);
+            self.last_status = Some(last_status);
         }
     }
 
@@ -185,26 +185,28 @@ impl Pool {
 
     /// Whether checks are suspended by `ha_suspend` because this node lacks the address.
     pub(super) fn is_suspended(&self, addresses: &[LocalAddress]) -> bool {
-        let is_here = self.has_address_matching(addresses, |here| !here.is_on_loopback);
-        self.service.suspend && is_here == Some(false)
+        let is_local = self.has_address_matching(addresses, |local| !local.is_on_loopback);
+        self.service.suspend && is_local == Some(false)
     }
 
     /// Whether client traffic arrives at this host. `None` if a firewall mark leaves that unknown.
     pub(super) fn has_address(&self, addresses: &[LocalAddress]) -> Option<bool> {
-        self.has_address_matching(addresses, |here| !here.is_silent)
+        self.has_address_matching(addresses, |local| !local.is_silent)
     }
 
     /// Whether a virtual address is among the local addresses that satisfy `predicate`.
     fn has_address_matching(
         &self,
         addresses: &[LocalAddress],
-        counts: impl Fn(&LocalAddress) -> bool,
+        predicate: impl Fn(&LocalAddress) -> bool,
     ) -> Option<bool> {
-        let is_here = |front: &Frontend| match front {
-            Frontend::Address(ip, _) => Some(addresses.iter().any(|it| it.ip == *ip && counts(it))),
+        let is_local = |frontend: &Frontend| match frontend {
+            Frontend::Address(ip, _) => {
+                Some(addresses.iter().any(|it| it.ip == *ip && predicate(it)))
+            }
             Frontend::Mark { .. } => None,
         };
-        let found: Vec<Option<bool>> = self.service.fronts.iter().map(is_here).collect();
+        let found: Vec<Option<bool>> = self.service.fronts.iter().map(is_local).collect();
         match found.contains(&Some(true)) {
             true => Some(true),
             false => (!found.contains(&None)).then_some(false),
@@ -215,11 +217,12 @@ impl Pool {
     /// standby director that is also a real server would forward them again if it had its own
     /// table (spec keepalived §9.3).
     fn is_withheld(&self, addresses: &[LocalAddress]) -> bool {
-        let is_own = |real: &RealServerConfig| {
+        let is_local_server = |real: &RealServerConfig| {
             real.method != ForwardingMethod::Nat
-                && addresses.iter().any(|here| here.ip == real.address.ip())
+                && addresses.iter().any(|local| local.ip == real.address.ip())
         };
-        self.service.servers.iter().any(is_own) && self.has_address(addresses) == Some(false)
+        self.service.servers.iter().any(is_local_server)
+            && self.has_address(addresses) == Some(false)
     }
 
     fn update_quorum(&mut self) {
@@ -227,14 +230,14 @@ impl Pool {
         let serving =
             servers.filter(|(real, state)| state.is_up && !self.drained.contains(&real.address));
         let sum: u64 = serving.map(|(_, state)| u64::from(state.weight)).sum();
-        let (quorum, slack) = (
+        let (quorum, hysteresis) = (
             u64::from(self.service.quorum),
             u64::from(self.service.hysteresis),
         );
         self.quorum = if self.quorum {
-            sum >= quorum.saturating_sub(slack)
+            sum >= quorum.saturating_sub(hysteresis)
         } else {
-            sum >= quorum + slack
+            sum >= quorum + hysteresis
         };
     }
 
@@ -246,10 +249,10 @@ impl Pool {
         let mut servers = Vec::new();
         for (real, state) in service.servers.iter().zip(&self.states) {
             let is_drained = self.drained.contains(&real.address);
-            let stays = real.inhibit || is_drained && state.is_up;
+            let keeps_connections = real.inhibit || is_drained && state.is_up;
             let weight = match state.is_up && !is_drained && !is_replaced {
                 true => Some(state.weight),
-                false => stays.then_some(0),
+                false => keeps_connections.then_some(0),
             };
             servers.extend(weight.map(|weight| Server {
                 ip: real.address.ip(),
@@ -298,7 +301,7 @@ impl Pool {
         for (real, state) in self.service.servers.iter().zip(&self.states) {
             let space = if text.is_empty() { "" } else { " " };
             let _ = write!(text, "{space}{}=", real.address);
-            let _ = match &state.trouble {
+            let _ = match &state.failure {
                 Some((check, _)) => write!(text, "down:{check}"),
                 None if self.drained.contains(&real.address) => write!(text, "drained"),
                 None => write!(text, "{}", state.weight),
@@ -315,7 +318,7 @@ impl Pool {
         let servers = self.service.servers.iter().zip(&self.states);
         let servers = servers.map(|(real, state)| {
             let drained = self.drained.contains(&real.address);
-            let trouble = state.trouble.as_ref();
+            let failure = state.failure.as_ref();
             status::Server {
                 at: real.address,
                 weight: if state.is_up && !drained {
@@ -326,7 +329,7 @@ impl Pool {
                 of: real.weight,
                 drained,
                 connections: None,
-                trouble: trouble.map(|(check, why)| ServerProblem::new(check, why)),
+                trouble: failure.map(|(check, reason)| ServerProblem::new(check, reason)),
             }
         });
         Picture {
@@ -342,28 +345,32 @@ impl Pool {
 impl RealServerState {
     /// Updates health and weight. The server is up while all checks pass; each may adjust the
     /// weight.
-    fn update_health(&mut self, real: &RealServerConfig, pulses: &BTreeMap<CheckId, CheckState>) {
-        self.trouble = None;
+    fn update_health(
+        &mut self,
+        real: &RealServerConfig,
+        check_states: &BTreeMap<CheckId, CheckState>,
+    ) {
+        self.failure = None;
         self.changes.clear();
         let mut weight = i64::from(real.weight);
-        for pulse in self.checks.iter().filter_map(|id| pulses.get(id)) {
-            match &pulse.verdict {
-                Verdict::Good(0) => {}
-                Verdict::Good(change) => {
-                    weight = weight.saturating_add(*change);
-                    let name = weight_adjustment_key(&real.address, &pulse.check);
-                    self.changes.insert(name, *change);
+        for check_state in self.checks.iter().filter_map(|id| check_states.get(id)) {
+            match &check_state.verdict {
+                Verdict::Healthy(0) => {}
+                Verdict::Healthy(adjustment) => {
+                    weight = weight.saturating_add(*adjustment);
+                    let name = weight_adjustment_key(&real.address, &check_state.check);
+                    self.changes.insert(name, *adjustment);
                 }
-                Verdict::Bad(reason) => {
-                    self.trouble = Some((pulse.check.probe.word(), reason.clone()))
+                Verdict::Unhealthy(reason) => {
+                    self.failure = Some((check_state.check.probe.word(), reason.clone()))
                 }
-                Verdict::Unknown if pulse.check.alpha => {
-                    self.trouble = Some((pulse.check.probe.word(), "not checked yet".into()));
+                Verdict::Unknown if check_state.check.alpha => {
+                    self.failure = Some((check_state.check.probe.word(), "not checked yet".into()));
                 }
                 Verdict::Unknown => {}
             }
         }
-        self.is_up = self.trouble.is_none();
+        self.is_up = self.failure.is_none();
         self.weight = weight.clamp(0, MAX_WEIGHT) as u32;
     }
 }

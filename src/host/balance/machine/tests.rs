@@ -7,39 +7,45 @@ use super::{CheckResult, CheckScope, Effect, Event, LocalAddress, Machine, Persi
 use crate::balance::config::{CheckKind, read};
 use crate::clock::Mono;
 
-struct World {
+struct Harness {
     machine: Machine,
     now: Mono,
     /// Servers whose checks fail.
-    bad: Vec<&'static str>,
+    failing: Vec<&'static str>,
     change: i64,
-    asked: Vec<(u64, String)>,
-    said: Vec<String>,
-    known: PersistedState,
+    checks_run: Vec<(u64, String)>,
+    output: Vec<String>,
+    saved: PersistedState,
 }
 
-impl World {
+impl Harness {
     fn new(config: &str) -> Self {
-        let mut world = Self {
+        let mut harness = Self {
             machine: Machine::default(),
             now: Mono(1000),
-            bad: Vec::new(),
+            failing: Vec::new(),
             change: 0,
-            asked: Vec::new(),
-            said: Vec::new(),
-            known: PersistedState::default(),
+            checks_run: Vec::new(),
+            output: Vec::new(),
+            saved: PersistedState::default(),
         };
-        world.want("web", config, &[], None);
-        world
+        harness.configure("web", config, &[], None);
+        harness
     }
 
-    fn want(&mut self, name: &str, config: &str, drained: &[&str], known: Option<PersistedState>) {
-        let service = read("192.0.2.100 80", config).unwrap_or_else(|broken| panic!("{broken}"));
+    fn configure(
+        &mut self,
+        name: &str,
+        config: &str,
+        drained: &[&str],
+        saved: Option<PersistedState>,
+    ) {
+        let service = read("192.0.2.100 80", config).unwrap_or_else(|error| panic!("{error}"));
         self.event(Event::Wanted {
             name: name.into(),
             service: Arc::new(service),
             drained: drained.iter().map(|text| text.parse().unwrap()).collect(),
-            known,
+            known: saved,
         });
     }
 
@@ -51,43 +57,51 @@ impl World {
             self.machine.step(self.now, event, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Ask { check, what, part } => {
-                        let text = what.probe.to_string();
+                    Effect::Ask {
+                        check,
+                        what: definition,
+                        part,
+                    } => {
+                        let text = definition.probe.to_string();
                         let part = if let CheckScope::One(n) = part {
                             format!("#{n}")
                         } else {
                             String::new()
                         };
-                        self.asked.push((self.now.0, format!("{text}{part}")));
-                        let answer = match self.bad.iter().any(|bad| text.contains(bad)) {
+                        self.checks_run.push((self.now.0, format!("{text}{part}")));
+                        let result = match self.failing.iter().any(|failing| text.contains(failing))
+                        {
                             true => CheckResult::Bad("refused".into()),
-                            false if matches!(what.probe, CheckKind::Program(_)) => {
+                            false if matches!(definition.probe, CheckKind::Program(_)) => {
                                 CheckResult::Good(self.change)
                             }
                             false => CheckResult::Good(0),
                         };
-                        events.push(Event::Answered { check, answer });
+                        events.push(Event::Answered {
+                            check,
+                            answer: result,
+                        });
                     }
                     Effect::Table { table, is_wanted } => {
                         let one =
                             |s: &crate::balance::table::Server| format!("{}={}", s.ip, s.weight);
                         let text = table.servers.iter().map(one).collect::<Vec<_>>().join(" ");
                         let text = if is_wanted { text } else { "gone".into() };
-                        self.said.push(format!("{}: table {text}", table.name));
+                        self.output.push(format!("{}: table {text}", table.name));
                     }
                     Effect::Call { name, program } => self
-                        .said
+                        .output
                         .push(format!("{name}: call {}", program.words.join(" "))),
-                    Effect::Write { line, .. } => self.said.push(line),
+                    Effect::Write { line, .. } => self.output.push(line),
                     Effect::Tell {
                         name,
                         quorum,
                         servers,
-                        known,
+                        known: saved,
                         ..
                     } => {
-                        self.known = known;
-                        self.said
+                        self.saved = saved;
+                        self.output
                             .push(format!("{name}: tell {} {servers}", u8::from(quorum)));
                     }
                     Effect::Forget(_) | Effect::Note(_) => {}
@@ -96,7 +110,7 @@ impl World {
         }
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn advance(&mut self, ms: u64) {
         let end = self.now.plus(ms);
         while let Some(next) = self.machine.wake().filter(|next| *next <= end) {
             self.now = self.now.max(next);
@@ -106,8 +120,8 @@ impl World {
     }
 
     /// Returns the output since the last call.
-    fn said(&mut self) -> String {
-        std::mem::take(&mut self.said).join("\n")
+    fn output(&mut self) -> String {
+        std::mem::take(&mut self.output).join("\n")
     }
 }
 
@@ -117,9 +131,9 @@ const THREE: &str = "protocol TCP; delay_loop 2; retry 0; quorum 3; hysteresis 1
 
 #[test]
 fn servers_start_up_with_quorum_before_first_check() {
-    let mut world = World::new(&format!("{THREE} warmup 1"));
+    let mut harness = Harness::new(&format!("{THREE} warmup 1"));
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: call /up\nweb: table 10.0.0.1=2 10.0.0.2=1 10.0.0.3=1\n\
          web: tell 1 10.0.0.1:80=2 10.0.0.2:80=1 10.0.0.3:80=1"
     );
@@ -127,70 +141,70 @@ fn servers_start_up_with_quorum_before_first_check() {
 
 #[test]
 fn quorum_changes_with_hysteresis() {
-    let mut world = World::new(THREE);
-    world.pass(2000);
-    world.said();
+    let mut harness = Harness::new(THREE);
+    harness.advance(2000);
+    harness.output();
     // The weight drops from 4 to 2, which is not below 3 - 1.
-    world.bad = vec!["10.0.0.1:"];
-    world.pass(2000);
+    harness.failing = vec!["10.0.0.1:"];
+    harness.advance(2000);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: call /rs down\nweb: table 10.0.0.2=1 10.0.0.3=1\nweb: tell 1 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=1 10.0.0.3:80=1"
     );
     // A weight of 1 is below it. Without a sorry server, the remaining servers keep serving.
-    world.bad = vec!["10.0.0.1:", "10.0.0.2:"];
-    world.pass(2000);
+    harness.failing = vec!["10.0.0.1:", "10.0.0.2:"];
+    harness.advance(2000);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: call /down\nweb: table 10.0.0.3=1\n\
          web: tell 0 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=down:TCP_CHECK 10.0.0.3:80=1"
     );
     // The weight equals the quorum of 3, but regaining it takes 3 + 1.
-    world.bad = vec!["10.0.0.3:"];
-    world.pass(2000);
+    harness.failing = vec!["10.0.0.3:"];
+    harness.advance(2000);
     assert!(
-        !world.said().contains("/up"),
+        !harness.output().contains("/up"),
         "a weight of 3 must not regain quorum"
     );
-    world.bad.clear();
-    world.pass(2000);
-    assert!(world.said().contains("web: call /up"));
+    harness.failing.clear();
+    harness.advance(2000);
+    assert!(harness.output().contains("web: call /up"));
 }
 
 #[test]
 fn only_sorry_server_serves_without_quorum() {
     let config = "protocol TCP; delay_loop 2; retry 0; quorum 2; sorry_server 10.0.0.9 80; \
         real_server 10.0.0.1 80 { TCP_CHECK { } }; real_server 10.0.0.2 80 { TCP_CHECK { } };";
-    let mut world = World::new(config);
-    world.pass(2000);
-    world.said();
-    world.bad = vec!["10.0.0.1:"];
-    world.pass(2000);
+    let mut harness = Harness::new(config);
+    harness.advance(2000);
+    harness.output();
+    harness.failing = vec!["10.0.0.1:"];
+    harness.advance(2000);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: table 10.0.0.9=1\nweb: tell 0 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=1 10.0.0.9:80=sorry"
     );
-    world.bad.clear();
-    world.pass(2000);
+    harness.failing.clear();
+    harness.advance(2000);
     assert!(
-        world
-            .said()
+        harness
+            .output()
             .starts_with("web: table 10.0.0.1=1 10.0.0.2=1\n")
     );
 
-    let mut world = World::new(&format!(
+    let mut harness = Harness::new(&format!(
         "{config} inhibit_on_failure; sorry_server_inhibit"
     ));
     assert!(
-        world
-            .said()
+        harness
+            .output()
             .contains("table 10.0.0.1=1 10.0.0.2=1 10.0.0.9=0")
     );
-    world.bad = vec!["10.0.0."];
-    world.pass(4000);
+    harness.failing = vec!["10.0.0."];
+    harness.advance(4000);
     assert!(
-        world
-            .said()
+        harness
+            .output()
             .contains("table 10.0.0.1=0 10.0.0.2=0 10.0.0.9=1"),
         "connections are kept"
     );
@@ -198,38 +212,38 @@ fn only_sorry_server_serves_without_quorum() {
 
 #[test]
 fn alpha_starts_with_all_servers_down() {
-    let mut world = World::new(&format!("{THREE} alpha"));
+    let mut harness = Harness::new(&format!("{THREE} alpha"));
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: table \nweb: tell 0 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=down:TCP_CHECK 10.0.0.3:80=down:TCP_CHECK"
     );
-    world.pass(2000);
-    let said = world.said();
+    harness.advance(2000);
+    let output = harness.output();
     assert!(
-        said.contains("/rs up") && said.ends_with("10.0.0.1:80=2 10.0.0.2:80=1 10.0.0.3:80=1"),
-        "{said}"
+        output.contains("/rs up") && output.ends_with("10.0.0.1:80=2 10.0.0.2:80=1 10.0.0.3:80=1"),
+        "{output}"
     );
 }
 
 #[test]
 fn retries_use_retry_delay() {
-    let mut world = World::new(
+    let mut harness = Harness::new(
         "protocol TCP; delay_loop 10; warmup 0; retry 2; delay_before_retry 1; real_server 10.0.0.1 80 { TCP_CHECK { } }",
     );
-    world.said();
-    world.bad = vec!["10.0.0.1"];
-    world.pass(40_000);
-    let times: Vec<u64> = world.asked.iter().map(|(at, _)| *at).collect();
+    harness.output();
+    harness.failing = vec!["10.0.0.1"];
+    harness.advance(40_000);
+    let times: Vec<u64> = harness.checks_run.iter().map(|(at, _)| *at).collect();
     // Passes at 1 s and fails from 11 s: two retries, then the normal interval.
     assert_eq!(times, [1000, 11_000, 12_000, 13_000, 23_000, 33_000]);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: table \nweb: tell 0 10.0.0.1:80=down:TCP_CHECK"
     );
-    world.bad.clear();
-    world.pass(10_000);
+    harness.failing.clear();
+    harness.advance(10_000);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: table 10.0.0.1=1\nweb: tell 1 10.0.0.1:80=1",
         "one passed check brings the server up"
     );
@@ -237,42 +251,42 @@ fn retries_use_retry_delay() {
 
 #[test]
 fn recovering_server_is_checked_one_url_per_interval() {
-    let pages = |more: &str| {
+    let http_config = |more: &str| {
         format!(
             "protocol TCP; delay_loop 2; warmup 0; retry 0; alpha; real_server 10.0.0.1 80 {{ HTTP_GET {{ {more} \
              url {{ path /a }}; url {{ path /b }}; url {{ path /c }} }} }}"
         )
     };
-    let mut world = World::new(&pages(""));
-    world.pass(6000);
-    let asked: Vec<String> = world
-        .asked
+    let mut harness = Harness::new(&http_config(""));
+    harness.advance(6000);
+    let checks_run: Vec<String> = harness
+        .checks_run
         .iter()
-        .map(|(at, what)| format!("{at}{}", &what[23..]))
+        .map(|(at, definition)| format!("{at}{}", &definition[23..]))
         .collect();
-    assert_eq!(asked, ["1000#0", "3000#1", "5000#2", "7000"]);
-    let mut world = World::new(&pages("fast_recovery;"));
-    assert!(world.said().ends_with("tell 1 10.0.0.1:80=1"));
-    assert_eq!(world.asked.len(), 1);
+    assert_eq!(checks_run, ["1000#0", "3000#1", "5000#2", "7000"]);
+    let mut harness = Harness::new(&http_config("fast_recovery;"));
+    assert!(harness.output().ends_with("tell 1 10.0.0.1:80=1"));
+    assert_eq!(harness.checks_run.len(), 1);
 }
 
 #[test]
 fn script_sets_weight() {
-    let mut world = World::new(
+    let mut harness = Harness::new(
         "protocol TCP; delay_loop 2; warmup 0; real_server 10.0.0.1 80 { weight 3; \
          MISC_CHECK { misc_path /a; misc_dynamic }; MISC_CHECK { misc_path /b; misc_dynamic } }",
     );
-    world.said();
-    world.change = 4;
-    world.pass(2000);
+    harness.output();
+    harness.change = 4;
+    harness.advance(2000);
     assert!(
-        world.said().ends_with("tell 1 10.0.0.1:80=11"),
+        harness.output().ends_with("tell 1 10.0.0.1:80=11"),
         "weight 3 plus two adjustments of 4"
     );
-    world.change = -2;
-    world.pass(2000);
+    harness.change = -2;
+    harness.advance(2000);
     assert_eq!(
-        world.said().lines().last(),
+        harness.output().lines().last(),
         Some("web: tell 0 10.0.0.1:80=0"),
         "the weight is clamped at 0"
     );
@@ -281,58 +295,58 @@ fn script_sets_weight() {
 #[test]
 fn a_drained_server_keeps_its_connections() {
     let config = "protocol TCP; delay_loop 2; retry 0; real_server 10.0.0.1 80 { TCP_CHECK { } }; real_server 10.0.0.2 80";
-    let mut world = World::new(config);
-    world.pass(2000);
-    world.said();
-    world.want("web", config, &["10.0.0.1:80"], None);
+    let mut harness = Harness::new(config);
+    harness.advance(2000);
+    harness.output();
+    harness.configure("web", config, &["10.0.0.1:80"], None);
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: table 10.0.0.1=0 10.0.0.2=1\nweb: tell 1 10.0.0.1:80=drained 10.0.0.2:80=1"
     );
-    world.bad = vec!["10.0.0.1"];
-    world.pass(2000);
+    harness.failing = vec!["10.0.0.1"];
+    harness.advance(2000);
     assert!(
-        world.said().starts_with("web: table 10.0.0.2=1\n"),
+        harness.output().starts_with("web: table 10.0.0.2=1\n"),
         "a drained server is removed when it fails"
     );
 }
 
 #[test]
 fn identical_checks_run_once() {
-    let mut world = World::new(THREE);
-    world.want("other", &THREE.replace("quorum 3", "quorum 2"), &[], None);
-    world.pass(2000);
-    world.asked.clear();
-    world.said();
-    world.bad = vec!["10.0.0.3"];
-    world.pass(2000);
-    assert_eq!(world.asked.len(), 3, "{:?}", world.asked);
+    let mut harness = Harness::new(THREE);
+    harness.configure("other", &THREE.replace("quorum 3", "quorum 2"), &[], None);
+    harness.advance(2000);
+    harness.checks_run.clear();
+    harness.output();
+    harness.failing = vec!["10.0.0.3"];
+    harness.advance(2000);
+    assert_eq!(harness.checks_run.len(), 3, "{:?}", harness.checks_run);
     assert_eq!(
-        world.said().matches("=down:TCP_CHECK").count(),
+        harness.output().matches("=down:TCP_CHECK").count(),
         2,
         "both virtual servers get the result"
     );
-    world.event(Event::Unwanted { name: "web".into() });
-    assert_eq!(world.said(), "web: table gone");
-    world.pass(2000);
+    harness.event(Event::Unwanted { name: "web".into() });
+    assert_eq!(harness.output(), "web: table gone");
+    harness.advance(2000);
     assert_eq!(
-        world.asked.len(),
+        harness.checks_run.len(),
         6,
         "the remaining virtual server still uses the checks"
     );
-    world.event(Event::Unwanted {
+    harness.event(Event::Unwanted {
         name: "other".into(),
     });
-    assert_eq!(world.machine.wake(), None);
+    assert_eq!(harness.machine.wake(), None);
 }
 
 #[test]
 fn reconfiguration_preserves_server_state() {
-    let mut world = World::new(THREE);
-    world.bad = vec!["10.0.0.3"];
-    world.pass(2000);
-    world.said();
-    world.want(
+    let mut harness = Harness::new(THREE);
+    harness.failing = vec!["10.0.0.3"];
+    harness.advance(2000);
+    harness.output();
+    harness.configure(
         "web",
         &THREE.replace(
             "real_server 10.0.0.2 80",
@@ -342,7 +356,7 @@ fn reconfiguration_preserves_server_state() {
         None,
     );
     assert_eq!(
-        world.said().lines().next(),
+        harness.output().lines().next(),
         Some("web: table 10.0.0.1=2 10.0.0.2=5 10.0.0.4=1"),
         "no script runs, and a server that was down stays down"
     );
@@ -350,7 +364,7 @@ fn reconfiguration_preserves_server_state() {
 
 #[test]
 fn new_process_resumes_saved_state() {
-    let known = PersistedState {
+    let saved = PersistedState {
         up: vec![
             "10.0.0.1:80".parse().unwrap(),
             "10.0.0.2:80".parse().unwrap(),
@@ -359,12 +373,12 @@ fn new_process_resumes_saved_state() {
         quorum: true,
         ..PersistedState::default()
     };
-    let mut world = World::new("real_server 10.0.0.8 80");
-    world.said();
-    world.bad = vec!["10.0.0.3"];
-    world.want("old", THREE, &[], Some(known));
+    let mut harness = Harness::new("real_server 10.0.0.8 80");
+    harness.output();
+    harness.failing = vec!["10.0.0.3"];
+    harness.configure("old", THREE, &[], Some(saved));
     assert_eq!(
-        world.said().lines().next(),
+        harness.output().lines().next(),
         Some("old: table 10.0.0.1=2 10.0.0.2=1"),
         "no script runs for restored state"
     );
@@ -374,20 +388,20 @@ fn new_process_resumes_saved_state() {
 fn new_process_restores_dynamic_weights() {
     let config = "protocol TCP; delay_loop 2; real_server 10.0.0.1 80 { weight 3; MISC_CHECK { misc_path /a; misc_dynamic } }; \
         real_server 10.0.0.2 80 { MISC_CHECK { misc_path /b } }";
-    let mut world = World::new(config);
-    world.change = 4;
-    world.pass(4000);
-    let known = serde_json::to_string(&world.known).unwrap();
-    let mut next = World::new("real_server 10.0.0.8 80");
-    next.said();
-    next.want(
+    let mut harness = Harness::new(config);
+    harness.change = 4;
+    harness.advance(4000);
+    let saved = serde_json::to_string(&harness.saved).unwrap();
+    let mut next = Harness::new("real_server 10.0.0.8 80");
+    next.output();
+    next.configure(
         "next",
         config,
         &[],
-        Some(serde_json::from_str(&known).unwrap()),
+        Some(serde_json::from_str(&saved).unwrap()),
     );
     assert_eq!(
-        next.said().lines().next(),
+        next.output().lines().next(),
         Some("next: table 10.0.0.1=7 10.0.0.2=5"),
         "weights are restored before the first check"
     );
@@ -398,20 +412,20 @@ fn new_process_restores_dynamic_weights() {
 #[test]
 fn fifo_lines_use_keepalived_format() {
     let config = "protocol TCP; delay_loop 2; retry 0; real_server 10.0.0.1 80 { TCP_CHECK { } }";
-    let mut world = World::new("real_server 10.0.0.8 80");
+    let mut harness = Harness::new("real_server 10.0.0.8 80");
     let mut service = read("192.0.2.100 80, fwmark 7", config).unwrap();
     service.pipes = vec!["/run/told".into()];
-    world.said();
-    world.event(Event::Wanted {
+    harness.output();
+    harness.event(Event::Wanted {
         name: "mail".into(),
         service: Arc::new(service),
         drained: Vec::new(),
         known: None,
     });
-    world.bad = vec!["10.0.0.1"];
-    world.pass(4000);
-    let said = world.said();
-    let lines: Vec<&str> = said
+    harness.failing = vec!["10.0.0.1"];
+    harness.advance(4000);
+    let output = harness.output();
+    let lines: Vec<&str> = output
         .lines()
         .filter(|line| !line.contains("mail:"))
         .collect();
@@ -430,11 +444,11 @@ fn fifo_lines_use_keepalived_format() {
 
 #[test]
 fn omega_runs_down_scripts_on_stop() {
-    let mut world = World::new(&format!("{THREE} omega"));
-    world.said();
-    world.event(Event::Unwanted { name: "web".into() });
+    let mut harness = Harness::new(&format!("{THREE} omega"));
+    harness.output();
+    harness.event(Event::Unwanted { name: "web".into() });
     assert_eq!(
-        world.said(),
+        harness.output(),
         "web: call /rs down\nweb: call /down\nweb: table gone"
     );
 }
@@ -451,49 +465,49 @@ fn address(text: &str, is_on_loopback: bool) -> LocalAddress {
 fn director_that_is_real_server_has_table_only_with_address() {
     let config = "lvs_method DR; real_server 10.0.0.1 80; real_server 10.0.0.2 80";
     assert!(read("192.0.2.100 80", config).unwrap().needs_addresses());
-    let mut world = World::new(config);
-    world.said();
+    let mut harness = Harness::new(config);
+    harness.output();
     let own = address("10.0.0.1", false);
-    world.event(Event::Addresses(vec![own, address("192.0.2.100", true)]));
-    assert_eq!(world.said(), "web: table gone");
-    world.event(Event::Addresses(vec![
+    harness.event(Event::Addresses(vec![own, address("192.0.2.100", true)]));
+    assert_eq!(harness.output(), "web: table gone");
+    harness.event(Event::Addresses(vec![
         own,
         address("192.0.2.100", true),
         address("192.0.2.100", false),
     ]));
-    assert_eq!(world.said(), "web: table 10.0.0.1=1 10.0.0.2=1");
+    assert_eq!(harness.output(), "web: table 10.0.0.1=1 10.0.0.2=1");
 
     // Addresses are known before the first table, so none is installed even briefly.
-    world.event(Event::Addresses(vec![own]));
-    world.said();
-    world.want("other", config, &[], None);
-    assert_eq!(world.said().lines().next(), Some("other: table gone"));
-    world.want("nat", &config.replace("DR", "NAT"), &[], None);
-    let said = world.said();
-    assert!(said.starts_with("nat: table 10.0.0.1=1"), "{said}");
+    harness.event(Event::Addresses(vec![own]));
+    harness.output();
+    harness.configure("other", config, &[], None);
+    assert_eq!(harness.output().lines().next(), Some("other: table gone"));
+    harness.configure("nat", &config.replace("DR", "NAT"), &[], None);
+    let output = harness.output();
+    assert!(output.starts_with("nat: table 10.0.0.1=1"), "{output}");
 }
 
 #[test]
 fn ha_suspend_skips_checks_without_address() {
-    let mut world =
-        World::new("delay_loop 2; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
-    world.pass(10_000);
-    assert!(world.asked.is_empty(), "{:?}", world.asked);
-    world.event(Event::Addresses(vec![address("192.0.2.100", false)]));
-    world.pass(1000);
-    assert_eq!(world.asked.len(), 1);
+    let mut harness =
+        Harness::new("delay_loop 2; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
+    harness.advance(10_000);
+    assert!(harness.checks_run.is_empty(), "{:?}", harness.checks_run);
+    harness.event(Event::Addresses(vec![address("192.0.2.100", false)]));
+    harness.advance(1000);
+    assert_eq!(harness.checks_run.len(), 1);
 }
 
 #[test]
 fn suspended_checks_resume_immediately_with_address() {
-    let mut world =
-        World::new("delay_loop 60; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
+    let mut harness =
+        Harness::new("delay_loop 60; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
     let here = || Event::Addresses(vec![address("192.0.2.100", false)]);
-    world.event(here());
-    assert_eq!(world.asked.len(), 1);
-    world.event(Event::Addresses(Vec::new()));
-    world.pass(90_000);
-    assert_eq!(world.asked.len(), 1);
-    world.event(here());
-    assert_eq!(world.asked.len(), 2);
+    harness.event(here());
+    assert_eq!(harness.checks_run.len(), 1);
+    harness.event(Event::Addresses(Vec::new()));
+    harness.advance(90_000);
+    assert_eq!(harness.checks_run.len(), 1);
+    harness.event(here());
+    assert_eq!(harness.checks_run.len(), 2);
 }

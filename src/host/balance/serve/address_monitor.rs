@@ -44,16 +44,16 @@ pub(super) async fn watch(sender: mpsc::Sender<LoopEvent>) {
 
 /// Returns the current addresses, or `None` if the query fails.
 pub(super) async fn query_addresses() -> Option<Vec<LocalAddress>> {
-    let seen = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
-    Some(addresses(&seen))
+    let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
+    Some(addresses(&snapshot))
 }
 
-fn addresses(seen: &NetworkSnapshot) -> Vec<LocalAddress> {
-    let link = |index| seen.links.iter().find(|link| link.index == index);
+fn addresses(snapshot: &NetworkSnapshot) -> Vec<LocalAddress> {
+    let link = |index| snapshot.links.iter().find(|link| link.index == index);
     let one = |address: &crate::net::AddressInfo| LocalAddress {
         ip: address.ip,
         is_on_loopback: link(address.link).is_some_and(|link| link.name == "lo"),
         is_silent: link(address.link).is_some_and(|link| !link.broadcast),
     };
-    seen.addresses.iter().map(one).collect()
+    snapshot.addresses.iter().map(one).collect()
 }

@@ -23,33 +23,33 @@ const SHUTDOWN_RETRIES: u32 = 5;
 pub(super) type Attributes = BTreeMap<String, Option<String>>;
 
 /// Publishes changes. Returns once the sender is dropped and all updates are sent.
-pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) {
-    let mut said = Attributes::new();
-    let mut tries = 0;
+pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>) {
+    let mut published = Attributes::new();
+    let mut retries = 0;
     let mut refresh = Instant::now() + REFRESH_INTERVAL;
     loop {
         if Instant::now() >= refresh {
             // Deletions need no refresh.
-            said.retain(|_, value| value.is_none());
+            published.retain(|_, value| value.is_none());
             refresh = Instant::now() + REFRESH_INTERVAL;
         }
-        let is_over = wants.has_changed().is_err();
-        let news: Attributes = wants
+        let is_closed = desired.has_changed().is_err();
+        let updates: Attributes = desired
             .borrow_and_update()
             .iter()
-            .filter(|(name, value)| said.get(*name) != Some(*value))
+            .filter(|(name, value)| published.get(*name) != Some(*value))
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect();
-        if news.is_empty() {
-            if is_over {
+        if updates.is_empty() {
+            if is_closed {
                 return;
             }
-            let _ = tokio::time::timeout_at(refresh, wants.changed()).await;
-        } else if send_updates(&news).await {
-            said.extend(news);
+            let _ = tokio::time::timeout_at(refresh, desired.changed()).await;
+        } else if send_updates(&updates).await {
+            published.extend(updates);
         } else {
-            tries += u32::from(is_over);
-            if tries > SHUTDOWN_RETRIES {
+            retries += u32::from(is_closed);
+            if retries > SHUTDOWN_RETRIES {
                 return;
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -58,7 +58,7 @@ pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) 
 }
 
 /// Sends all updates in one invocation, because spawning a process delays the checks.
-async fn send_updates(news: &Attributes) -> bool {
+async fn send_updates(updates: &Attributes) -> bool {
     let Some(program) = find_attrd_updater() else {
         return false;
     };
@@ -66,13 +66,14 @@ async fn send_updates(news: &Attributes) -> bool {
         .arg("--lines")
         .timeout(UPDATE_TIMEOUT);
     spec.env = std::env::vars_os().collect();
-    spec.stdin = Some(format_updates(news).into_bytes());
+    spec.stdin = Some(format_updates(updates).into_bytes());
     process::run(spec, std::future::pending()).await.how == ProcessExit::Exited(0)
 }
 
-fn format_updates(news: &Attributes) -> String {
+fn format_updates(updates: &Attributes) -> String {
     // Send `lb-NAME`, which location rules read, before the detailed status in `#lb-NAME`.
-    let (rest, first): (Vec<_>, Vec<_>) = news.iter().partition(|(name, _)| name.starts_with('#'));
+    let (rest, first): (Vec<_>, Vec<_>) =
+        updates.iter().partition(|(name, _)| name.starts_with('#'));
     let line = |(name, value): (&String, &Option<String>)| match value {
         // A value may contain multi-line server output.
         Some(value) => format!("{name}={}\n", value.replace('\n', " ")),
@@ -95,15 +96,15 @@ mod tests {
     #[test]
     fn one_line_per_attribute_with_rule_attributes_first() {
         let value = |text: &str| Some(text.to_owned());
-        let news = [("#lb-a", value("{}")), ("lb-a", value("1")), ("lb-b", None)];
-        let news = news.map(|(name, value)| (name.to_owned(), value));
+        let updates = [("#lb-a", value("{}")), ("lb-a", value("1")), ("lb-b", None)];
+        let updates = updates.map(|(name, value)| (name.to_owned(), value));
         assert_eq!(
-            format_updates(&Attributes::from(news)),
+            format_updates(&Attributes::from(updates)),
             "lb-a=1\nlb-b\n#lb-a={}\n"
         );
-        let news = [("lb-a-servers".to_owned(), value("x=no\nanswer"))];
+        let updates = [("lb-a-servers".to_owned(), value("x=no\nanswer"))];
         assert_eq!(
-            format_updates(&Attributes::from(news)),
+            format_updates(&Attributes::from(updates)),
             "lb-a-servers=x=no answer\n"
         );
     }

@@ -21,7 +21,7 @@ pub(super) struct SyncRequest<'a> {
     pub(super) name: &'a str,
     pub(super) sync: &'a SyncDaemon,
     /// Whether its address is on this node; `None` if unknown.
-    pub(super) is_here: Option<bool>,
+    pub(super) has_address: Option<bool>,
 }
 
 type DesiredSync = Option<(SyncDaemon, SyncRoles)>;
@@ -29,11 +29,11 @@ type DesiredSync = Option<(SyncDaemon, SyncRoles)>;
 /// Synchronization state of the node.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionSync {
-    wanted: DesiredSync,
+    desired: DesiredSync,
     /// The virtual server whose settings apply, and those with conflicting settings.
     first: String,
-    others: Vec<String>,
-    hand: Option<(watch::Sender<DesiredSync>, watch::Receiver<Option<String>>)>,
+    conflicting: Vec<String>,
+    task: Option<(watch::Sender<DesiredSync>, watch::Receiver<Option<String>>)>,
 }
 
 impl ConnectionSync {
@@ -41,91 +41,96 @@ impl ConnectionSync {
     /// process until the kernel is updated.
     pub(super) fn apply_requests<'a>(
         &mut self,
-        wishes: impl Iterator<Item = SyncRequest<'a>>,
+        requests: impl Iterator<Item = SyncRequest<'a>>,
         plane: Option<&Arc<DataPlane>>,
         busy: &Arc<()>,
     ) {
-        let wishes: Vec<SyncRequest<'_>> = wishes.collect();
-        let wanted = merge_requests(&wishes);
-        let first = wishes.first();
-        self.first = first.map_or_else(String::new, |wish| wish.name.to_owned());
-        let differs = |wish: &&SyncRequest<'_>| first.is_some_and(|first| first.sync != wish.sync);
-        let others = wishes.iter().filter(differs);
-        self.others = others.map(|wish| wish.name.to_owned()).collect();
-        if self.wanted == wanted {
+        let requests: Vec<SyncRequest<'_>> = requests.collect();
+        let desired = merge_requests(&requests);
+        let first = requests.first();
+        self.first = first.map_or_else(String::new, |request| request.name.to_owned());
+        let differs =
+            |request: &&SyncRequest<'_>| first.is_some_and(|first| first.sync != request.sync);
+        let conflicting = requests.iter().filter(differs);
+        self.conflicting = conflicting.map(|request| request.name.to_owned()).collect();
+        if self.desired == desired {
             return;
         }
-        self.wanted = wanted.clone();
+        self.desired = desired.clone();
         let Some(plane) = plane else { return };
-        let (sender, _) = self.hand.get_or_insert_with(|| {
-            let (sender, wants) = watch::channel(None);
-            let (tell, trouble) = watch::channel(None);
+        let (sender, _) = self.task.get_or_insert_with(|| {
+            let (sender, desired_rx) = watch::channel(None);
+            let (error_tx, last_error) = watch::channel(None);
             tokio::spawn(run_sync_task(
                 Arc::clone(plane),
-                wants,
-                tell,
+                desired_rx,
+                error_tx,
                 Arc::clone(busy),
             ));
-            (sender, trouble)
+            (sender, last_error)
         });
-        let _ = sender.send(wanted);
+        let _ = sender.send(desired);
     }
 
     /// Returns how many references to `busy` this holds even when idle.
     pub(super) fn idle_task_count(&self) -> usize {
-        usize::from(self.hand.is_some())
+        usize::from(self.task.is_some())
     }
 
     /// Returns why a virtual server's connections are not synchronized as configured.
     pub(super) fn problem(&self, name: &str) -> Option<String> {
-        if self.others.iter().any(|other| other == name) {
+        if self.conflicting.iter().any(|other| other == name) {
             return Some(format!(
                 "parameter sync: a node has only one sync configuration, and {} has different \
                  settings; use the same value for both",
                 self.first
             ));
         }
-        let (_, trouble) = self.hand.as_ref().filter(|_| self.first == name)?;
-        trouble.borrow().clone()
+        let (_, last_error) = self.task.as_ref().filter(|_| self.first == name)?;
+        last_error.borrow().clone()
     }
 }
 
 /// Combines the requests. The settings of the first apply to all.
-fn merge_requests(wishes: &[SyncRequest<'_>]) -> DesiredSync {
-    let first = wishes.first()?;
+fn merge_requests(requests: &[SyncRequest<'_>]) -> DesiredSync {
+    let first = requests.first()?;
     let roles = SyncRoles {
-        tells: wishes.iter().any(|wish| wish.is_here != Some(false)),
-        listens: wishes.iter().any(|wish| wish.is_here != Some(true)),
+        tells: requests
+            .iter()
+            .any(|request| request.has_address != Some(false)),
+        listens: requests
+            .iter()
+            .any(|request| request.has_address != Some(true)),
     };
     Some((first.sync.clone(), roles))
 }
 
 async fn run_sync_task(
     plane: Arc<DataPlane>,
-    mut wants: watch::Receiver<DesiredSync>,
-    tell: watch::Sender<Option<String>>,
+    mut desired_rx: watch::Receiver<DesiredSync>,
+    error_tx: watch::Sender<Option<String>>,
     _busy: Arc<()>,
 ) {
     let mut last: Option<SyncDaemon> = None;
     loop {
-        let wanted = wants.borrow_and_update().clone();
-        let done = match (&wanted, &last) {
+        let desired = desired_rx.borrow_and_update().clone();
+        let result = match (&desired, &last) {
             (Some((sync, roles)), _) => plane.share(sync, *roles).await,
             (None, Some(sync)) => plane.share(sync, SyncRoles::default()).await,
             (None, None) => Ok(()),
         };
-        last = wanted.map(|(sync, _)| sync).or(last);
-        let trouble = done.err().map(|error| error.to_string());
-        if let Some(trouble) = &trouble {
+        last = desired.map(|(sync, _)| sync).or(last);
+        let last_error = result.err().map(|error| error.to_string());
+        if let Some(last_error) = &last_error {
             tracing::warn!(
-                error = trouble,
-                "failed to configure connection synchronization; retrying: {trouble}"
+                error = last_error,
+                "failed to configure connection synchronization; retrying: {last_error}"
             );
         }
-        let failed = trouble.is_some();
-        drop(tell.send_replace(trouble));
+        let failed = last_error.is_some();
+        drop(error_tx.send_replace(last_error));
         tokio::select! {
-            changed = wants.changed() => if changed.is_err() { return },
+            changed = desired_rx.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(RETRY_DELAY), if failed => {}
         }
     }
@@ -149,16 +154,16 @@ mod tests {
     #[test]
     fn address_holder_sends_and_others_receive() {
         let (one, two) = (sync("eth1"), sync("eth2"));
-        let roles = |places: &[Option<bool>]| {
-            let wishes: Vec<_> = places
+        let roles = |locations: &[Option<bool>]| {
+            let requests: Vec<_> = locations
                 .iter()
-                .map(|is_here| SyncRequest {
+                .map(|has_address| SyncRequest {
                     name: "web",
                     sync: &one,
-                    is_here: *is_here,
+                    has_address: *has_address,
                 })
                 .collect();
-            merge_requests(&wishes).map(|(_, roles)| (roles.tells, roles.listens))
+            merge_requests(&requests).map(|(_, roles)| (roles.tells, roles.listens))
         };
         assert_eq!(roles(&[]), None);
         assert_eq!(roles(&[Some(true)]), Some((true, false)));
@@ -170,16 +175,16 @@ mod tests {
             "a firewall mark needs both roles"
         );
 
-        let wish = |name, sync| SyncRequest {
+        let request = |name, sync| SyncRequest {
             name,
             sync,
-            is_here: Some(true),
+            has_address: Some(true),
         };
-        let mut sharing = ConnectionSync::default();
-        let wishes = [wish("mail", &one), wish("web", &two)];
-        sharing.apply_requests(wishes.into_iter(), None, &Arc::new(()));
-        assert_eq!(sharing.problem("mail"), None);
-        let said = sharing.problem("web").unwrap();
-        assert!(said.contains("mail has different settings"), "{said}");
+        let mut connection_sync = ConnectionSync::default();
+        let requests = [request("mail", &one), request("web", &two)];
+        connection_sync.apply_requests(requests.into_iter(), None, &Arc::new(()));
+        assert_eq!(connection_sync.problem("mail"), None);
+        let message = connection_sync.problem("web").unwrap();
+        assert!(message.contains("mail has different settings"), "{message}");
     }
 }

@@ -57,96 +57,97 @@ enum LoopEvent {
     Machine(Event),
     Request(Request, oneshot::Sender<Reply>),
     /// The table removal with this sequence number has completed.
-    Gone {
+    Removed {
         name: String,
         number: u64,
         exit: OcfExit,
         reply: oneshot::Sender<Reply>,
     },
     /// Result of a status query for a virtual server.
-    FoundOut(String, StatusQueryResult),
+    StatusResult(String, StatusQueryResult),
 }
 
 /// Serves until no virtual server is left.
 pub(super) fn main(env: &Env, namespace: &str) -> Result<(), String> {
     // Detach from the session of the agent that started this process.
     let _ = rustix::process::setsid();
-    let place = StateDir::new(env, namespace).map_err(|refusal| refusal.reason)?;
-    place.enter_namespace().map_err(|refusal| refusal.reason)?;
+    let state_dir = StateDir::new(env, namespace).map_err(|error| error.reason)?;
+    state_dir.enter_namespace().map_err(|error| error.reason)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let done = runtime.block_on(run(place));
+    let result = runtime.block_on(run(state_dir));
     // Do not wait for reads blocked on a stalled disk.
     runtime.shutdown_background();
-    done.map_err(|error| error.to_string())
+    result.map_err(|error| error.to_string())
 }
 
-async fn run(place: StateDir) -> io::Result<()> {
-    let Some(_taken) = place.try_lock()? else {
+async fn run(state_dir: StateDir) -> io::Result<()> {
+    let Some(_lock) = state_dir.try_lock()? else {
         return Ok(());
     };
     let (sender, mut inbox) = mpsc::channel(INBOX_CAPACITY);
-    let (attributes, wants) = watch::channel(Attributes::new());
+    let (attributes, attributes_rx) = watch::channel(Attributes::new());
     let busy = Arc::new(());
-    tokio::spawn(attributes::run(wants, Arc::clone(&busy)));
+    tokio::spawn(attributes::run(attributes_rx, Arc::clone(&busy)));
     let mut server = BalancerProcess {
         machine: Machine::default(),
         planes: BTreeMap::new(),
         services: BTreeMap::new(),
-        asked: BTreeMap::new(),
-        eyes: None,
-        sharing: ConnectionSync::default(),
+        running_checks: BTreeMap::new(),
+        address_task: None,
+        connection_sync: ConnectionSync::default(),
         attributes: Some(attributes),
         sender: sender.clone(),
         busy,
-        place,
+        state_dir,
     };
     server.adopt().await;
     // Listen only after adoption, or a monitor could report a virtual server as not running.
-    let listener = UnixListener::bind(server.place.socket_path())?;
+    let listener = UnixListener::bind(server.state_dir.socket_path())?;
     tokio::spawn(listen(listener, sender));
     let (mut was_needed, mut idle_since) = (false, None);
     loop {
         let now = Mono::now();
         if server.services.is_empty() {
-            let patience_ms = if was_needed {
+            let timeout_ms = if was_needed {
                 IDLE_EXIT_MS
             } else {
                 UNUSED_EXIT_MS
             };
             // Each task holds a reference to `busy`, as do this process and the attribute task.
             // While scripts still run, keep the lock and continue to serve requests.
-            let is_done = Arc::strong_count(&server.busy) <= 2 + server.sharing.idle_task_count();
-            if now.since(*idle_since.get_or_insert(now)) > patience_ms && is_done {
+            let is_done =
+                Arc::strong_count(&server.busy) <= 2 + server.connection_sync.idle_task_count();
+            if now.since(*idle_since.get_or_insert(now)) > timeout_ms && is_done {
                 break;
             }
         } else {
             (was_needed, idle_since) = (true, None);
         }
         let until = server.machine.wake().unwrap_or(now.plus(IDLE_EXIT_MS));
-        let happening = tokio::select! {
-            Some(happening) = inbox.recv() => happening,
+        let loop_event = tokio::select! {
+            Some(loop_event) = inbox.recv() => loop_event,
             () = tokio::time::sleep(until.wait_from(now)) => LoopEvent::Machine(Event::Woke),
         };
-        match happening {
+        match loop_event {
             LoopEvent::Machine(event) => server.step(event),
             LoopEvent::Request(request, reply) => server.handle_request(request, reply).await,
-            LoopEvent::Gone {
+            LoopEvent::Removed {
                 name,
-                number,
+                number: sequence,
                 exit,
                 reply,
             } => {
-                server.on_removed(&name, number);
+                server.on_removed(&name, sequence);
                 send_reply(reply, Ok((exit, None)));
             }
-            LoopEvent::FoundOut(name, answer) => server.on_status_result(&name, answer),
+            LoopEvent::StatusResult(name, result) => server.on_status_result(&name, result),
         }
     }
     // From now on, agents start a new process, which takes over once the lock is free.
-    let _ = std::fs::remove_file(server.place.socket_path());
+    let _ = std::fs::remove_file(server.state_dir.socket_path());
     server.attributes = None;
     let busy = Arc::clone(&server.busy);
     drop(server);
@@ -160,38 +161,38 @@ struct BalancerProcess {
     machine: Machine,
     planes: BTreeMap<&'static str, Arc<DataPlane>>,
     services: BTreeMap<String, ActiveService>,
-    asked: BTreeMap<CheckId, AbortHandle>,
-    eyes: Option<AbortHandle>,
-    sharing: ConnectionSync,
+    running_checks: BTreeMap<CheckId, AbortHandle>,
+    address_task: Option<AbortHandle>,
+    connection_sync: ConnectionSync,
     attributes: Option<watch::Sender<Attributes>>,
     sender: mpsc::Sender<LoopEvent>,
     /// Shared with background tasks; the process exits only after they have dropped it.
     busy: Arc<()>,
-    place: StateDir,
+    state_dir: StateDir,
 }
 
 struct ActiveService {
-    given: Env,
+    params: Env,
     plane: Arc<DataPlane>,
-    hand: WorkerHandle,
-    known: PersistedState,
-    news: StatusTracker,
+    worker: WorkerHandle,
+    saved: PersistedState,
+    tracker: StatusTracker,
     /// Requested connection synchronization.
     sync: Option<SyncDaemon>,
     /// Whether it has been stopped and awaits removal of its table.
-    is_ending: bool,
+    is_stopping: bool,
 }
 
 impl ActiveService {
     fn new(plane: Arc<DataPlane>, busy: &Arc<()>) -> Self {
         Self {
-            given: Env::new(),
-            hand: WorkerHandle::new(Arc::clone(&plane), Arc::clone(busy)),
-            news: StatusTracker::new(Arc::clone(&plane), Picture::default()),
+            params: Env::new(),
+            worker: WorkerHandle::new(Arc::clone(&plane), Arc::clone(busy)),
+            tracker: StatusTracker::new(Arc::clone(&plane), Picture::default()),
             plane,
-            known: PersistedState::default(),
+            saved: PersistedState::default(),
             sync: None,
-            is_ending: false,
+            is_stopping: false,
         }
     }
 }
@@ -199,30 +200,30 @@ impl ActiveService {
 impl BalancerProcess {
     /// Adopts the virtual servers of the previous process.
     async fn adopt(&mut self) {
-        for (name, record) in self.place.load_records() {
-            let taken = match param::parse_params(&record.given) {
-                Ok(mut param) => {
+        for (name, record) in self.state_dir.load_records() {
+            let adopted = match param::parse_params(&record.params) {
+                Ok(mut config) => {
                     // Keep the data plane that holds the table, whatever `auto` would pick now.
-                    match record.picture.plane.as_str() {
-                        "ipvs" => param.plane = DataPlaneChoice::Ipvs,
-                        "nftables" => param.plane = DataPlaneChoice::Nftables,
+                    match record.status.plane.as_str() {
+                        "ipvs" => config.plane = DataPlaneChoice::Ipvs,
+                        "nftables" => config.plane = DataPlaneChoice::Nftables,
                         _ => {}
                     }
-                    let last = Some((record.known, record.picture));
-                    self.configure(&name, &param, record.given, last).await
+                    let last = Some((record.saved, record.status));
+                    self.configure(&name, &config, record.params, last).await
                 }
-                Err(refusal) => Err(refusal),
+                Err(error) => Err(error),
             };
-            match taken {
+            match adopted {
                 Ok(()) => tracing::info!(
                     resource = name,
                     "adopted virtual server {name} from the previous balancer process"
                 ),
-                Err(refusal) => tracing::error!(
+                Err(error) => tracing::error!(
                     resource = name,
-                    error = refusal.reason,
+                    error = error.reason,
                     "failed to adopt virtual server {name} from the previous balancer process: {}",
-                    refusal.reason
+                    error.reason
                 ),
             }
         }
@@ -232,74 +233,79 @@ impl BalancerProcess {
         let name = request.name;
         match request.action {
             Action::Start | Action::Reload => {
-                let done = match param::parse_params(&request.given) {
-                    Ok(param) => self.configure(&name, &param, request.given, None).await,
-                    Err(refusal) => Err(refusal),
+                let result = match param::parse_params(&request.params) {
+                    Ok(config) => self.configure(&name, &config, request.params, None).await,
+                    Err(error) => Err(error),
                 };
-                match (done, self.services.get(&name)) {
+                match (result, self.services.get(&name)) {
                     (Ok(()), Some(service)) => {
-                        let stands = service.hand.wait_applied();
+                        let applied = service.worker.wait_applied();
                         tokio::spawn(async move {
-                            send_reply(reply, stands.await.map(|()| (OcfExit::OK, None)));
+                            send_reply(reply, applied.await.map(|()| (OcfExit::OK, None)));
                         });
                     }
-                    (done, _) => send_reply(reply, done.map(|()| (OcfExit::NOT_RUNNING, None))),
+                    (result, _) => send_reply(reply, result.map(|()| (OcfExit::NOT_RUNNING, None))),
                 }
             }
             Action::Monitor => self.monitor(name, reply),
-            Action::Stop => match self.begin_removal(&name, &request.given).await {
+            Action::Stop => match self.begin_removal(&name, &request.params).await {
                 Ok(()) => self.reply_after_removal(name, OcfExit::OK, reply),
-                Err(refusal) => send_reply(reply, Err(refusal)),
+                Err(error) => send_reply(reply, Err(error)),
             },
         }
     }
 
     fn monitor(&mut self, name: String, reply: oneshot::Sender<Reply>) {
         let Some(service) = self.services.get(&name) else {
-            return match self.place.record_path(&name).exists() {
+            return match self.state_dir.record_path(&name).exists() {
                 // The state file could not be adopted, and the table may still be in the kernel.
                 true => send_reply(reply, Err(state_lost_error(&name))),
                 false => send_reply(reply, Ok((OcfExit::NOT_RUNNING, None))),
             };
         };
-        if service.is_ending {
+        if service.is_stopping {
             return self.reply_after_removal(name, OcfExit::NOT_RUNNING, reply);
         }
-        let look = service.hand.verify();
-        let unshared = self.sharing.problem(&name);
+        let verification = service.worker.verify();
+        let sync_problem = self.connection_sync.problem(&name);
         self.refresh_status(&name);
         tokio::spawn(async move {
-            let looked = look.await.map(|held| match (held, &unshared) {
-                (false, _) => (
-                    OcfExit::DEGRADED,
-                    Some("the kernel table was modified externally and has been restored"),
-                ),
-                (true, Some(trouble)) => (OcfExit::DEGRADED, Some(trouble.as_str())),
-                (true, None) => (OcfExit::OK, None),
-            });
-            send_reply(reply, looked);
+            let outcome = verification
+                .await
+                .map(|is_intact| match (is_intact, &sync_problem) {
+                    (false, _) => (
+                        OcfExit::DEGRADED,
+                        Some("the kernel table was modified externally and has been restored"),
+                    ),
+                    (true, Some(problem)) => (OcfExit::DEGRADED, Some(problem.as_str())),
+                    (true, None) => (OcfExit::OK, None),
+                });
+            send_reply(reply, outcome);
         });
     }
 
     /// Starts removing a virtual server's table. One left by an earlier process is found through
     /// its state file or the current parameters.
-    async fn begin_removal(&mut self, name: &str, given: &Env) -> Result<(), OcfError> {
+    async fn begin_removal(&mut self, name: &str, params: &Env) -> Result<(), OcfError> {
         if !self.services.contains_key(name) {
-            if !self.place.record_path(name).exists() {
+            if !self.state_dir.record_path(name).exists() {
                 return Ok(());
             }
-            let records = self.place.load_records();
-            let record = records.into_iter().find(|(known, _)| known == name);
-            let kept = record.and_then(|(_, record)| param::parse_params(&record.given).ok());
-            let param = kept.map_or_else(|| param::parse_params(given), Ok);
-            let param = param.map_err(|_| state_lost_error(name))?;
-            let table = param.table(name).ok_or_else(|| state_lost_error(name))?;
-            let service = ActiveService::new(self.plane(param.plane).await?, &self.busy);
-            service.hand.update_table(table, false);
+            let records = self.state_dir.load_records();
+            let record = records
+                .into_iter()
+                .find(|(record_name, _)| record_name == name);
+            let saved_config =
+                record.and_then(|(_, record)| param::parse_params(&record.params).ok());
+            let config = saved_config.map_or_else(|| param::parse_params(params), Ok);
+            let config = config.map_err(|_| state_lost_error(name))?;
+            let table = config.table(name).ok_or_else(|| state_lost_error(name))?;
+            let service = ActiveService::new(self.plane(config.plane).await?, &self.busy);
+            service.worker.update_table(table, false);
             self.services.insert(name.to_owned(), service);
         }
         if let Some(service) = self.services.get_mut(name) {
-            service.is_ending = true;
+            service.is_stopping = true;
         }
         // A repeated stop is a no-op here; the background task retries the removal.
         self.step(Event::Unwanted {
@@ -316,29 +322,33 @@ impl BalancerProcess {
         let Some(service) = self.services.get(&name) else {
             return send_reply(reply, Ok((exit, None)));
         };
-        service.hand.retry();
-        let (number, stands) = (service.hand.last_sequence(), service.hand.wait_applied());
+        service.worker.retry();
+        let (sequence, applied) = (
+            service.worker.last_sequence(),
+            service.worker.wait_applied(),
+        );
         let sender = self.sender.clone();
         tokio::spawn(async move {
-            if let Err(refusal) = stands.await {
-                return send_reply(reply, Err(refusal));
+            if let Err(error) = applied.await {
+                return send_reply(reply, Err(error));
             }
-            let gone = LoopEvent::Gone {
+            let removed = LoopEvent::Removed {
                 name,
-                number,
+                number: sequence,
                 exit,
                 reply,
             };
-            let _ = sender.send(gone).await;
+            let _ = sender.send(removed).await;
         });
     }
 
-    fn on_removed(&mut self, name: &str, number: u64) {
-        let is_over =
-            |service: &ActiveService| service.is_ending && service.hand.last_sequence() == number;
-        if self.services.get(name).is_some_and(is_over) {
+    fn on_removed(&mut self, name: &str, sequence: u64) {
+        let is_finished = |service: &ActiveService| {
+            service.is_stopping && service.worker.last_sequence() == sequence
+        };
+        if self.services.get(name).is_some_and(is_finished) {
             self.services.remove(name);
-            self.place.remove_record(name);
+            self.state_dir.remove_record(name);
         }
     }
 
@@ -346,25 +356,25 @@ impl BalancerProcess {
     async fn configure(
         &mut self,
         name: &str,
-        param: &BalancerParams,
-        given: Env,
+        config: &BalancerParams,
+        params: Env,
         last: Option<(PersistedState, Picture)>,
     ) -> Result<(), OcfError> {
-        let (known, picture) = last.unzip();
+        let (saved, status) = last.unzip();
         let plane = match self.services.get(name) {
             Some(service) => Arc::clone(&service.plane),
-            None => self.plane(param.plane).await?,
+            None => self.plane(config.plane).await?,
         };
         // Agents detect a started virtual server by its state file, so it could not be stopped
         // without one.
-        if !self.place.record_path(name).exists() {
+        if !self.state_dir.record_path(name).exists() {
             let record = StateRecord {
-                given: given.clone(),
-                known: PersistedState::default(),
-                picture: Picture::default(),
+                params: params.clone(),
+                saved: PersistedState::default(),
+                status: Picture::default(),
             };
-            self.place.save_record(name, &record).map_err(|error| {
-                let file = self.place.record_path(name);
+            self.state_dir.save_record(name, &record).map_err(|error| {
+                let file = self.state_dir.record_path(name);
                 OcfError::error(format!(
                     "failed to write {}: {error}; free up space on that file system",
                     file.display()
@@ -372,35 +382,35 @@ impl BalancerProcess {
             })?;
         }
         // nftables cannot synchronize connections; validation has already warned about this.
-        let sync = param.sync.clone().filter(|_| plane.shares());
-        if (param.service.needs_addresses() || sync.is_some()) && self.eyes.is_none() {
+        let sync = config.sync.clone().filter(|_| plane.shares());
+        if (config.service.needs_addresses() || sync.is_some()) && self.address_task.is_none() {
             // Read the local addresses first, since the table may be withheld until this node has
             // the virtual address.
             if let Some(addresses) = address_monitor::query_addresses().await {
                 self.step(Event::Addresses(addresses));
             }
-            self.eyes =
+            self.address_task =
                 Some(tokio::spawn(address_monitor::watch(self.sender.clone())).abort_handle());
         }
         let service = self
             .services
             .entry(name.to_owned())
             .or_insert_with(|| ActiveService::new(Arc::clone(&plane), &self.busy));
-        if let Some(known) = &known {
-            service.known = known.clone();
+        if let Some(saved) = &saved {
+            service.saved = saved.clone();
         }
-        if let Some(picture) = picture {
-            service.news = StatusTracker::new(plane, picture);
+        if let Some(status) = status {
+            service.tracker = StatusTracker::new(plane, status);
         }
-        service.given = given;
-        service.news.on_configured(param.table(name).as_ref());
+        service.params = params;
+        service.tracker.on_configured(config.table(name).as_ref());
         service.sync = sync;
-        service.is_ending = false;
+        service.is_stopping = false;
         self.step(Event::Wanted {
             name: name.to_owned(),
-            service: Arc::clone(&param.service),
-            drained: param.drained.clone(),
-            known,
+            service: Arc::clone(&config.service),
+            drained: config.drained.clone(),
+            known: saved,
         });
         // Always save, so that the next process has the new parameters.
         self.save_state(name);
@@ -410,20 +420,21 @@ impl BalancerProcess {
 
     /// Updates this node's connection synchronization roles.
     fn update_sync_roles(&mut self) {
-        let stays = self.services.iter().filter(|(_, it)| !it.is_ending);
-        let wishes = stays.filter_map(|(name, service)| {
+        let active = self.services.iter().filter(|(_, it)| !it.is_stopping);
+        let requests = active.filter_map(|(name, service)| {
             Some(SyncRequest {
                 name,
                 sync: service.sync.as_ref()?,
-                is_here: self.machine.has_address(name),
+                has_address: self.machine.has_address(name),
             })
         });
         let plane = self.planes.values().find(|plane| plane.shares());
-        self.sharing.apply_requests(wishes, plane, &self.busy);
+        self.connection_sync
+            .apply_requests(requests, plane, &self.busy);
     }
 
-    async fn plane(&mut self, wanted: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
-        let found = DataPlane::find(wanted).await?;
+    async fn plane(&mut self, choice: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
+        let found = DataPlane::find(choice).await?;
         Ok(Arc::clone(
             self.planes
                 .entry(found.name())
@@ -433,7 +444,7 @@ impl BalancerProcess {
 
     fn step(&mut self, event: Event) {
         if let Event::Answered { check, .. } = &event {
-            self.asked.remove(check);
+            self.running_checks.remove(check);
         }
         let has_moved = matches!(event, Event::Addresses(_));
         let mut effects = Vec::new();
@@ -448,55 +459,62 @@ impl BalancerProcess {
 
     fn perform(&mut self, effect: Effect) {
         match effect {
-            Effect::Ask { check, what, part } => {
+            Effect::Ask {
+                check,
+                what: definition,
+                part: scope,
+            } => {
                 let sender = self.sender.clone();
                 // Never abort a script check, since that would cancel its timeout; the process
                 // waits for it.
-                let busy =
-                    matches!(what.probe, CheckKind::Program(_)).then(|| Arc::clone(&self.busy));
+                let busy = matches!(definition.probe, CheckKind::Program(_))
+                    .then(|| Arc::clone(&self.busy));
                 let is_program = busy.is_some();
                 let task = tokio::spawn(async move {
-                    let answer = check::ask(&what.probe, part).await;
+                    let result = check::ask(&definition.probe, scope).await;
                     drop(busy);
                     let _ = sender
-                        .send(LoopEvent::Machine(Event::Answered { check, answer }))
+                        .send(LoopEvent::Machine(Event::Answered {
+                            check,
+                            answer: result,
+                        }))
                         .await;
                 });
                 if !is_program {
-                    self.asked.insert(check, task.abort_handle());
+                    self.running_checks.insert(check, task.abort_handle());
                 }
             }
             Effect::Forget(check) => {
-                if let Some(task) = self.asked.remove(&check) {
+                if let Some(task) = self.running_checks.remove(&check) {
                     task.abort();
                 }
             }
             Effect::Table { table, is_wanted } => {
                 if let Some(service) = self.services.get_mut(&table.name) {
-                    service.news.set_table(&table, is_wanted);
-                    service.hand.update_table(table, is_wanted);
+                    service.tracker.set_table(&table, is_wanted);
+                    service.worker.update_table(table, is_wanted);
                 }
             }
             Effect::Call { name, program } => {
                 if let Some(service) = self.services.get(&name) {
-                    service.hand.notify(StateNotification::Program(program));
+                    service.worker.notify(StateNotification::Program(program));
                 }
             }
             Effect::Write { name, pipes, line } => {
                 if let Some(service) = self.services.get(&name) {
-                    service.hand.notify(StateNotification::Line(pipes, line));
+                    service.worker.notify(StateNotification::Line(pipes, line));
                 }
             }
             Effect::Tell {
                 name,
                 quorum,
                 servers,
-                known,
-                picture,
+                known: saved,
+                picture: status,
             } => {
                 if let Some(service) = self.services.get_mut(&name) {
-                    service.known = known;
-                    service.news.update_health(picture);
+                    service.saved = saved;
+                    service.tracker.update_health(status);
                 }
                 self.publish_attributes(&name, Some((quorum, servers)));
                 self.publish_status(&name);
@@ -522,9 +540,9 @@ impl BalancerProcess {
 
     /// Publishes the detailed status, which the next process also resumes from.
     fn publish_status(&self, name: &str) {
-        let service = self.services.get(name).filter(|it| !it.is_ending);
+        let service = self.services.get(name).filter(|it| !it.is_stopping);
         if let (Some(attributes), Some(service)) = (&self.attributes, service) {
-            let value = service.news.status().value();
+            let value = service.tracker.status().value();
             attributes.send_modify(|all| {
                 all.insert(Picture::attribute(name), Some(value));
             });
@@ -533,24 +551,24 @@ impl BalancerProcess {
 
     /// Refreshes the status that health checks do not cover. Runs on each monitor.
     fn refresh_status(&mut self, name: &str) {
-        let Some(service) = self.services.get_mut(name).filter(|it| !it.is_ending) else {
+        let Some(service) = self.services.get_mut(name).filter(|it| !it.is_stopping) else {
             return;
         };
-        if let Some(asked) = service.news.start_query() {
+        if let Some(query) = service.tracker.start_query() {
             let (sender, name) = (self.sender.clone(), name.to_owned());
             tokio::spawn(async move {
-                let found = LoopEvent::FoundOut(name, asked.await);
+                let found = LoopEvent::StatusResult(name, query.await);
                 let _ = sender.send(found).await;
             });
         }
-        if service.news.recheck_host() {
+        if service.tracker.recheck_host() {
             self.publish_status(name);
         }
     }
 
-    fn on_status_result(&mut self, name: &str, answer: StatusQueryResult) {
+    fn on_status_result(&mut self, name: &str, result: StatusQueryResult) {
         let service = self.services.get_mut(name);
-        if service.is_some_and(|service| service.news.apply_query_result(answer)) {
+        if service.is_some_and(|service| service.tracker.apply_query_result(result)) {
             self.publish_status(name);
         }
     }
@@ -560,11 +578,11 @@ impl BalancerProcess {
             return;
         };
         let record = StateRecord {
-            given: service.given.clone(),
-            known: service.known.clone(),
-            picture: service.news.status().clone(),
+            params: service.params.clone(),
+            saved: service.saved.clone(),
+            status: service.tracker.status().clone(),
         };
-        if let Err(error) = self.place.save_record(name, &record) {
+        if let Err(error) = self.state_dir.save_record(name, &record) {
             tracing::error!(
                 resource = name,
                 %error,
@@ -583,10 +601,10 @@ fn state_lost_error(name: &str) -> OcfError {
     ))
 }
 
-fn send_reply(reply: oneshot::Sender<Reply>, done: Result<(OcfExit, Option<&str>), OcfError>) {
-    let (exit, reason) = match done {
+fn send_reply(reply: oneshot::Sender<Reply>, result: Result<(OcfExit, Option<&str>), OcfError>) {
+    let (exit, reason) = match result {
         Ok((exit, reason)) => (exit, reason.map(str::to_owned)),
-        Err(refusal) => (refusal.exit, Some(refusal.reason)),
+        Err(error) => (error.exit, Some(error.reason)),
     };
     // The agent may have been killed in the meantime.
     let _ = reply.send(Reply { exit, reason });

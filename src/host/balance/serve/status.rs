@@ -17,17 +17,17 @@ const DUPLICATE_PROBE_INTERVAL_MS: u64 = 300_000;
 /// Result of a status query. Fields that were not queried are `None`.
 pub(super) struct StatusQueryResult {
     connections: Option<Vec<(SocketAddr, u32)>>,
-    rival: Option<Option<String>>,
+    duplicate_mac: Option<Option<String>>,
 }
 
 #[derive(Debug)]
 pub(super) struct StatusTracker {
     plane: Arc<DataPlane>,
-    picture: Picture,
+    status: Picture,
     /// The desired kernel table.
     table: Option<Table>,
     /// Time of the last duplicate address probe.
-    asked: Option<Mono>,
+    last_probe: Option<Mono>,
 }
 
 impl StatusTracker {
@@ -35,20 +35,20 @@ impl StatusTracker {
     pub(super) fn new(plane: Arc<DataPlane>, last: Picture) -> Self {
         Self {
             plane,
-            picture: last,
+            status: last,
             table: None,
-            asked: None,
+            last_probe: None,
         }
     }
 
     pub(super) fn status(&self) -> &Picture {
-        &self.picture
+        &self.status
     }
 
     /// Records a new configuration, given as its table with all servers up.
     pub(super) fn on_configured(&mut self, table: Option<&Table>) {
-        let lacks = table.map(|table| self.plane.unsupported(table));
-        self.picture.lacks = lacks.unwrap_or_default();
+        let unsupported = table.map(|table| self.plane.unsupported(table));
+        self.status.lacks = unsupported.unwrap_or_default();
     }
 
     /// Records the desired kernel table.
@@ -57,29 +57,29 @@ impl StatusTracker {
     }
 
     /// Updates the status after server health has changed.
-    pub(super) fn update_health(&mut self, mut picture: Picture) {
-        picture.set_failure_times(&self.picture, clock::wall_s());
-        picture.plane = self.plane.name().to_owned();
-        picture.lacks = std::mem::take(&mut self.picture.lacks);
-        picture.rival = self.picture.rival.take();
-        for server in picture.servers.iter_mut().filter(|it| it.drained) {
-            let mut before = self.picture.servers.iter();
+    pub(super) fn update_health(&mut self, mut status: Picture) {
+        status.set_failure_times(&self.status, clock::wall_s());
+        status.plane = self.plane.name().to_owned();
+        status.lacks = std::mem::take(&mut self.status.lacks);
+        status.rival = self.status.rival.take();
+        for server in status.servers.iter_mut().filter(|it| it.drained) {
+            let mut before = self.status.servers.iter();
             let before = before.find(|it| it.at == server.at);
             server.connections = before.and_then(|it| it.connections);
         }
-        self.picture = picture;
+        self.status = status;
         self.recheck_host();
     }
 
     /// Rechecks the host's settings. Returns whether the status changed.
     pub(super) fn recheck_host(&mut self) -> bool {
-        let off = self.table.as_ref().and_then(disabled_forwarding_sysctl);
+        let disabled = self.table.as_ref().and_then(disabled_forwarding_sysctl);
         let mut servers = self.table.iter().flat_map(|table| &table.servers);
         let is_direct = servers.any(|it| it.method == ForwardingMethod::Direct);
-        let is_new = self.picture.off != off || !is_direct && self.picture.rival.is_some();
-        self.picture.off = off;
+        let is_new = self.status.off != disabled || !is_direct && self.status.rival.is_some();
+        self.status.off = disabled;
         if !is_direct {
-            self.picture.rival = None;
+            self.status.rival = None;
         }
         is_new
     }
@@ -89,12 +89,12 @@ impl StatusTracker {
         &mut self,
     ) -> Option<impl Future<Output = StatusQueryResult> + use<>> {
         let table = self.table.clone()?;
-        let drained = self.picture.servers.iter().any(|it| it.drained);
+        let drained = self.status.servers.iter().any(|it| it.drained);
         let now = Mono::now();
         // Once a duplicate is known, probe on every query, so that the warning clears promptly.
-        let is_due = self.picture.rival.is_some()
+        let is_due = self.status.rival.is_some()
             || self
-                .asked
+                .last_probe
                 .is_none_or(|at| now.since(at) >= DUPLICATE_PROBE_INTERVAL_MS);
         let direct = is_due
             && table
@@ -102,7 +102,7 @@ impl StatusTracker {
                 .iter()
                 .any(|it| it.method == ForwardingMethod::Direct);
         if direct {
-            self.asked = Some(now);
+            self.last_probe = Some(now);
         }
         let plane = Arc::clone(&self.plane);
         (drained || direct).then_some(async move {
@@ -114,7 +114,7 @@ impl StatusTracker {
             let servers = servers.map(|it| SocketAddr::new(it.ip, it.port));
             StatusQueryResult {
                 connections: counts.map(|counts| servers.zip(counts).collect()),
-                rival: match direct {
+                duplicate_mac: match direct {
                     true => Some(find_duplicate_address(&table).await),
                     false => None,
                 },
@@ -123,40 +123,40 @@ impl StatusTracker {
     }
 
     /// Applies a query result. Returns whether the status changed.
-    pub(super) fn apply_query_result(&mut self, answer: StatusQueryResult) -> bool {
-        let last = self.picture.clone();
-        if let Some(rival) = answer.rival {
-            self.picture.rival = rival;
+    pub(super) fn apply_query_result(&mut self, result: StatusQueryResult) -> bool {
+        let last = self.status.clone();
+        if let Some(duplicate_mac) = result.duplicate_mac {
+            self.status.rival = duplicate_mac;
         }
-        if let Some(counts) = answer.connections {
-            for server in self.picture.servers.iter_mut().filter(|it| it.drained) {
+        if let Some(counts) = result.connections {
+            for server in self.status.servers.iter_mut().filter(|it| it.drained) {
                 let count = counts.iter().find(|(at, _)| *at == server.at);
                 server.connections = count.map(|(_, count)| *count);
             }
         }
-        self.picture != last
+        self.status != last
     }
 }
 
 /// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
 /// real servers also hold it and would divert clients by answering.
 async fn find_duplicate_address(table: &Table) -> Option<String> {
-    let seen = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
-    for front in &table.fronts {
-        let Frontend::Address(IpAddr::V4(ip), _) = *front else {
+    let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
+    for frontend in &table.fronts {
+        let Frontend::Address(IpAddr::V4(ip), _) = *frontend else {
             continue;
         };
-        let mut here = seen.addresses.iter();
-        let Some(here) = here.find(|it| it.ip == IpAddr::V4(ip)) else {
+        let mut local = snapshot.addresses.iter();
+        let Some(local) = local.find(|it| it.ip == IpAddr::V4(ip)) else {
             continue;
         };
-        let link = seen.link(here.link).clone();
+        let link = snapshot.link(local.link).clone();
         if !link.is_ethernet() {
             continue;
         }
-        let asked =
+        let probe =
             tokio::task::spawn_blocking(move || garp::PacketSocket::open(&link)?.who_has(ip));
-        if let Ok(Ok(Some(mac))) = asked.await {
+        if let Ok(Ok(Some(mac))) = probe.await {
             return Some(garp::mac_text(&mac));
         }
     }

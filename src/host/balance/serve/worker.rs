@@ -32,10 +32,10 @@ type VerifyResult = Result<bool, OcfError>;
 /// exit.
 #[derive(Debug)]
 pub(super) struct WorkerHandle {
-    wanted: watch::Sender<TableUpdate>,
-    done: watch::Receiver<UpdateResult>,
-    looks: mpsc::Sender<oneshot::Sender<VerifyResult>>,
-    calls: mpsc::Sender<StateNotification>,
+    updates: watch::Sender<TableUpdate>,
+    results: watch::Receiver<UpdateResult>,
+    verify_requests: mpsc::Sender<oneshot::Sender<VerifyResult>>,
+    notifications: mpsc::Sender<StateNotification>,
 }
 
 /// A notification of a state change.
@@ -50,43 +50,43 @@ pub(super) enum StateNotification {
 impl WorkerHandle {
     /// Starts the tasks. They hold `busy` until they finish, which delays the exit of the process.
     pub(super) fn new(plane: Arc<DataPlane>, busy: Arc<()>) -> Self {
-        let (wanted, wants) = watch::channel((0, None));
-        let (tell, done) = watch::channel((0, Ok(())));
-        let (looks, looked) = mpsc::channel(4);
-        let (calls, called) = mpsc::channel(MAX_QUEUED_NOTIFICATIONS);
+        let (updates, updates_rx) = watch::channel((0, None));
+        let (results_tx, results) = watch::channel((0, Ok(())));
+        let (verify_requests, verify_rx) = mpsc::channel(4);
+        let (notifications, notifications_rx) = mpsc::channel(MAX_QUEUED_NOTIFICATIONS);
         tokio::spawn(run_table_task(
             plane,
-            wants,
-            tell,
-            looked,
+            updates_rx,
+            results_tx,
+            verify_rx,
             Arc::clone(&busy),
         ));
-        tokio::spawn(run_notify_task(called, busy));
+        tokio::spawn(run_notify_task(notifications_rx, busy));
         Self {
-            wanted,
-            done,
-            looks,
-            calls,
+            updates,
+            results,
+            verify_requests,
+            notifications,
         }
     }
 
     pub(super) fn update_table(&self, table: Table, is_wanted: bool) {
-        self.wanted
-            .send_modify(|wanted| *wanted = (wanted.0 + 1, Some((table, is_wanted))));
+        self.updates
+            .send_modify(|updates| *updates = (updates.0 + 1, Some((table, is_wanted))));
     }
 
     /// Retries the last update.
     pub(super) fn retry(&self) {
-        self.wanted.send_modify(|wanted| wanted.0 += 1);
+        self.updates.send_modify(|updates| updates.0 += 1);
     }
 
     /// Returns the sequence number of the last update.
     pub(super) fn last_sequence(&self) -> u64 {
-        self.wanted.borrow().0
+        self.updates.borrow().0
     }
 
-    pub(super) fn notify(&self, call: StateNotification) {
-        if let Err(error) = self.calls.try_send(call) {
+    pub(super) fn notify(&self, notification: StateNotification) {
+        if let Err(error) = self.notifications.try_send(notification) {
             tracing::error!(
                 %error,
                 "failed to queue a notify script or FIFO line, so it is dropped: {error}"
@@ -96,11 +96,11 @@ impl WorkerHandle {
 
     /// Waits until the last update is applied.
     pub(super) fn wait_applied(&self) -> impl Future<Output = Result<(), OcfError>> + use<> {
-        let number = self.last_sequence();
-        let mut done = self.done.clone();
+        let sequence = self.last_sequence();
+        let mut results = self.results.clone();
         async move {
-            match done.wait_for(|done| done.0 >= number).await {
-                Ok(done) => done.1.clone(),
+            match results.wait_for(|results| results.0 >= sequence).await {
+                Ok(results) => results.1.clone(),
                 Err(_) => Err(OcfError::error(
                     "the virtual server was stopped during the operation",
                 )),
@@ -110,43 +110,45 @@ impl WorkerHandle {
 
     /// Verifies the kernel's table and restores it if needed.
     pub(super) fn verify(&self) -> impl Future<Output = VerifyResult> + use<> {
-        let looks = self.looks.clone();
+        let verify_requests = self.verify_requests.clone();
         async move {
-            let (answer, looked) = oneshot::channel();
-            let gone = || OcfError::error("the virtual server was stopped during the operation");
-            looks.send(answer).await.map_err(|_| gone())?;
-            looked.await.map_err(|_| gone())?
+            let (reply, reply_rx) = oneshot::channel();
+            let stopped = || OcfError::error("the virtual server was stopped during the operation");
+            verify_requests.send(reply).await.map_err(|_| stopped())?;
+            reply_rx.await.map_err(|_| stopped())?
         }
     }
 }
 
 async fn run_table_task(
     plane: Arc<DataPlane>,
-    mut wants: watch::Receiver<TableUpdate>,
-    tell: watch::Sender<UpdateResult>,
-    mut looked: mpsc::Receiver<oneshot::Sender<VerifyResult>>,
+    mut updates_rx: watch::Receiver<TableUpdate>,
+    results_tx: watch::Sender<UpdateResult>,
+    mut verify_rx: mpsc::Receiver<oneshot::Sender<VerifyResult>>,
     _busy: Arc<()>,
 ) {
-    let mut held: Option<Table> = None;
+    let mut installed: Option<Table> = None;
     loop {
-        let (number, table) = wants.borrow_and_update().clone();
+        let (sequence, table) = updates_rx.borrow_and_update().clone();
         if let Some((table, is_wanted)) = &table {
             // The protocol is part of an IPVS service's identity, so changing it requires removing
             // the old service.
-            let old = held.as_ref().filter(|old| old.protocol != table.protocol);
+            let old = installed
+                .as_ref()
+                .filter(|old| old.protocol != table.protocol);
             let cleared = match old {
                 Some(old) => plane.remove(old).await,
                 None => Ok(()),
             };
-            let done = match (cleared, is_wanted) {
+            let result = match (cleared, is_wanted) {
                 (Err(error), _) => Err(error),
                 (Ok(()), true) => plane.put(table).await.map(drop),
                 (Ok(()), false) => plane.remove(table).await,
             };
-            if done.is_ok() {
-                held = Some(table.clone());
+            if result.is_ok() {
+                installed = Some(table.clone());
             }
-            if let Err(error) = &done {
+            if let Err(error) = &result {
                 tracing::error!(
                     resource = table.name,
                     %error,
@@ -154,17 +156,17 @@ async fn run_table_task(
                     table.name
                 );
             }
-            drop(tell.send_replace((number, done.map_err(OcfError::from))));
+            drop(results_tx.send_replace((sequence, result.map_err(OcfError::from))));
         }
-        let failed = tell.borrow().1.is_err();
+        let failed = results_tx.borrow().1.is_err();
         loop {
             tokio::select! {
-                changed = wants.changed() => match changed {
+                changed = updates_rx.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
                 },
-                Some(answer) = looked.recv() => {
-                    let _ = answer.send(verify_table(&plane, table.as_ref()).await);
+                Some(reply) = verify_rx.recv() => {
+                    let _ = reply.send(verify_table(&plane, table.as_ref()).await);
                 }
                 () = tokio::time::sleep(RETRY_DELAY), if failed => break,
             }
@@ -172,20 +174,20 @@ async fn run_table_task(
     }
 }
 
-async fn verify_table(plane: &DataPlane, wanted: Option<&(Table, bool)>) -> VerifyResult {
-    let Some((table, true)) = wanted else {
+async fn verify_table(plane: &DataPlane, desired: Option<&(Table, bool)>) -> VerifyResult {
+    let Some((table, true)) = desired else {
         return Ok(true);
     };
-    let holds = plane.holds(table).await?;
-    if !holds {
+    let is_intact = plane.holds(table).await?;
+    if !is_intact {
         plane.put(table).await?;
     }
-    Ok(holds)
+    Ok(is_intact)
 }
 
-async fn run_notify_task(mut called: mpsc::Receiver<StateNotification>, _busy: Arc<()>) {
-    while let Some(call) = called.recv().await {
-        let program = match call {
+async fn run_notify_task(mut notifications_rx: mpsc::Receiver<StateNotification>, _busy: Arc<()>) {
+    while let Some(notification) = notifications_rx.recv().await {
+        let program = match notification {
             StateNotification::Program(program) => program,
             StateNotification::Line(pipes, line) => {
                 fifo::write(&pipes, &line);
@@ -194,11 +196,11 @@ async fn run_notify_task(mut called: mpsc::Receiver<StateNotification>, _busy: A
         };
         let name = program.words.join(" ");
         match script::run(&program, NOTIFY_TIMEOUT).await {
-            Ok(ended) if ended.how == ProcessExit::Exited(0) => {}
-            Ok(ended) => tracing::warn!(
+            Ok(output) if output.how == ProcessExit::Exited(0) => {}
+            Ok(output) => tracing::warn!(
                 path = program.words.first(),
                 "notify script '{name}' failed: {}",
-                script::describe_exit(&ended.how, NOTIFY_TIMEOUT)
+                script::describe_exit(&output.how, NOTIFY_TIMEOUT)
             ),
             Err(error) => tracing::warn!(
                 path = program.words.first(),

@@ -1,6 +1,6 @@
 use crate::blocks::{IncludedFile, Item, SourceLocation, read};
 
-fn nothing(_: &str, _: &str) -> Result<Vec<IncludedFile>, String> {
+fn no_includes(_: &str, _: &str) -> Result<Vec<IncludedFile>, String> {
     Ok(Vec::new())
 }
 
@@ -12,23 +12,24 @@ fn lines(items: &[Item], depth: usize, out: &mut Vec<String>) {
     }
 }
 
-fn of(text: &str) -> Vec<String> {
-    let tree = read("lb/k.conf", text, Some("lb1.example.org"), &nothing).expect("the text parses");
+fn expand(text: &str) -> Vec<String> {
+    let tree =
+        read("lb/k.conf", text, Some("lb1.example.org"), &no_includes).expect("the text parses");
     let mut out = Vec::new();
     lines(&tree.items, 0, &mut out);
     out
 }
 
-fn wrong(text: &str) -> String {
-    let broken = read("k", text, Some("lb1"), &nothing).expect_err("the text is rejected");
-    assert!(broken.cure.is_some(), "{broken}");
-    broken.to_string()
+fn error_text(text: &str) -> String {
+    let error = read("k", text, Some("lb1"), &no_includes).expect_err("the text is rejected");
+    assert!(error.cure.is_some(), "{error}");
+    error.to_string()
 }
 
 /// The expected results are keepalived's.
 #[test]
 fn line_is_repeated_for_each_value() {
-    for (text, made) in [
+    for (text, expected) in [
         ("~SEQ(A,3) a${A}", "a1 a2 a3"),
         ("~SEQ(A,-2) a${A}", "a-1 a-2"),
         ("~SEQ(A, 5, 3) a${A}", "a5 a4 a3"),
@@ -44,7 +45,7 @@ fn line_is_repeated_for_each_value() {
         ("@lb1 ~SEQ(A,2) a${A}", "a1 a2"),
         ("@lb2 ~SEQ(A,2) a${A}", ""),
     ] {
-        assert_eq!(of(text).join(" "), made, "{text}");
+        assert_eq!(expand(text).join(" "), expected, "{text}");
     }
 }
 
@@ -67,39 +68,42 @@ fn multi_line_variable_expands_to_lines() {
         .chain(one(2))
         .chain(["last".to_owned()])
         .collect();
-    assert_eq!(of(text), all);
+    assert_eq!(expand(text), all);
     // A blank line ends a definition; elsewhere a trailing \ is ignored.
-    assert_eq!(of("$A= \\\n one \\\n\nb \\\nc\n$A\n"), ["b", "c", "one"]);
+    assert_eq!(
+        expand("$A= \\\n one \\\n\nb \\\nc\n$A\n"),
+        ["b", "c", "one"]
+    );
 }
 
 #[test]
 fn variables_are_resolved_on_use() {
     let text = "$A=10.${B}.1\n$B=1\nx ${A}/24\n$B=2\nx ${A}/24\n$IF=@lb2\n$IF never\ny $B.5 $NOPE ${B}\"${B} c\"\n";
     assert_eq!(
-        of(text),
+        expand(text),
         ["x 10.1.1/24", "x 10.2.1/24", "y $B.5 $NOPE \"22 c\""]
     );
-    let ready =
+    let builtins =
         "a ${_PWD}/x\nb ${_INSTANCE}\nc ${_HASH}${_BANG}d\ne ${_RANDOM 7 7}\n$_PWD=own\n${_PWD}\n";
     assert_eq!(
-        of(ready),
+        expand(builtins),
         ["a /etc/keepalived/lb/x", "b lb1", "c #!d", "e 7", "own"]
     );
     let tree =
-        read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &nothing).expect("the text parses");
+        read("/k/a.conf", "a ${_PWD}\nb ${_PWD}\n", None, &no_includes).expect("the text parses");
     assert_eq!(
         tree.folders,
         [(SourceLocation::new("/k/a.conf", 1), "/k".to_owned())]
     );
-    let drawn = of("a ${_RANDOM 10 20}");
-    let number: u32 = drawn[0][2..].parse().expect("a number");
+    let random = expand("a ${_RANDOM 10 20}");
+    let number: u32 = random[0][2..].parse().expect("a number");
     assert!((10..=20).contains(&number), "{number}");
-    assert_eq!(drawn, of("a ${_RANDOM 10 20}"));
+    assert_eq!(random, expand("a ${_RANDOM 10 20}"));
 }
 
 #[test]
 fn rejects_invalid_or_excessive_expansion() {
-    for (text, says) in [
+    for (text, expected) in [
         (
             "~SEQ(A,1,70000) a",
             "k:1: ~SEQ(...): range 1 to 70000 has too many values",
@@ -128,7 +132,7 @@ fn rejects_invalid_or_excessive_expansion() {
             "k:4: the line gets too long",
         ),
     ] {
-        let told = wrong(text);
-        assert!(told.starts_with(says), "{told}");
+        let message = error_text(text);
+        assert!(message.starts_with(expected), "{message}");
     }
 }

@@ -18,22 +18,22 @@ pub(super) struct OpenConnection {
 pub(super) fn list_open(ip: IpAddr) -> io::Result<Vec<OpenConnection>> {
     let mut open = parse_tcp_table(&std::fs::read_to_string("/proc/net/tcp")?, ip);
     // A kernel without IPv6 has no such file.
-    let both = std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-    open.extend(parse_tcp_table(&both, ip));
+    let tcp6 = std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
+    open.extend(parse_tcp_table(&tcp6, ip));
     Ok(open)
 }
 
 fn parse_tcp_table(table: &str, ip: IpAddr) -> Vec<OpenConnection> {
     let line = |line: &str| {
         let mut words = line.split_whitespace().skip(1);
-        let (here, client) = (
+        let (local, client) = (
             parse_proc_address(words.next()?)?,
             parse_proc_address(words.next()?)?,
         );
         let is_open =
-            OPEN_TCP_STATES.contains(&words.next()?) && here.ip() == ip && client.ip() != ip;
+            OPEN_TCP_STATES.contains(&words.next()?) && local.ip() == ip && client.ip() != ip;
         is_open.then_some(OpenConnection {
-            port: here.port(),
+            port: local.port(),
             client,
         })
     };
@@ -73,15 +73,15 @@ mod tests {
         let open = parse_tcp_table(table, ip);
         let client = "10.9.0.1:50000".parse().unwrap();
         assert_eq!(open, [OpenConnection { port: 80, client }]);
-        let both = table.replace("6400090A", "0000000000000000FFFF00006400090A");
-        let both = both.replace("0100090A", "0000000000000000FFFF00000100090A");
-        assert_eq!(parse_tcp_table(&both, ip), open);
-        let six = table.replace("6400090A", "B80D0120000000000000000000010000");
-        let six = six.replace("0100090A", "B80D0120000000000000000001000000");
+        let tcp6 = table.replace("6400090A", "0000000000000000FFFF00006400090A");
+        let tcp6 = tcp6.replace("0100090A", "0000000000000000FFFF00000100090A");
+        assert_eq!(parse_tcp_table(&tcp6, ip), open);
+        let ipv6 = table.replace("6400090A", "B80D0120000000000000000000010000");
+        let ipv6 = ipv6.replace("0100090A", "B80D0120000000000000000001000000");
         let client = "[2001:db8::1]:50000".parse().unwrap();
         let ip = "2001:db8::100".parse().unwrap();
         assert_eq!(
-            parse_tcp_table(&six, ip),
+            parse_tcp_table(&ipv6, ip),
             [OpenConnection { port: 80, client }]
         );
     }

@@ -50,32 +50,36 @@ impl DiscoverySocket {
     ///
     /// # Errors
     /// Fails if the interface is unusable or permission is denied.
-    pub(super) fn open(seen: &NetworkSnapshot, link: &LinkInfo, ip: IpAddr) -> io::Result<Self> {
+    pub(super) fn open(
+        snapshot: &NetworkSnapshot,
+        link: &LinkInfo,
+        ip: IpAddr,
+    ) -> io::Result<Self> {
         match ip {
             IpAddr::V4(ip) => {
-                let wire = PacketSocket::listen(link).map_err(io::Error::other)?;
-                Ok(Self::V4(wire, ip))
+                let socket = PacketSocket::listen(link).map_err(io::Error::other)?;
+                Ok(Self::V4(socket, ip))
             }
-            IpAddr::V6(ip) => NdpSocket::open(seen, link, ip).map(Self::V6),
+            IpAddr::V6(ip) => NdpSocket::open(snapshot, link, ip).map(Self::V6),
         }
     }
 
     /// Finds previous hosts of the address that still have connections.
     pub(super) fn find_keepers(&mut self) -> io::Result<BTreeSet<Mac>> {
         let mut keepers = BTreeSet::new();
-        for asked in 0..QUERY_COUNT_LIMITS.end {
-            if asked >= QUERY_COUNT_LIMITS.start && !keepers.is_empty() {
+        for attempt in 0..QUERY_COUNT_LIMITS.end {
+            if attempt >= QUERY_COUNT_LIMITS.start && !keepers.is_empty() {
                 break;
             }
             match self {
-                Self::V4(wire, ip) => wire.ask(*ip).map_err(io::Error::other)?,
-                Self::V6(neighbours) => neighbours.send_query()?,
+                Self::V4(socket, ip) => socket.ask(*ip).map_err(io::Error::other)?,
+                Self::V6(ndp) => ndp.send_query()?,
             }
-            let until = Mono::now().plus(REPLY_WAIT_MS);
-            while Mono::now() < until {
+            let deadline = Mono::now().plus(REPLY_WAIT_MS);
+            while Mono::now() < deadline {
                 keepers.extend(match self {
-                    Self::V4(wire, ip) => wire.claim(*ip),
-                    Self::V6(neighbours) => neighbours.recv_reply(),
+                    Self::V4(socket, ip) => socket.claim(*ip),
+                    Self::V6(ndp) => ndp.recv_reply(),
                 });
             }
         }
@@ -85,8 +89,8 @@ impl DiscoverySocket {
     /// Waits briefly for a query.
     pub(super) fn recv_query(&mut self) -> Option<QuerySender> {
         match self {
-            Self::V4(wire, ip) => wire.asker(*ip).map(|mac| QuerySender { mac, at: None }),
-            Self::V6(neighbours) => neighbours.recv_query(),
+            Self::V4(socket, ip) => socket.asker(*ip).map(|mac| QuerySender { mac, at: None }),
+            Self::V6(ndp) => ndp.recv_query(),
         }
     }
 
@@ -94,10 +98,10 @@ impl DiscoverySocket {
     ///
     /// # Errors
     /// Fails if the reply cannot be sent.
-    pub(super) fn send_reply(&mut self, asker: &QuerySender) -> io::Result<()> {
+    pub(super) fn send_reply(&mut self, sender: &QuerySender) -> io::Result<()> {
         match self {
-            Self::V4(wire, ip) => wire.answer(*ip, asker.mac).map_err(io::Error::other),
-            Self::V6(neighbours) => neighbours.send_reply(asker),
+            Self::V4(socket, ip) => socket.answer(*ip, sender.mac).map_err(io::Error::other),
+            Self::V6(ndp) => ndp.send_reply(sender),
         }
     }
 }
@@ -110,18 +114,18 @@ pub(super) struct NdpSocket {
     link: u32,
     mac: Mac,
     /// This host's link-local address on the interface.
-    own: Ipv6Addr,
+    link_local: Ipv6Addr,
     is_router: bool,
 }
 
 impl NdpSocket {
-    fn open(seen: &NetworkSnapshot, link: &LinkInfo, ip: Ipv6Addr) -> io::Result<Self> {
-        let mut here = seen.addresses.iter().filter(|a| a.link == link.index);
-        let own = here.find_map(|a| match a.ip {
-            IpAddr::V6(own) if own.is_unicast_link_local() => Some(own),
+    fn open(snapshot: &NetworkSnapshot, link: &LinkInfo, ip: Ipv6Addr) -> io::Result<Self> {
+        let mut addresses = snapshot.addresses.iter().filter(|a| a.link == link.index);
+        let link_local = addresses.find_map(|a| match a.ip {
+            IpAddr::V6(link_local) if link_local.is_unicast_link_local() => Some(link_local),
             _ => None,
         });
-        let own = own.ok_or_else(|| {
+        let link_local = link_local.ok_or_else(|| {
             let name = &link.name;
             io::Error::other(format!("interface {name} has no link-local IPv6 address"))
         })?;
@@ -138,7 +142,7 @@ impl NdpSocket {
             ip,
             link: link.index,
             mac: Mac::try_from(link.mac.as_slice()).map_err(io::Error::other)?,
-            own,
+            link_local,
             is_router: garp::is_ipv6_forwarding(&link.name),
         })
     }
@@ -149,28 +153,29 @@ impl NdpSocket {
         self.socket.send_to(&message, to).map(drop)
     }
 
-    fn send_reply(&self, asker: &QuerySender) -> io::Result<()> {
+    fn send_reply(&self, sender: &QuerySender) -> io::Result<()> {
         let router = if self.is_router { ROUTER_FLAG } else { 0 };
         let flags = router | SOLICITED_FLAG | OVERRIDE_FLAG;
-        let message = build_ndp_message(ADVERTISEMENT, flags, self.own, self.mac, self.ip);
-        let to = asker.at.ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let message = build_ndp_message(ADVERTISEMENT, flags, self.link_local, self.mac, self.ip);
+        let to = sender.at.ok_or(io::ErrorKind::AddrNotAvailable)?;
         self.socket.send_to(&message, to).map(drop)
     }
 
     fn recv_reply(&self) -> Option<Mac> {
-        let (said, _) = self.recv_message()?;
-        (said.kind == ADVERTISEMENT && said.names == Some(self.ip)).then_some(said.mac)
+        let (parsed, _) = self.recv_message()?;
+        (parsed.kind == ADVERTISEMENT && parsed.drain_address == Some(self.ip))
+            .then_some(parsed.mac)
     }
 
     fn recv_query(&self) -> Option<QuerySender> {
-        let (said, from) = self.recv_message()?;
+        let (parsed, from) = self.recv_message()?;
         let SocketAddr::V6(at) = from else {
             return None;
         };
         // Only an on-link sender has a link-local address.
-        let asks = said.kind == SOLICITATION && at.ip().is_unicast_link_local();
-        (asks && said.names == Some(self.ip)).then_some(QuerySender {
-            mac: said.mac,
+        let is_query = parsed.kind == SOLICITATION && at.ip().is_unicast_link_local();
+        (is_query && parsed.drain_address == Some(self.ip)).then_some(QuerySender {
+            mac: parsed.mac,
             at: Some(from),
         })
     }
@@ -178,8 +183,8 @@ impl NdpSocket {
     fn recv_message(&self) -> Option<(NdpMessage, SocketAddr)> {
         let mut buffer = [0; 512];
         let (len, from) = self.socket.recv_from(&mut buffer).ok()?;
-        let said = NdpMessage::parse(&buffer[..len])?;
-        (said.mac != self.mac).then_some((said, from))
+        let parsed = NdpMessage::parse(&buffer[..len])?;
+        (parsed.mac != self.mac).then_some((parsed, from))
     }
 }
 
@@ -190,14 +195,20 @@ fn solicited_node_group(ip: Ipv6Addr) -> Ipv6Addr {
 }
 
 /// Builds a message without the checksum, which the kernel fills in.
-fn build_ndp_message(kind: u8, flags: u8, target: Ipv6Addr, mac: Mac, names: Ipv6Addr) -> Vec<u8> {
+fn build_ndp_message(
+    kind: u8,
+    flags: u8,
+    target: Ipv6Addr,
+    mac: Mac,
+    drain_address: Ipv6Addr,
+) -> Vec<u8> {
     let mut message = vec![kind, 0, 0, 0, flags, 0, 0, 0];
     message.extend(target.octets());
     // Source link-layer address in a solicitation, target link-layer address in an advertisement.
     message.extend([if kind == SOLICITATION { 1 } else { 2 }, 1]);
     message.extend(mac);
     message.extend(OPTION_HEADER);
-    message.extend(names.octets());
+    message.extend(drain_address.octets());
     message
 }
 
@@ -207,7 +218,7 @@ struct NdpMessage {
     kind: u8,
     mac: Mac,
     /// The address in the drain option.
-    names: Option<Ipv6Addr>,
+    drain_address: Option<Ipv6Addr>,
 }
 
 impl NdpMessage {
@@ -217,14 +228,14 @@ impl NdpMessage {
             return None;
         }
         let address = |bytes: &[u8]| Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?));
-        let (mut mac, mut names) = (None, None);
+        let (mut mac, mut drain_address) = (None, None);
         let mut rest = message.get(24..)?;
         while let [option, units, ..] = *rest {
             let (this, next) = rest.split_at_checked(usize::from(units) * 8)?;
             match option {
                 1 | 2 if units == 1 => mac = Mac::try_from(&this[2..]).ok(),
                 _ if this.starts_with(&OPTION_HEADER) => {
-                    names = address(&this[OPTION_HEADER.len()..])
+                    drain_address = address(&this[OPTION_HEADER.len()..])
                 }
                 // A zero-length option makes the message invalid (RFC 4861, 7.1).
                 _ if units == 0 => return None,
@@ -235,7 +246,7 @@ impl NdpMessage {
         Some(Self {
             kind,
             mac: mac?,
-            names,
+            drain_address,
         })
     }
 }
@@ -246,35 +257,35 @@ mod tests {
 
     #[test]
     fn queries_and_replies_carry_address() {
-        let (ip, own): (Ipv6Addr, Ipv6Addr) = (
+        let (ip, link_local): (Ipv6Addr, Ipv6Addr) = (
             "2001:db8::12:3456".parse().unwrap(),
             "fe80::1".parse().unwrap(),
         );
         let mac = [2, 0, 0, 0, 0, 9];
         assert_eq!(solicited_node_group(ip).to_string(), "ff02::1:ff12:3456");
-        for (kind, target) in [(SOLICITATION, ip), (ADVERTISEMENT, own)] {
+        for (kind, target) in [(SOLICITATION, ip), (ADVERTISEMENT, link_local)] {
             let message = build_ndp_message(kind, 0, target, mac, ip);
-            let said = NdpMessage {
+            let parsed = NdpMessage {
                 kind,
                 mac,
-                names: Some(ip),
+                drain_address: Some(ip),
             };
-            assert_eq!(NdpMessage::parse(&message), Some(said));
+            assert_eq!(NdpMessage::parse(&message), Some(parsed));
             for len in 0..message.len() {
                 let cut = NdpMessage::parse(&message[..len]);
-                assert!(cut.is_none_or(|cut| cut.names.is_none()), "{len}");
+                assert!(cut.is_none_or(|cut| cut.drain_address.is_none()), "{len}");
             }
             // A message from a neighbour that does not use the option.
             let plain = NdpMessage::parse(&message[..32]).unwrap();
             assert_eq!(
                 plain,
                 NdpMessage {
-                    names: None,
-                    ..said
+                    drain_address: None,
+                    ..parsed
                 }
             );
         }
-        let endless = [&[SOLICITATION; 24][..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat();
-        assert_eq!(NdpMessage::parse(&endless), None);
+        let zero_length_option = [&[SOLICITATION; 24][..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat();
+        assert_eq!(NdpMessage::parse(&zero_length_option), None);
     }
 }

@@ -31,21 +31,21 @@ const MAX_LOCAL_CONNECTIONS: u32 = 1_048_576;
 pub(crate) async fn start_forwarding(
     param: &VipParams,
     ip: IpAddr,
-    seen: &NetworkSnapshot,
+    snapshot: &NetworkSnapshot,
     link: &LinkInfo,
 ) -> io::Result<bool> {
     if !link.is_ethernet() {
         return Ok(false);
     }
-    let keepers = DiscoverySocket::open(seen, link, ip)?.find_keepers()?;
+    let keepers = DiscoverySocket::open(snapshot, link, ip)?.find_keepers()?;
     if keepers.is_empty() {
         return Ok(false);
     }
-    let mine = Mac::try_from(link.mac.as_slice()).map_err(io::Error::other)?;
+    let local_mac = Mac::try_from(link.mac.as_slice()).map_err(io::Error::other)?;
     let text = render_table(
         ip,
         &link.name,
-        mine,
+        local_mac,
         &keepers,
         &connections::list_open(ip)?,
         param.drain_s,
@@ -60,9 +60,9 @@ pub(crate) async fn watch_keepers(param: &VipParams, ip: IpAddr) -> io::Result<(
     // Detach from the agent's session, as the keeper does.
     let _ = rustix::process::setsid();
     let nft = Nft::find()?;
-    let until = Mono::now().plus(u64::from(param.drain_s) * 1000);
+    let deadline = Mono::now().plus(u64::from(param.drain_s) * 1000);
     let mut missed = 0;
-    while Mono::now() < until && missed < MAX_MISSED_QUERIES {
+    while Mono::now() < deadline && missed < MAX_MISSED_QUERIES {
         tokio::time::sleep(QUERY_INTERVAL).await;
         match any_keeper_responds(&nft, ip).await? {
             true => missed = 0,
@@ -79,12 +79,12 @@ async fn any_keeper_responds(nft: &Nft, ip: IpAddr) -> io::Result<bool> {
         .await?;
     let device = listed.split_once("device \"").map(|(_, rest)| rest);
     let nic = device.and_then(|rest| rest.split('"').next());
-    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
-    let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let Some(link) = nic.and_then(|nic| seen.find_link(nic)) else {
+    let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
+    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let Some(link) = nic.and_then(|nic| snapshot.find_link(nic)) else {
         return Ok(false);
     };
-    let keepers = DiscoverySocket::open(&seen, link, ip)?.find_keepers()?;
+    let keepers = DiscoverySocket::open(&snapshot, link, ip)?.find_keepers()?;
     Ok(!keepers.is_empty())
 }
 
@@ -108,20 +108,20 @@ pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
 fn render_table(
     ip: IpAddr,
     nic: &str,
-    mine: Mac,
+    local_mac: Mac,
     keepers: &BTreeSet<Mac>,
-    ours: &[OpenConnection],
+    local_connections: &[OpenConnection],
     drain_s: u32,
 ) -> String {
-    let (name, mine, family) = (nft_table_name(ip), mac_text(&mine), nft_family(ip));
-    let lasts_s = drain_s.saturating_add(60);
+    let (name, local_mac, family) = (nft_table_name(ip), mac_text(&local_mac), nft_family(ip));
+    let entry_timeout_s = drain_s.saturating_add(60);
     let key = format!("{family} saddr . tcp sport . tcp dport");
     let entry =
         |o: &OpenConnection| format!("{} . {} . {}", o.client.ip(), o.client.port(), o.port);
-    let ours: Vec<String> = ours.iter().map(entry).collect();
-    let ours = match ours.is_empty() {
+    let local_connections: Vec<String> = local_connections.iter().map(entry).collect();
+    let local_connections = match local_connections.is_empty() {
         true => String::new(),
-        false => format!(" elements = {{ {} }};", ours.join(", ")),
+        false => format!(" elements = {{ {} }};", local_connections.join(", ")),
     };
     let send = |keeper| {
         let keeper = mac_text(keeper);
@@ -133,7 +133,7 @@ fn render_table(
 delete table netdev {name}
 table netdev {name} {{
   set moved {{ typeof {family} daddr; flags timeout; elements = {{ {ip} timeout {drain_s}s }}; }}
-  set ours {{ typeof {key}; flags dynamic,timeout; timeout {lasts_s}s; size {MAX_LOCAL_CONNECTIONS};{ours} }}
+  set ours {{ typeof {key}; flags dynamic,timeout; timeout {entry_timeout_s}s; size {MAX_LOCAL_CONNECTIONS};{local_connections} }}
   chain arrive {{
     type filter hook ingress device \"{nic}\" priority 0;
     {family} daddr @moved meta l4proto tcp goto whose
@@ -142,7 +142,7 @@ table netdev {name} {{
     tcp flags & (syn|ack) == syn update @ours {{ {key} }}
     tcp flags & (syn|ack) == syn accept
     {key} @ours accept
-    ether saddr set {mine}
+    ether saddr set {local_mac}
 {keepers}    drop
   }}
 }}
@@ -155,13 +155,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_connections_stay_and_others_go_to_the_keeper() {
-        let mine = [2, 0, 0, 0, 0, 1];
+    fn only_foreign_connections_are_forwarded() {
+        let local_mac = [2, 0, 0, 0, 0, 1];
         let keepers = BTreeSet::from([[2, 0, 0, 0, 0, 2], [2, 0, 0, 0, 0, 3]]);
         let text = |ip: &str, client: &str| {
             let client = client.parse().unwrap();
-            let ours = [OpenConnection { port: 80, client }];
-            render_table(ip.parse().unwrap(), "eth0", mine, &keepers, &ours, 30)
+            let local_connections = [OpenConnection { port: 80, client }];
+            render_table(
+                ip.parse().unwrap(),
+                "eth0",
+                local_mac,
+                &keepers,
+                &local_connections,
+                30,
+            )
         };
         insta::assert_snapshot!(text("10.9.0.100", "10.9.0.1:50000"));
         insta::assert_snapshot!(text("2001:db8::100", "[2001:db8::1]:50000"));

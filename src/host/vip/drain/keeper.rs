@@ -32,7 +32,7 @@ const READY_MARKER: &str = "/ready";
 /// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
 /// false if there is nothing to keep.
 pub(crate) async fn start_keeper(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     env: &Env,
     param: &VipParams,
     ip: IpAddr,
@@ -40,15 +40,15 @@ pub(crate) async fn start_keeper(
     let Some(path) = state_file_path(env, param) else {
         return Ok(false);
     };
-    let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let Some(lo) = seen.links.iter().find(|l| l.loopback) else {
+    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let Some(lo) = snapshot.links.iter().find(|l| l.loopback) else {
         return Ok(false);
     };
-    let mut elsewhere = seen.addresses.iter().filter(|a| a.link != lo.index);
-    let Some(here) = elsewhere.clone().find(|a| a.ip == ip) else {
+    let mut non_loopback = snapshot.addresses.iter().filter(|a| a.link != lo.index);
+    let Some(local) = non_loopback.clone().find(|a| a.ip == ip) else {
         return Ok(false);
     };
-    let link = seen.link(here.link);
+    let link = snapshot.link(local.link);
     if !link.is_ethernet() || connections::list_open(ip)?.is_empty() {
         return Ok(false);
     }
@@ -56,7 +56,7 @@ pub(crate) async fn start_keeper(
         IpAddr::V4(_) => ip.is_ipv4() && other != ip,
         IpAddr::V6(v6) => ip.is_ipv6() && other != ip && !v6.is_unicast_link_local(),
     };
-    if !elsewhere.any(|a| a.link == here.link && is_own(a.ip)) {
+    if !non_loopback.any(|a| a.link == local.link && is_own(a.ip)) {
         let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
         return Err(io::Error::other(format!(
             "interface {} needs an {family} address of its own to reach clients",
@@ -71,20 +71,20 @@ pub(crate) async fn start_keeper(
         .open(&path)?;
     // The keeper inherits the lock, which shows that it is running.
     state.try_lock()?;
-    let kept = async {
+    let setup = async {
         fs::write(&path, &link.name)?;
         suppress_arp(ip).await?;
         // The new host finds earlier keepers itself, so stop forwarding to them.
         remove_table(ip).await?;
-        let moved = kernel
+        let moved = netlink
             .apply(&NetworkChange::Add(loopback_address(lo, ip)))
             .await;
         moved.map_err(io::Error::other)?;
         announce::spawn(env, "keep", state.into())?;
         wait_until_ready(&path).await
     };
-    if let Err(error) = kept.await {
-        reclaim(kernel, env, param, ip).await?;
+    if let Err(error) = setup.await {
+        reclaim(netlink, env, param, ip).await?;
         return Err(error);
     }
     Ok(true)
@@ -92,9 +92,9 @@ pub(crate) async fn start_keeper(
 
 /// Waits until the keeper is ready, since the new host queries soon and only briefly.
 async fn wait_until_ready(path: &Path) -> io::Result<()> {
-    let until = Mono::now().plus(STARTUP_TIMEOUT_MS);
+    let deadline = Mono::now().plus(STARTUP_TIMEOUT_MS);
     while !fs::read_to_string(path)?.ends_with(READY_MARKER) {
-        if Mono::now() > until {
+        if Mono::now() > deadline {
             return Err(io::Error::other(
                 "the connection draining process did not start in time",
             ));
@@ -129,7 +129,7 @@ pub(crate) fn is_running(env: &Env, param: &VipParams) -> bool {
 /// Cleans up after an earlier move, when the address returns or its keeper was killed. Connections
 /// survive if the address is already back on its interface.
 pub(crate) async fn reclaim(
-    kernel: &RouteNetlink,
+    netlink: &RouteNetlink,
     env: &Env,
     param: &VipParams,
     ip: IpAddr,
@@ -140,17 +140,17 @@ pub(crate) async fn reclaim(
     match fs::remove_file(&path) {
         Ok(()) => {
             restore_arp(ip).await?;
-            remove_from_loopback(kernel, ip).await
+            remove_from_loopback(netlink, ip).await
         }
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(e),
     }
 }
 
-async fn remove_from_loopback(kernel: &RouteNetlink, ip: IpAddr) -> io::Result<()> {
-    let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let is_loopback = |link: u32| seen.links.iter().any(|l| l.index == link && l.loopback);
-    for old in seen
+async fn remove_from_loopback(netlink: &RouteNetlink, ip: IpAddr) -> io::Result<()> {
+    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let is_loopback = |link: u32| snapshot.links.iter().any(|l| l.index == link && l.loopback);
+    for old in snapshot
         .addresses
         .iter()
         .filter(|a| a.ip == ip && is_loopback(a.link))
@@ -160,7 +160,7 @@ async fn remove_from_loopback(kernel: &RouteNetlink, ip: IpAddr) -> io::Result<(
             ip: old.ip,
             prefix: old.prefix,
         };
-        kernel.apply(&step).await.map_err(io::Error::other)?;
+        netlink.apply(&step).await.map_err(io::Error::other)?;
     }
     Ok(())
 }
@@ -173,40 +173,44 @@ pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::
     let Some(path) = state_file_path(env, param) else {
         return Ok(());
     };
-    let kernel = RouteNetlink::connect().map_err(io::Error::other)?;
+    let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
     let nic = fs::read_to_string(&path)?;
-    let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let gone = || io::Error::other(format!("interface {nic} no longer exists"));
-    let mut line = DiscoverySocket::open(&seen, seen.find_link(&nic).ok_or_else(gone)?, ip)?;
+    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let missing_interface = || io::Error::other(format!("interface {nic} no longer exists"));
+    let mut socket = DiscoverySocket::open(
+        &snapshot,
+        snapshot.find_link(&nic).ok_or_else(missing_interface)?,
+        ip,
+    )?;
     fs::write(&path, READY_MARKER)?;
-    let began = Mono::now();
-    let until = began.plus(u64::from(param.drain_s) * 1000);
-    let mut look = began.plus(MIN_LIFETIME_MS);
-    while Mono::now() < until {
-        if let Some(asker) = line.recv_query() {
+    let started = Mono::now();
+    let deadline = started.plus(u64::from(param.drain_s) * 1000);
+    let mut next_check = started.plus(MIN_LIFETIME_MS);
+    while Mono::now() < deadline {
+        if let Some(sender) = socket.recv_query() {
             // An unanswered query is repeated.
-            drop(line.send_reply(&asker));
+            drop(socket.send_reply(&sender));
         }
         if !is_same_file(&path, &state) {
             // The address is back, and the agent that started it has cleaned up.
             return Ok(());
         }
-        if Mono::now() >= look {
-            look = Mono::now().plus(CHECK_INTERVAL_MS);
+        if Mono::now() >= next_check {
+            next_check = Mono::now().plus(CHECK_INTERVAL_MS);
             if connections::list_open(ip)?.is_empty() {
                 break;
             }
         }
     }
-    reclaim(&kernel, env, param, ip).await
+    reclaim(&netlink, env, param, ip).await
 }
 
 /// Whether the path still refers to the open file.
 fn is_same_file(path: &Path, file: &OwnedFd) -> bool {
-    let here = rustix::fs::fstat(file).map(|s| (s.st_dev, s.st_ino));
+    let opened = rustix::fs::fstat(file).map(|s| (s.st_dev, s.st_ino));
     rustix::fs::stat(path)
         .map(|s| (s.st_dev, s.st_ino))
-        .is_ok_and(|there| Ok(there) == here)
+        .is_ok_and(|on_disk| Ok(on_disk) == opened)
 }
 
 /// Hides an address on `lo`: this host neither answers ARP requests for it nor uses it as the

@@ -8,8 +8,8 @@ use crate::vip::param;
 
 /// Parses a kernel state from `;`-separated entries: links (`1 lo loop`, `2 eth0 up|down|nocable`),
 /// addresses (`2 10.0.0.1/24 [secondary] [label=L]`) and routes (`route 2 10.9.0.0/16`).
-fn seen(text: &str) -> NetworkSnapshot {
-    let mut seen = NetworkSnapshot::default();
+fn snapshot(text: &str) -> NetworkSnapshot {
+    let mut snapshot = NetworkSnapshot::default();
     for line in text.split(';').map(str::trim).filter(|l| !l.is_empty()) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let net = |word: &str| {
@@ -18,14 +18,14 @@ fn seen(text: &str) -> NetworkSnapshot {
         };
         if words[0] == "route" {
             let (destination, prefix) = net(words[2]);
-            seen.routes.push(RouteInfo {
+            snapshot.routes.push(RouteInfo {
                 link: words[1].parse().unwrap(),
                 destination,
                 prefix,
             });
         } else if words[1].contains('/') {
             let (ip, prefix) = net(words[1]);
-            seen.addresses.push(AddressInfo {
+            snapshot.addresses.push(AddressInfo {
                 link: words[0].parse().unwrap(),
                 ip,
                 prefix,
@@ -39,7 +39,7 @@ fn seen(text: &str) -> NetworkSnapshot {
                 dad_failed: words.contains(&"dadfailed"),
             });
         } else {
-            seen.links.push(LinkInfo {
+            snapshot.links.push(LinkInfo {
                 index: words[0].parse().unwrap(),
                 name: words[1].to_owned(),
                 up: words[2] != "down",
@@ -51,10 +51,10 @@ fn seen(text: &str) -> NetworkSnapshot {
             });
         }
     }
-    seen
+    snapshot
 }
 
-fn wanted(text: &str) -> AddressConfig {
+fn address_config(text: &str) -> AddressConfig {
     let env: BTreeMap<String, String> = text
         .split_whitespace()
         .map(|pair| {
@@ -62,7 +62,7 @@ fn wanted(text: &str) -> AddressConfig {
             (format!("OCF_RESKEY_{name}"), value.to_owned())
         })
         .collect();
-    param::parse_params(&env, false).unwrap().wanted
+    param::parse_params(&env, false).unwrap().address
 }
 
 fn show(steps: &[NetworkChange]) -> String {
@@ -83,10 +83,10 @@ fn show(steps: &[NetworkChange]) -> String {
     steps.iter().map(show).collect::<Vec<_>>().join("; ")
 }
 
-fn started(param: &str, kernel: &str) -> String {
-    match start(&wanted(param), &seen(kernel)) {
+fn start_steps(param: &str, kernel: &str) -> String {
+    match start(&address_config(param), &snapshot(kernel)) {
         Ok((_, steps)) => show(&steps),
-        Err(refusal) => format!("{}: {}", refusal.exit, refusal.reason),
+        Err(error) => format!("{}: {}", error.exit, error.reason),
     }
 }
 
@@ -95,51 +95,56 @@ const HOST: &str = "1 lo loop; 1 127.0.0.1/8; 2 eth0 up; 2 10.0.0.1/24; 3 eth1 u
 #[test]
 fn start_finds_the_most_specific_subnet() {
     assert_eq!(
-        started("ip=10.0.0.9", HOST),
+        start_steps("ip=10.0.0.9", HOST),
         "add 2 10.0.0.9/24 brd=10.0.0.255"
     );
     assert_eq!(
-        started("ip=10.0.7.9", HOST),
+        start_steps("ip=10.0.7.9", HOST),
         "add 3 10.0.7.9/16 brd=10.0.255.255"
     );
     assert_eq!(
-        started("ip=10.0.0.9 nic=eth1", HOST),
+        start_steps("ip=10.0.0.9 nic=eth1", HOST),
         "add 3 10.0.0.9/16 brd=10.0.255.255"
     );
     assert_eq!(
-        started("ip=10.0.0.9 nic=eth1 cidr_netmask=32", HOST),
+        start_steps("ip=10.0.0.9 nic=eth1 cidr_netmask=32", HOST),
         "add 3 10.0.0.9/32"
     );
     assert_eq!(
-        started("ip=192.0.2.7", &format!("{HOST} route 3 192.0.2.0/28")),
+        start_steps("ip=192.0.2.7", &format!("{HOST} route 3 192.0.2.0/28")),
         "add 3 192.0.2.7/28 brd=192.0.2.15"
     );
-    assert!(started("ip=192.0.2.7", HOST).starts_with("5: parameter nic: missing, and no"));
-    assert!(started("ip=10.0.0.9 nic=eth7", HOST).starts_with("5: parameter nic: interface eth7"));
+    assert!(start_steps("ip=192.0.2.7", HOST).starts_with("5: parameter nic: missing, and no"));
+    assert!(
+        start_steps("ip=10.0.0.9 nic=eth7", HOST).starts_with("5: parameter nic: interface eth7")
+    );
 }
 
 #[test]
 fn start_is_idempotent_and_repairs() {
     let with = |line: &str| format!("{HOST} {line}");
-    assert_eq!(started("ip=10.0.0.9", &with("2 10.0.0.9/24 secondary")), "");
     assert_eq!(
-        started("ip=10.0.0.9 iflabel=web", &with("2 10.0.0.9/24 label=eth0")),
+        start_steps("ip=10.0.0.9", &with("2 10.0.0.9/24 secondary")),
+        ""
+    );
+    assert_eq!(
+        start_steps("ip=10.0.0.9 iflabel=web", &with("2 10.0.0.9/24 label=eth0")),
         "remove 2 10.0.0.9/24; add 2 10.0.0.9/24 label=eth0:web brd=10.0.0.255"
     );
     assert_eq!(
-        started("ip=10.0.0.9 nic=eth0", &with("3 10.0.0.9/32")),
+        start_steps("ip=10.0.0.9 nic=eth0", &with("3 10.0.0.9/32")),
         "1: address 10.0.0.9 is already on interface eth1; remove it there, or set nic=eth1"
     );
     assert_eq!(
-        started("ip=10.0.0.9 lvs_support=true", &with("1 10.0.0.9/32")),
+        start_steps("ip=10.0.0.9 lvs_support=true", &with("1 10.0.0.9/32")),
         "remove 1 10.0.0.9/32; add 2 10.0.0.9/24 brd=10.0.0.255"
     );
     assert_eq!(
-        started("ip=10.0.0.9 nic=eth0 cidr_netmask=24", "2 eth0 down"),
+        start_steps("ip=10.0.0.9 nic=eth0 cidr_netmask=24", "2 eth0 down"),
         "up 2; add 2 10.0.0.9/24 brd=10.0.0.255"
     );
     assert!(
-        started("ip=10.0.0.9 iflabel=averylonglabel", HOST)
+        start_steps("ip=10.0.0.9 iflabel=averylonglabel", HOST)
             .starts_with("2: parameter iflabel: 'eth0:averylonglabel' is longer")
     );
 }
@@ -147,7 +152,7 @@ fn start_is_idempotent_and_repairs() {
 #[test]
 fn stop_keeps_other_addresses() {
     let stopped = |param: &str, kernel: &str| {
-        let steps = |keeps| show(&stop(&wanted(param), &seen(kernel), |_| keeps));
+        let steps = |keeps| show(&stop(&address_config(param), &snapshot(kernel), |_| keeps));
         assert!(
             !steps(true).contains("add"),
             "promote_secondaries keeps the other addresses"
@@ -174,7 +179,8 @@ fn stop_keeps_other_addresses() {
 
 #[test]
 fn monitor_checks_address_label_and_link() {
-    let health = |param: &str, kernel: &str| match check(&wanted(param), &seen(kernel)) {
+    let health = |param: &str, kernel: &str| match check(&address_config(param), &snapshot(kernel))
+    {
         Health::Running { link } => format!("running {link}"),
         Health::NotRunning { reason } => format!("not running: {reason}"),
         Health::Failed { reason } => format!("failed: {reason}"),
@@ -216,9 +222,12 @@ fn monitor_checks_address_label_and_link() {
 #[test]
 fn ipv6() {
     let kernel = "2 eth0 up; 2 2001:db8::1/64";
-    assert_eq!(started("ip=2001:db8::9", kernel), "add 2 2001:db8::9/64");
     assert_eq!(
-        started("ip=2001:db9::9 nic=eth0", kernel),
+        start_steps("ip=2001:db8::9", kernel),
+        "add 2 2001:db8::9/64"
+    );
+    assert_eq!(
+        start_steps("ip=2001:db9::9 nic=eth0", kernel),
         "add 2 2001:db9::9/128"
     );
 }

@@ -23,7 +23,7 @@ fn settings(priority: u8) -> Settings {
     }
 }
 
-fn heard(from: &str, priority: u8) -> Event {
+fn advert_from(from: &str, priority: u8) -> Event {
     Event::Heard {
         from: from.parse().unwrap(),
         priority,
@@ -39,13 +39,13 @@ fn step(machine: &mut Machine, now_us: u64, event: Event) -> Vec<Effect> {
 }
 
 /// Advances time without input and returns the effects with their times.
-fn alone(machine: &mut Machine, until_us: u64) -> Vec<(u64, Effect)> {
-    let mut done = Vec::new();
+fn advance_to(machine: &mut Machine, until_us: u64) -> Vec<(u64, Effect)> {
+    let mut timeline = Vec::new();
     while let Some(at_us) = machine.wake_us().filter(|at| *at <= until_us) {
         let effects = step(machine, at_us, Event::Woke);
-        done.extend(effects.into_iter().map(|effect| (at_us, effect)));
+        timeline.extend(effects.into_iter().map(|effect| (at_us, effect)));
     }
-    done
+    timeline
 }
 
 fn backup(settings: Settings) -> Machine {
@@ -66,8 +66,9 @@ fn master(settings: Settings) -> Machine {
 }
 
 fn becomes_master_at(machine: &mut Machine) -> u64 {
-    let done = alone(machine, 100 * S);
-    done.iter()
+    let timeline = advance_to(machine, 100 * S);
+    timeline
+        .iter()
         .find(|(_, effect)| *effect == Effect::Take)
         .expect("the speaker becomes master")
         .0
@@ -89,19 +90,19 @@ fn master_down_interval_matches_keepalived() {
 
 #[test]
 fn backup_handles_adverts_per_spec() {
-    for (other, preempt, begins_anew) in [
-        (heard("192.0.2.1", 101), true, true),
-        (heard("192.0.2.9", 100), true, true),
-        (heard("192.0.2.1", 100), true, true),
-        (heard("192.0.2.9", 99), true, false),
-        (heard("192.0.2.9", 99), false, true),
+    for (other, preempt, resets_timer) in [
+        (advert_from("192.0.2.1", 101), true, true),
+        (advert_from("192.0.2.9", 100), true, true),
+        (advert_from("192.0.2.1", 100), true, true),
+        (advert_from("192.0.2.9", 99), true, false),
+        (advert_from("192.0.2.9", 99), false, true),
     ] {
         let mut machine = backup(Settings {
             preempt,
             ..settings(100)
         });
         assert_eq!(step(&mut machine, 2 * S, other.clone()), []);
-        let expected = if begins_anew { 560 } else { 360 };
+        let expected = if resets_timer { 560 } else { 360 };
         assert_eq!(
             becomes_master_at(&mut machine) / 10_000,
             expected,
@@ -109,7 +110,7 @@ fn backup_handles_adverts_per_spec() {
         );
     }
     let mut machine = backup(settings(100));
-    step(&mut machine, S, heard("192.0.2.1", 0));
+    step(&mut machine, S, advert_from("192.0.2.1", 0));
     assert_eq!(
         becomes_master_at(&mut machine),
         S + 609_375,
@@ -119,14 +120,14 @@ fn backup_handles_adverts_per_spec() {
 
 #[test]
 fn master_handles_adverts_per_spec() {
-    let gives_in = [Effect::Drop].as_slice();
+    let yields = [Effect::Drop].as_slice();
     let stays = [Effect::Advertise(100), Effect::Announce].as_slice();
     for (other, expected) in [
-        (heard("192.0.2.1", 101), gives_in),
-        (heard("192.0.2.9", 100), gives_in),
-        (heard("192.0.2.1", 100), stays),
-        (heard("192.0.2.9", 99), stays),
-        (heard("192.0.2.9", 0), &stays[..1]),
+        (advert_from("192.0.2.1", 101), yields),
+        (advert_from("192.0.2.9", 100), yields),
+        (advert_from("192.0.2.1", 100), stays),
+        (advert_from("192.0.2.9", 99), stays),
+        (advert_from("192.0.2.9", 0), &stays[..1]),
     ] {
         let mut machine = master(settings(100));
         assert_eq!(
@@ -135,7 +136,7 @@ fn master_handles_adverts_per_spec() {
             "{other:?}"
         );
         let is_master = *machine.state() == State::Master;
-        assert_eq!(is_master, expected != gives_in, "{other:?}");
+        assert_eq!(is_master, expected != yields, "{other:?}");
         if is_master {
             assert_eq!(
                 machine.wake_us(),
@@ -150,32 +151,32 @@ fn master_handles_adverts_per_spec() {
         ..settings(100)
     });
     assert_eq!(
-        step(&mut quiet, 1, heard("192.0.2.9", 9)),
+        step(&mut quiet, 1, advert_from("192.0.2.9", 9)),
         [Effect::Announce]
     );
     assert_eq!(
-        step(&mut quiet, 1, heard("192.0.2.9", 200)),
+        step(&mut quiet, 1, advert_from("192.0.2.9", 200)),
         [Effect::Advertise(100), Effect::Drop]
     );
 }
 
 #[test]
 fn stop_and_fault_follow_spec() {
-    let farewell = [Effect::Advertise(0), Effect::Drop].as_slice();
+    let resignation = [Effect::Advertise(0), Effect::Drop].as_slice();
     let unfit = || Event::Unfit("no link".to_owned());
-    for (event, of_master) in [
-        (unfit(), farewell),
-        (Event::Stopped, farewell),
-        (Event::HandedOver, &farewell[1..]),
+    for (event, expected) in [
+        (unfit(), resignation),
+        (Event::Stopped, resignation),
+        (Event::HandedOver, &resignation[1..]),
     ] {
         let mut machine = master(settings(100));
-        assert_eq!(step(&mut machine, 1, event.clone()), of_master);
+        assert_eq!(step(&mut machine, 1, event.clone()), expected);
         assert_eq!(machine.wake_us(), None);
         assert_eq!(step(&mut backup(settings(100)), 1, event), []);
     }
     let mut machine = master(settings(100));
     step(&mut machine, 1, unfit());
-    assert_eq!(step(&mut machine, S, heard("192.0.2.1", 9)), []);
+    assert_eq!(step(&mut machine, S, advert_from("192.0.2.1", 9)), []);
     assert_eq!(step(&mut machine, 2 * S, Event::Fit), []);
     assert_eq!(becomes_master_at(&mut machine) / 10_000, 560);
     let mut owner = Machine::new(settings(255));
@@ -190,10 +191,10 @@ fn stop_and_fault_follow_spec() {
 fn new_priority_applies_to_next_advert() {
     let mut machine = master(settings(100));
     assert_eq!(step(&mut machine, 1, Event::Configured(settings(120))), []);
-    assert_eq!(alone(&mut machine, S), [(S, Effect::Advertise(120))]);
+    assert_eq!(advance_to(&mut machine, S), [(S, Effect::Advertise(120))]);
     let mut machine = backup(settings(100));
     step(&mut machine, 1, Event::Configured(settings(80)));
-    step(&mut machine, 2 * S, heard("192.0.2.1", 90));
+    step(&mut machine, 2 * S, advert_from("192.0.2.1", 90));
     assert!(
         becomes_master_at(&mut machine) > 5 * S,
         "priority 90 now outranks ours"
@@ -210,11 +211,11 @@ fn preemption_can_be_delayed() {
     };
     let mut machine = backup(delayed.clone());
     for second in 1..9 {
-        alone(&mut machine, second * S);
+        advance_to(&mut machine, second * S);
         if *machine.state() == State::Master {
             break;
         }
-        step(&mut machine, second * S, heard("192.0.2.1", 9));
+        step(&mut machine, second * S, advert_from("192.0.2.1", 9));
     }
     // The adverts at 1 s and 2 s reset the timer; the one at 3 s comes after the delay.
     let Some(next) = machine.wake_us() else {
@@ -246,19 +247,19 @@ fn interval_of_the_master_is_learnt_with_version_3() {
 
 #[test]
 fn a_silent_master_that_answers_keeps_its_addresses() {
-    let asking = Settings {
+    let probing = Settings {
         ask: true,
         ..settings(100)
     };
-    let mut machine = backup(asking.clone());
-    step(&mut machine, S, heard("192.0.2.1", 200));
-    let questions = alone(&mut machine, 4 * S);
+    let mut machine = backup(probing.clone());
+    step(&mut machine, S, advert_from("192.0.2.1", 200));
+    let probes = advance_to(&mut machine, 4 * S);
     assert_eq!(
-        questions[0],
+        probes[0],
         (3 * S + S / 4, Effect::Ask),
         "probing starts after two missed adverts"
     );
-    assert!(questions.iter().all(|(_, effect)| *effect == Effect::Ask));
+    assert!(probes.iter().all(|(_, effect)| *effect == Effect::Ask));
     for _ in 0..20 {
         let now_us = machine.wake_us().unwrap();
         if step(&mut machine, now_us, Event::Woke) == [Effect::Ask] {
@@ -267,8 +268,8 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
         assert_eq!(*machine.state(), State::Contested(MAC));
     }
     let last_us = machine.wake_us().unwrap();
-    let done = alone(&mut machine, last_us + 2 * S);
-    assert!(done.iter().filter(|(_, e)| *e == Effect::Ask).count() == 3);
+    let timeline = advance_to(&mut machine, last_us + 2 * S);
+    assert!(timeline.iter().filter(|(_, e)| *e == Effect::Ask).count() == 3);
     assert_eq!(
         *machine.state(),
         State::Master,
@@ -276,15 +277,15 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     );
 
     // A lower-priority master that is still heard is not probed: it yields to our advert.
-    let mut machine = backup(asking);
+    let mut machine = backup(probing);
     for half in 1..8 {
         let now_us = half * S / 2;
-        let done = alone(&mut machine, now_us);
-        assert!(!done.iter().any(|(_, effect)| *effect == Effect::Ask));
+        let timeline = advance_to(&mut machine, now_us);
+        assert!(!timeline.iter().any(|(_, effect)| *effect == Effect::Ask));
         if *machine.state() == State::Master {
             return;
         }
-        step(&mut machine, now_us, heard("192.0.2.1", 9));
+        step(&mut machine, now_us, advert_from("192.0.2.1", 9));
     }
     panic!("never took over from a lower-priority master");
 }
@@ -307,15 +308,15 @@ fn stalled_speaker_listens_before_becoming_master() {
 }
 
 /// Two speakers and the messages in flight between them.
-struct World {
+struct Network {
     machines: [Machine; 2],
     has_addresses: [bool; 2],
-    under_way: Vec<(u64, usize, Event)>,
+    in_flight: Vec<(u64, usize, Event)>,
     now_us: u64,
     seed: u64,
 }
 
-impl World {
+impl Network {
     fn chance(&mut self, percent: u64) -> bool {
         self.random() % 100 < percent
     }
@@ -329,20 +330,24 @@ impl World {
         z ^ (z >> 31)
     }
 
-    fn tell(&mut self, to: usize, event: &Event, is_bad: bool) {
-        for _ in 0..if is_bad && self.chance(20) { 2 } else { 1 } {
-            if is_bad && self.chance(40) {
+    fn send(&mut self, to: usize, event: &Event, is_lossy: bool) {
+        for _ in 0..if is_lossy && self.chance(20) { 2 } else { 1 } {
+            if is_lossy && self.chance(40) {
                 continue;
             }
-            let delay_us = if is_bad { self.random() % (3 * S) } else { 200 };
-            self.under_way
+            let delay_us = if is_lossy {
+                self.random() % (3 * S)
+            } else {
+                200
+            };
+            self.in_flight
                 .push((self.now_us + delay_us, to, event.clone()));
         }
     }
 
-    fn run(&mut self, until_us: u64, is_bad: bool) {
+    fn run(&mut self, until_us: u64, is_lossy: bool) {
         loop {
-            let arrival = self.under_way.iter().map(|(at, ..)| *at).min();
+            let arrival = self.in_flight.iter().map(|(at, ..)| *at).min();
             let wake = self.machines.iter().filter_map(Machine::wake_us).min();
             let next_us = arrival.into_iter().chain(wake).min().unwrap_or(until_us);
             if next_us >= until_us {
@@ -350,22 +355,22 @@ impl World {
                 return;
             }
             self.now_us = self.now_us.max(next_us);
-            let message = self.under_way.iter().position(|(at, ..)| *at <= next_us);
-            let (who, event) = match message.map(|at| self.under_way.swap_remove(at)) {
-                Some((_, who, event)) => (who, event),
+            let message = self.in_flight.iter().position(|(at, ..)| *at <= next_us);
+            let (index, event) = match message.map(|at| self.in_flight.swap_remove(at)) {
+                Some((_, index, event)) => (index, event),
                 None => {
                     let due = |m: &Machine| m.wake_us().is_some_and(|at| at <= next_us);
                     (usize::from(!due(&self.machines[0])), Event::Woke)
                 }
             };
-            self.step(who, event, is_bad);
+            self.step(index, event, is_lossy);
         }
     }
 
-    fn step(&mut self, who: usize, event: Event, is_bad: bool) {
-        let other = 1 - who;
-        for effect in step(&mut self.machines[who], self.now_us, event) {
-            let settings = self.machines[who].settings();
+    fn step(&mut self, index: usize, event: Event, is_lossy: bool) {
+        let other = 1 - index;
+        for effect in step(&mut self.machines[index], self.now_us, event) {
+            let settings = self.machines[index].settings();
             match effect {
                 Effect::Advertise(priority) => {
                     let event = Event::Heard {
@@ -373,18 +378,18 @@ impl World {
                         priority,
                         interval_us: settings.interval_us,
                     };
-                    self.tell(other, &event, is_bad);
+                    self.send(other, &event, is_lossy);
                 }
-                Effect::Take => self.has_addresses[who] = true,
-                Effect::Drop => self.has_addresses[who] = false,
+                Effect::Take => self.has_addresses[index] = true,
+                Effect::Drop => self.has_addresses[index] = false,
                 Effect::Ask if self.has_addresses[other] => {
-                    self.tell(who, &Event::Claimed(MAC), is_bad);
+                    self.send(index, &Event::Claimed(MAC), is_lossy);
                 }
                 Effect::Ask | Effect::Announce => {}
             }
         }
-        let is_master = *self.machines[who].state() == State::Master;
-        assert_eq!(self.has_addresses[who], is_master, "seed {}", self.seed);
+        let is_master = *self.machines[index].state() == State::Master;
+        assert_eq!(self.has_addresses[index], is_master, "seed {}", self.seed);
     }
 }
 
@@ -406,26 +411,26 @@ proptest! {
             source: ["192.0.2.1", "192.0.2.2"][i].parse().unwrap(),
             ..settings(priorities[i])
         });
-        let mut world = World {
+        let mut network = Network {
             machines: [machine(0), machine(1)],
             has_addresses: [false; 2],
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             now_us: 0,
             seed,
         };
-        for who in 0..2 {
-            world.step(who, Event::Fit, true);
+        for index in 0..2 {
+            network.step(index, Event::Fit, true);
         }
-        world.run(60 * S, true);
+        network.run(60 * S, true);
         // Delayed messages arrive within 3 s; then every speaker's timer expires once.
-        world.run(75 * S, false);
+        network.run(75 * S, false);
         for _ in 0..50 {
-            let until_us = world.now_us + S / 10;
-            world.run(until_us, false);
-            prop_assert_eq!(world.has_addresses.iter().filter(|has| **has).count(), 1);
+            let until_us = network.now_us + S / 10;
+            network.run(until_us, false);
+            prop_assert_eq!(network.has_addresses.iter().filter(|has| **has).count(), 1);
         }
         if preempt == [true; 2] && priorities[0] != priorities[1] {
-            prop_assert_eq!(world.has_addresses[1], priorities[1] > priorities[0]);
+            prop_assert_eq!(network.has_addresses[1], priorities[1] > priorities[0]);
         }
     }
 }
@@ -435,10 +440,10 @@ proptest! {
 fn sync_group_members_follow_each_other() {
     let mut machine = master(settings(100));
     let waits = Event::Others(SyncGroupState::Wait);
-    let lets_go = [Effect::Advertise(0), Effect::Drop];
-    assert_eq!(step(&mut machine, S / 2, waits.clone()), lets_go);
+    let resigns = [Effect::Advertise(0), Effect::Drop];
+    assert_eq!(step(&mut machine, S / 2, waits.clone()), resigns);
     assert_eq!(
-        alone(&mut machine, 30 * S),
+        advance_to(&mut machine, 30 * S),
         [],
         "stays backup while another member cannot be master"
     );
@@ -458,7 +463,7 @@ fn sync_group_members_follow_each_other() {
         takes
     );
     let mut machine = backup(settings(100));
-    step(&mut machine, S, heard("192.0.2.1", 101));
+    step(&mut machine, S, advert_from("192.0.2.1", 101));
     assert_eq!(machine.obeys_until_us(), 3 * S);
     assert_eq!(
         step(&mut machine, 2 * S, leads.clone()),
@@ -471,7 +476,7 @@ fn sync_group_members_follow_each_other() {
         "takes over once that master's advert is overdue"
     );
     let mut machine = backup(settings(100));
-    step(&mut machine, S, heard("192.0.2.1", 99));
+    step(&mut machine, S, advert_from("192.0.2.1", 99));
     assert_eq!(
         step(&mut machine, 2 * S, leads),
         takes,

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 
 /// Configuration and frame for each authentication type and checksum variant.
-const OWN: [(&str, &str); 4] = [
+const INLINE_FRAMES: [(&str, &str); 4] = [
     (
         "virtual_router_id 51\n priority 100\n auth_type PASS\n auth_pass 1234\n virtual_ipaddress {\n 192.0.2.100/24\n }",
         "01005e000012 02000000000a 0800 45c0002800010000ff701891c0000201e0000012 2133640101 0152ff c0000264 3132333400000000",
@@ -34,30 +34,30 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 /// Derives the expected advert from a keepalived configuration.
 fn settings(conf: &str, is_v4: bool) -> (Advert, Checksum, Option<&str>) {
-    let word = |name: &str| {
+    let setting = |name: &str| {
         conf.lines()
             .filter_map(|line| line.trim().split_once(' '))
             .find_map(|(key, value)| (key == name).then_some(value))
     };
-    let version = match word("version") {
+    let version = match setting("version") {
         Some("3") => Version::V3,
         None if !is_v4 => Version::V3,
         _ => Version::V2,
     };
-    let interval: f64 = word("advert_int").unwrap_or("1").parse().unwrap();
+    let interval: f64 = setting("advert_int").unwrap_or("1").parse().unwrap();
     let (_, listed) = conf.split_once("virtual_ipaddress {").unwrap_or_default();
     let listed = listed.split('}').next().unwrap_or_default();
     let signs = version == Version::V2 && !conf.contains("vrrp_strict");
-    let password = word("auth_pass").filter(|_| signs);
-    let auth = match (word("auth_type"), password) {
+    let password = setting("auth_pass").filter(|_| signs);
+    let auth = match (setting("auth_type"), password) {
         (Some("PASS"), Some(password)) => Auth::pass(password),
         (Some("AH"), Some(_)) => Auth::Ah,
         _ => Auth::None,
     };
     let advert = Advert {
         version,
-        vrid: word("virtual_router_id").unwrap().parse().unwrap(),
-        priority: word("priority").unwrap().parse().unwrap(),
+        vrid: setting("virtual_router_id").unwrap().parse().unwrap(),
+        priority: setting("priority").unwrap().parse().unwrap(),
         interval_ms: match version {
             Version::V2 => interval.ceil() as u32 * 1000,
             Version::V3 => (interval * 1000.0).round() as u32,
@@ -68,16 +68,16 @@ fn settings(conf: &str, is_v4: bool) -> (Advert, Checksum, Option<&str>) {
             .collect(),
         auth,
     };
-    let form = if conf.contains("old_unicast_checksum") {
+    let variant = if conf.contains("old_unicast_checksum") {
         Checksum::Group
     } else {
         Checksum::Pseudo
     };
-    (advert, form, password.filter(|_| auth == Auth::Ah))
+    (advert, variant, password.filter(|_| auth == Auth::Ah))
 }
 
 /// Decodes an advert and checks that encoding its settings gives the same bytes.
-fn both_ways(name: &str, conf: &str, frame: &[u8], is_farewell: bool) {
+fn assert_round_trip(name: &str, conf: &str, frame: &[u8], is_resignation: bool) {
     let is_v4 = frame[12..14] == [8, 0];
     let packet = &frame[14..];
     let datagram = if is_v4 {
@@ -86,44 +86,47 @@ fn both_ways(name: &str, conf: &str, frame: &[u8], is_farewell: bool) {
         let ip = |at: usize| Ipv6Addr::from(<[u8; 16]>::try_from(&packet[at..at + 16]).unwrap());
         Datagram::v6(ip(8), ip(24), packet[7], &packet[40..])
     };
-    let (mut wanted, form, ah_password) = settings(conf, is_v4);
-    if is_farewell {
-        wanted.priority = 0;
+    let (mut expected, variant, ah_password) = settings(conf, is_v4);
+    if is_resignation {
+        expected.priority = 0;
     }
-    let (read, read_form) = datagram.advert().unwrap_or_else(|e| panic!("{name}: {e}"));
-    assert_eq!(read, wanted, "{name}");
-    let expected_form = if is_v4 { form } else { Checksum::Pseudo };
-    let is_summed = is_v4 && read.version == Version::V3;
+    let (read, read_variant) = datagram.advert().unwrap_or_else(|e| panic!("{name}: {e}"));
+    assert_eq!(read, expected, "{name}");
+    let expected_variant = if is_v4 { variant } else { Checksum::Pseudo };
+    let has_variants = is_v4 && read.version == Version::V3;
     assert!(
-        !is_summed || read_form == expected_form,
-        "{name}: {read_form:?}"
+        !has_variants || read_variant == expected_variant,
+        "{name}: {read_variant:?}"
     );
 
-    let message = wanted.message(datagram.from, datagram.to, form);
+    let message = expected.message(datagram.from, datagram.to, variant);
     let (IpAddr::V4(from), IpAddr::V4(to)) = (datagram.from, datagram.to) else {
         assert_eq!(message, packet[40..], "{name}");
         return;
     };
     let number = u32::from(u16::from_be_bytes([packet[4], packet[5]]));
     if let Some(password) = ah_password {
-        let seal = datagram.seal.as_ref().expect("signed");
-        assert_eq!(seal.sequence, number, "{name}");
-        assert!(seal.is_by(password) && !seal.is_by("other"), "{name}");
+        let auth_header = datagram.seal.as_ref().expect("signed");
+        assert_eq!(auth_header.sequence, number, "{name}");
+        assert!(
+            auth_header.is_by(password) && !auth_header.is_by("other"),
+            "{name}"
+        );
     }
-    let envelope = Ipv4HeaderFields {
+    let header = Ipv4HeaderFields {
         from,
         to,
         ttl: datagram.ttl,
         number,
         ah_password,
     };
-    assert_eq!(envelope.around(&message), packet, "{name}");
+    assert_eq!(header.around(&message), packet, "{name}");
 }
 
 #[test]
 fn inline_frames_round_trip() {
-    for (conf, frame) in OWN {
-        both_ways(conf, conf, &bytes(frame), false);
+    for (conf, frame) in INLINE_FRAMES {
+        assert_round_trip(conf, conf, &bytes(frame), false);
     }
 }
 
@@ -143,7 +146,7 @@ fn recorded_frames_round_trip() {
         for frame in std::fs::read_to_string(&file).unwrap().split("\n\n") {
             let (kind, hex) = frame.split_once('\n').unwrap();
             if kind != "# announcement" {
-                both_ways(&name, &conf, &bytes(hex), kind == "# goodbye");
+                assert_round_trip(&name, &conf, &bytes(hex), kind == "# goodbye");
                 count += 1;
             }
         }
@@ -164,14 +167,14 @@ fn decodes_rfc_9568_plain_checksum() {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (from, to) else {
         unreachable!()
     };
-    let envelope = Ipv4HeaderFields {
+    let header = Ipv4HeaderFields {
         from,
         to,
         ttl: 255,
         number: 1,
         ah_password: None,
     };
-    let packet = envelope.around(&message);
+    let packet = header.around(&message);
     let read = Datagram::v4(&packet).unwrap().advert().unwrap();
     assert_eq!(read, (advert, Checksum::Plain));
 }
@@ -179,7 +182,7 @@ fn decodes_rfc_9568_plain_checksum() {
 /// Truncation and bit flips never cause a panic or yield a different advert.
 #[test]
 fn rejects_corrupt_frames() {
-    for (conf, frame) in OWN {
+    for (conf, frame) in INLINE_FRAMES {
         let frame = bytes(frame);
         if frame[12..14] != [8, 0] {
             continue;
@@ -190,9 +193,9 @@ fn rejects_corrupt_frames() {
         }
         let whole = Datagram::v4(packet).unwrap().advert().unwrap();
         for at in 0..packet.len() * 8 {
-            let mut broken = packet.to_vec();
-            broken[at / 8] ^= 1 << (at % 8);
-            if let Ok(datagram) = Datagram::v4(&broken)
+            let mut corrupt = packet.to_vec();
+            corrupt[at / 8] ^= 1 << (at % 8);
+            if let Ok(datagram) = Datagram::v4(&corrupt)
                 && let Ok(read) = datagram.advert()
             {
                 assert_eq!(read, whole, "{conf}: bit {at}");
@@ -221,11 +224,11 @@ proptest! {
             }
         }
         if let Ok(datagram) = Datagram::v4(&bytes) {
-            if let Some(seal) = &datagram.seal {
-                prop_assert!(!seal.is_by("1234"));
+            if let Some(auth_header) = &datagram.seal {
+                prop_assert!(!auth_header.is_by("1234"));
             }
-            if let Ok((advert, form)) = datagram.advert() {
-                let message = advert.message(datagram.from, datagram.to, form);
+            if let Ok((advert, variant)) = datagram.advert() {
+                let message = advert.message(datagram.from, datagram.to, variant);
                 prop_assert_eq!(message.len(), 8 + advert.addresses.len() * 4 + if is_v3 { 0 } else { 8 });
             }
         }

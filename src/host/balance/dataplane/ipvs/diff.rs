@@ -45,7 +45,7 @@ impl fmt::Display for IpvsOperation {
             let dest = SocketAddr::new(dest.ip, dest.port);
             write!(f, "server {dest} of ")?;
         }
-        match self.service.front {
+        match self.service.frontend {
             Frontend::Mark { mark, .. } => write!(f, "virtual server fwmark {mark}"),
             Frontend::Address(ip, port) => {
                 let protocol = names::protocol(self.service.protocol);
@@ -57,18 +57,18 @@ impl fmt::Display for IpvsOperation {
 
 /// Converts the table to IPVS services.
 pub(super) fn desired_services(table: &Table) -> Vec<ServiceWithDests> {
-    let virtual_server = |front: &Frontend| ServiceWithDests {
-        service: to_ipvs_service(table, *front),
+    let virtual_server = |frontend: &Frontend| ServiceWithDests {
+        service: to_ipvs_service(table, *frontend),
         dests: table
             .servers
             .iter()
-            .filter_map(|s| to_ipvs_dest(s, *front))
+            .filter_map(|s| to_ipvs_dest(s, *frontend))
             .collect(),
     };
     table.fronts.iter().map(virtual_server).collect()
 }
 
-pub(super) fn to_ipvs_service(table: &Table, front: Frontend) -> Service {
+pub(super) fn to_ipvs_service(table: &Table, frontend: Frontend) -> Service {
     let flags = [
         table.persistence.is_some(),
         false,
@@ -78,10 +78,10 @@ pub(super) fn to_ipvs_service(table: &Table, front: Frontend) -> Service {
         table.flags.third,
     ];
     let flags = (0..).zip(flags).map(|(bit, on)| u32::from(on) << bit).sum();
-    let all = if is_v6(front) { 128 } else { 32 };
+    let all = if is_v6(frontend) { 128 } else { 32 };
     let persistence = table.persistence.as_ref();
     Service {
-        front,
+        frontend,
         protocol: table.protocol,
         scheduler: names::scheduler(table.scheduler).to_owned(),
         flags,
@@ -91,8 +91,8 @@ pub(super) fn to_ipvs_service(table: &Table, front: Frontend) -> Service {
     }
 }
 
-fn is_v6(front: Frontend) -> bool {
-    match front {
+fn is_v6(frontend: Frontend) -> bool {
+    match frontend {
         Frontend::Address(ip, _) => ip.is_ipv6(),
         Frontend::Mark { v6, .. } => v6,
     }
@@ -100,12 +100,13 @@ fn is_v6(front: Frontend) -> bool {
 
 /// Returns the IPVS destination for a server, or `None` if the front end's packets cannot reach it
 /// because the IP versions differ.
-pub(super) fn to_ipvs_dest(server: &Server, front: Frontend) -> Option<Dest> {
-    if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, ForwardingMethod::Tunnel(_))
+pub(super) fn to_ipvs_dest(server: &Server, frontend: Frontend) -> Option<Dest> {
+    if server.ip.is_ipv6() != is_v6(frontend)
+        && !matches!(server.method, ForwardingMethod::Tunnel(_))
     {
         return None;
     }
-    let port = match front {
+    let port = match frontend {
         // Only NAT can change a port.
         Frontend::Address(_, port)
             if server.method != ForwardingMethod::Nat || server.port == 0 =>
@@ -127,8 +128,8 @@ pub(super) fn to_ipvs_dest(server: &Server, front: Frontend) -> Option<Dest> {
 
 /// Whether both identify the same service.
 pub(super) fn is_same_service(a: &Service, b: &Service) -> bool {
-    let marked = matches!(a.front, Frontend::Mark { .. });
-    a.front == b.front && (marked || a.protocol == b.protocol)
+    let marked = matches!(a.frontend, Frontend::Mark { .. });
+    a.frontend == b.frontend && (marked || a.protocol == b.protocol)
 }
 
 /// Whether both have the same address and port.
@@ -138,29 +139,29 @@ pub(super) fn is_same_dest(a: &Dest, b: &Dest) -> bool {
 
 /// Returns the requests that turn the `current` services into the `desired` ones.
 pub(super) fn diff_services(
-    wanted: &[ServiceWithDests],
-    seen: &[ServiceWithDests],
+    desired: &[ServiceWithDests],
+    current: &[ServiceWithDests],
 ) -> Vec<IpvsOperation> {
     let mut steps = Vec::new();
-    for want in wanted {
-        let has = seen
+    for target in desired {
+        let existing = current
             .iter()
-            .find(|s| is_same_service(&s.service, &want.service));
+            .find(|s| is_same_service(&s.service, &target.service));
         let step = |command, dest: Option<&Dest>| IpvsOperation {
             command,
-            service: want.service.clone(),
+            service: target.service.clone(),
             dest: dest.cloned(),
         };
-        match has {
+        match existing {
             None => steps.push(step(Command::NewService, None)),
-            Some(has) if !service_matches(&want.service, &has.service) => {
+            Some(existing) if !service_matches(&target.service, &existing.service) => {
                 steps.push(step(Command::SetService, None));
             }
             Some(_) => {}
         }
-        let there = has.map_or(&[][..], |has| &has.dests);
-        for dest in &want.dests {
-            match there.iter().find(|d| is_same_dest(d, dest)) {
+        let installed = existing.map_or(&[][..], |existing| &existing.dests);
+        for dest in &target.dests {
+            match installed.iter().find(|d| is_same_dest(d, dest)) {
                 None => steps.push(step(Command::NewDest, Some(dest))),
                 Some(old) if !dest_matches(dest, old) => {
                     steps.push(step(Command::SetDest, Some(dest)))
@@ -168,28 +169,28 @@ pub(super) fn diff_services(
                 Some(_) => {}
             }
         }
-        let gone = |old: &&Dest| !want.dests.iter().any(|d| is_same_dest(d, old));
-        let gone = there.iter().filter(gone);
-        steps.extend(gone.map(|old| step(Command::DelDest, Some(old))));
+        let removed = |old: &&Dest| !target.dests.iter().any(|d| is_same_dest(d, old));
+        let removed = installed.iter().filter(removed);
+        steps.extend(removed.map(|old| step(Command::DelDest, Some(old))));
     }
     steps
 }
 
-fn service_matches(want: &Service, has: &Service) -> bool {
-    let has = Service {
-        flags: has.flags & !HASHED_FLAG,
-        protocol: want.protocol,
-        ..has.clone()
+fn service_matches(target: &Service, existing: &Service) -> bool {
+    let existing = Service {
+        flags: existing.flags & !HASHED_FLAG,
+        protocol: target.protocol,
+        ..existing.clone()
     };
-    *want == has
+    *target == existing
 }
 
-fn dest_matches(want: &Dest, has: &Dest) -> bool {
-    let has = Dest {
-        method: has.method.or(want.method),
-        ..has.clone()
+fn dest_matches(target: &Dest, existing: &Dest) -> bool {
+    let existing = Dest {
+        method: existing.method.or(target.method),
+        ..existing.clone()
     };
-    *want == has
+    *target == existing
 }
 
 #[cfg(test)]
@@ -247,17 +248,17 @@ mod tests {
     #[test]
     fn existing_service_is_adopted() {
         let mut new = table(&[("10.0.0.1", 1)]);
-        let mut there = desired_services(&new);
-        there[0].service.flags |= HASHED_FLAG;
+        let mut installed = desired_services(&new);
+        installed[0].service.flags |= HASHED_FLAG;
         // The kernel reports no forwarding method for a local server.
-        there[0].dests[0].method = None;
-        assert_eq!(change(&there, &new), "");
+        installed[0].dests[0].method = None;
+        assert_eq!(change(&installed, &new), "");
         new.persistence = Some(Persistence {
             timeout_s: 300,
             prefix: 24,
             engine: None,
         });
-        insta::assert_snapshot!(change(&there, &new), @"
+        insta::assert_snapshot!(change(&installed, &new), @"
             change virtual server tcp 192.0.2.100:80
         ");
     }

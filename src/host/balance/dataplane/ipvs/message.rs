@@ -36,7 +36,7 @@ pub(super) enum Command {
 /// The kernel's representation of a virtual server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Service {
-    pub(super) front: Frontend,
+    pub(super) frontend: Frontend,
     pub(super) protocol: Protocol,
     /// Empty if the message only identifies the service.
     pub(super) scheduler: String,
@@ -111,8 +111,8 @@ impl Message {
 
     /// Returns the real server in this message and its active connection count. Old kernels omit
     /// the address family, which then equals that of the queried `service`.
-    pub(super) fn dest(&self, of: &Service) -> Option<(Dest, u32)> {
-        Dest::parse(&self.nested_attributes(2)?, of)
+    pub(super) fn dest(&self, service: &Service) -> Option<(Dest, u32)> {
+        Dest::parse(&self.nested_attributes(2)?, service)
     }
 
     fn nested_attributes(&self, kind: u16) -> Option<Attributes> {
@@ -164,7 +164,7 @@ impl ParseableParametrized<[u8], GenlHeader> for Message {
 
 impl Service {
     fn is_v6(&self) -> bool {
-        match self.front {
+        match self.frontend {
             Frontend::Address(ip, _) => ip.is_ipv6(),
             Frontend::Mark { v6, .. } => v6,
         }
@@ -172,7 +172,7 @@ impl Service {
 
     fn attributes(&self) -> Vec<DefaultNla> {
         let mut all = vec![u16_attribute(1, if self.is_v6() { INET6 } else { INET })];
-        match self.front {
+        match self.frontend {
             Frontend::Address(ip, port) => {
                 all.push(u16_attribute(2, protocol_number(self.protocol)));
                 all.push(address_attribute(3, ip));
@@ -199,34 +199,34 @@ impl Service {
         all
     }
 
-    fn parse(inside: &Attributes) -> Option<Self> {
-        let v6 = inside.get_u16(1)? == INET6;
-        let (front, protocol) = match inside.get_u32(5) {
+    fn parse(nested: &Attributes) -> Option<Self> {
+        let v6 = nested.get_u16(1)? == INET6;
+        let (frontend, protocol) = match nested.get_u32(5) {
             Some(mark) => (Frontend::Mark { mark, v6 }, Protocol::Tcp),
             None => {
-                let port = u16::from_be_bytes(inside.array(4)?);
-                let protocol = match inside.get_u16(2)? {
+                let port = u16::from_be_bytes(nested.array(4)?);
+                let protocol = match nested.get_u16(2)? {
                     6 => Protocol::Tcp,
                     17 => Protocol::Udp,
                     132 => Protocol::Sctp,
                     _ => return None,
                 };
-                (Frontend::Address(inside.address(3, v6)?, port), protocol)
+                (Frontend::Address(nested.address(3, v6)?, port), protocol)
             }
         };
         let prefix = if v6 {
-            inside.get_u32(9)? as u8
+            nested.get_u32(9)? as u8
         } else {
-            u32::from_be_bytes(inside.array(9)?).leading_ones() as u8
+            u32::from_be_bytes(nested.array(9)?).leading_ones() as u8
         };
         Some(Self {
-            front,
+            frontend,
             protocol,
-            scheduler: inside.get_string(6)?,
-            flags: inside.get_u32(7)?,
-            timeout_s: inside.get_u32(8)?,
+            scheduler: nested.get_string(6)?,
+            flags: nested.get_u32(7)?,
+            timeout_s: nested.get_u32(8)?,
             prefix,
-            engine: inside.get_string(11).filter(|engine| !engine.is_empty()),
+            engine: nested.get_string(11).filter(|engine| !engine.is_empty()),
         })
     }
 }
@@ -264,19 +264,19 @@ impl Dest {
         ]
     }
 
-    fn parse(inside: &Attributes, of: &Service) -> Option<(Self, u32)> {
-        let v6 = inside
+    fn parse(nested: &Attributes, service: &Service) -> Option<(Self, u32)> {
+        let v6 = nested
             .get_u16(11)
-            .map_or(of.is_v6(), |family| family == INET6);
-        let checksum = match inside.get_u16(15).unwrap_or(0) {
+            .map_or(service.is_v6(), |family| family == INET6);
+        let checksum = match nested.get_u16(15).unwrap_or(0) {
             0 => Checksum::No,
             1 => Checksum::Yes,
             _ => Checksum::Remote,
         };
-        let method = match (inside.get_u32(3)? & 7, inside.array(13)) {
+        let method = match (nested.get_u32(3)? & 7, nested.array(13)) {
             (0, _) => Some(ForwardingMethod::Nat),
             (2, Some([1])) => Some(ForwardingMethod::Tunnel(Tunnel::Gue {
-                port: inside.array(14).map_or(0, u16::from_be_bytes),
+                port: nested.array(14).map_or(0, u16::from_be_bytes),
                 checksum,
             })),
             (2, Some([2])) => Some(ForwardingMethod::Tunnel(Tunnel::Gre { checksum })),
@@ -285,14 +285,14 @@ impl Dest {
             _ => None,
         };
         let dest = Self {
-            ip: inside.address(1, v6)?,
-            port: u16::from_be_bytes(inside.array(2)?),
+            ip: nested.address(1, v6)?,
+            port: u16::from_be_bytes(nested.array(2)?),
             method,
-            weight: inside.get_u32(4)?,
-            upper: inside.get_u32(5)?,
-            lower: inside.get_u32(6)?,
+            weight: nested.get_u32(4)?,
+            upper: nested.get_u32(5)?,
+            lower: nested.get_u32(6)?,
         };
-        Some((dest, inside.get_u32(7).unwrap_or(0)))
+        Some((dest, nested.get_u32(7).unwrap_or(0)))
     }
 }
 
@@ -330,9 +330,9 @@ fn address_attribute(kind: u16, ip: IpAddr) -> DefaultNla {
     DefaultNla::new(kind, bytes)
 }
 
-pub(super) fn nested_attribute(kind: u16, inside: &[DefaultNla]) -> DefaultNla {
-    let mut bytes = vec![0; inside.buffer_len()];
-    inside.emit(&mut bytes);
+pub(super) fn nested_attribute(kind: u16, nested: &[DefaultNla]) -> DefaultNla {
+    let mut bytes = vec![0; nested.buffer_len()];
+    nested.emit(&mut bytes);
     DefaultNla::new(kind | NLA_F_NESTED, bytes)
 }
 
@@ -383,7 +383,7 @@ mod tests {
 
     fn service(scheduler: &str) -> Service {
         Service {
-            front: Frontend::Address("192.0.2.100".parse().unwrap(), 80),
+            frontend: Frontend::Address("192.0.2.100".parse().unwrap(), 80),
             protocol: Protocol::Tcp,
             scheduler: scheduler.to_owned(),
             flags: 0,
@@ -433,7 +433,7 @@ mod tests {
         let services = [
             service("wlc"),
             Service {
-                front: Frontend::Address("fd00::1".parse().unwrap(), 0),
+                frontend: Frontend::Address("fd00::1".parse().unwrap(), 0),
                 protocol: Protocol::Udp,
                 flags: 1,
                 timeout_s: 360,
@@ -442,7 +442,7 @@ mod tests {
                 ..service("sh")
             },
             Service {
-                front: Frontend::Mark { mark: 7, v6: false },
+                frontend: Frontend::Mark { mark: 7, v6: false },
                 prefix: 0,
                 ..service("rr")
             },

@@ -46,100 +46,100 @@ pub(super) struct Ipvs {
 impl Ipvs {
     /// Returns `None` if the kernel lacks IPVS. The kernel loads the module on demand.
     pub(super) async fn detect() -> Result<Option<Self>, DataPlaneError> {
-        let refused = |e: io::Error| kernel_error("query the kernel for IPVS", &e);
-        let line = NetlinkSocket::open(NETLINK_GENERIC).map_err(refused)?;
-        let mut question = GenlMessage::from_payload(GenlCtrl {
+        let query_error = |e: io::Error| kernel_error("query the kernel for IPVS", &e);
+        let socket = NetlinkSocket::open(NETLINK_GENERIC).map_err(query_error)?;
+        let mut request = GenlMessage::from_payload(GenlCtrl {
             cmd: GenlCtrlCmd::GetFamily,
             nlas: vec![GenlCtrlAttrs::FamilyName("IPVS".to_owned())],
         });
-        question.finalize();
-        let told = match line.query(question).await {
+        request.finalize();
+        let response = match socket.query(request).await {
             Err(e) if e.raw_os_error() == Some(Errno::ENOENT as i32) => return Ok(None),
-            told => told.map_err(refused)?,
+            response => response.map_err(query_error)?,
         };
-        let mut told = told.iter().flat_map(|answer| &answer.payload.nlas);
-        Ok(told.find_map(|nla| match nla {
+        let mut response = response.iter().flat_map(|reply| &reply.payload.nlas);
+        Ok(response.find_map(|nla| match nla {
             GenlCtrlAttrs::FamilyId(family) => Some(Self { family: *family }),
             _ => None,
         }))
     }
 
     pub(super) async fn apply(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let line = open()?;
-        self.set_timeouts(&line, table.timeouts).await?;
-        let wanted = diff::desired_services(table);
-        let mut differed = false;
-        let mut trouble = None;
+        let socket = open()?;
+        self.set_timeouts(&socket, table.timeouts).await?;
+        let desired = diff::desired_services(table);
+        let mut changed = false;
+        let mut last_error = None;
         for _ in 0..MAX_APPLY_ATTEMPTS {
-            let services = self.services(&line).await?;
+            let services = self.services(&socket).await?;
             if services.is_empty() {
                 set_sysctls();
             }
-            let seen = self.current_state(&line, &wanted, services).await?;
-            let steps = diff::diff_services(&wanted, &seen);
+            let current = self.current_state(&socket, &desired, services).await?;
+            let steps = diff::diff_services(&desired, &current);
             if steps.is_empty() {
-                return Ok(differed);
+                return Ok(changed);
             }
-            differed = true;
-            trouble = self.execute_operations(&line, &steps).await.err();
-            if trouble.is_none() {
+            changed = true;
+            last_error = self.execute_operations(&socket, &steps).await.err();
+            if last_error.is_none() {
                 return Ok(true);
             }
         }
-        trouble.map_or(Ok(true), Err)
+        last_error.map_or(Ok(true), Err)
     }
 
     async fn execute_operations(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
         steps: &[IpvsOperation],
     ) -> Result<(), DataPlaneError> {
         for step in steps {
-            let told = line.execute(self.message(step.message())).await;
-            told.map_err(|e| self::operation_error(step, &e))?;
+            let response = socket.execute(self.message(step.message())).await;
+            response.map_err(|e| self::operation_error(step, &e))?;
         }
         Ok(())
     }
 
     pub(super) async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
-        let line = open()?;
+        let socket = open()?;
         for virtual_server in diff::desired_services(table) {
             let step = IpvsOperation {
                 command: Command::DelService,
                 service: virtual_server.service,
                 dest: None,
             };
-            match line.execute(self.message(step.message())).await {
+            match socket.execute(self.message(step.message())).await {
                 Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => {}
-                told => told.map_err(|e| operation_error(&step, &e))?,
+                response => response.map_err(|e| operation_error(&step, &e))?,
             }
         }
         Ok(())
     }
 
     pub(super) async fn is_applied(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let line = open()?;
-        let wanted = diff::desired_services(table);
-        let services = self.services(&line).await?;
-        let seen = self.current_state(&line, &wanted, services).await?;
-        Ok(diff::diff_services(&wanted, &seen).is_empty())
+        let socket = open()?;
+        let desired = diff::desired_services(table);
+        let services = self.services(&socket).await?;
+        let current = self.current_state(&socket, &desired, services).await?;
+        Ok(diff::diff_services(&desired, &current).is_empty())
     }
 
     pub(super) async fn connections(&self, table: &Table) -> Result<Vec<u32>, DataPlaneError> {
-        let line = open()?;
+        let socket = open()?;
         let mut counts = vec![0u32; table.servers.len()];
-        let services = self.services(&line).await?;
-        for front in &table.fronts {
-            let wanted = diff::to_ipvs_service(table, *front);
-            if !services.iter().any(|s| diff::is_same_service(s, &wanted)) {
+        let services = self.services(&socket).await?;
+        for frontend in &table.fronts {
+            let desired = diff::to_ipvs_service(table, *frontend);
+            if !services.iter().any(|s| diff::is_same_service(s, &desired)) {
                 continue;
             }
-            for (dest, active) in self.dests(&line, &wanted).await? {
+            for (dest, active) in self.dests(&socket, &desired).await? {
                 let at = |s: &crate::balance::table::Server| {
-                    diff::to_ipvs_dest(s, *front).is_some_and(|d| diff::is_same_dest(&d, &dest))
+                    diff::to_ipvs_dest(s, *frontend).is_some_and(|d| diff::is_same_dest(&d, &dest))
                 };
-                if let Some(place) = table.servers.iter().position(at) {
-                    counts[place] = counts[place].saturating_add(active);
+                if let Some(index) = table.servers.iter().position(at) {
+                    counts[index] = counts[index].saturating_add(active);
                 }
             }
         }
@@ -152,28 +152,28 @@ impl Ipvs {
         sync: &SyncDaemon,
         roles: SyncRoles,
     ) -> Result<(), DataPlaneError> {
-        let line = open()?;
-        let question = self.message(Message::for_sync_daemon(Command::GetDaemon, None));
-        let told = line.dump(question).await;
-        let told = told.map_err(|e| kernel_error("list the IPVS sync daemons", &e))?;
-        let seen: Vec<_> = told.iter().filter_map(|m| m.payload.daemon()).collect();
+        let socket = open()?;
+        let request = self.message(Message::for_sync_daemon(Command::GetDaemon, None));
+        let response = socket.dump(request).await;
+        let response = response.map_err(|e| kernel_error("list the IPVS sync daemons", &e))?;
+        let current: Vec<_> = response.iter().filter_map(|m| m.payload.daemon()).collect();
         for (role, is_wanted) in sync::kernel_roles(roles) {
-            let is_there = seen.iter().any(|daemon| daemon.get_u32(1) == Some(role));
-            let fits = seen
+            let is_running = current.iter().any(|daemon| daemon.get_u32(1) == Some(role));
+            let is_current = current
                 .iter()
                 .any(|daemon| sync::daemon_matches(daemon, role, sync));
             // There is one daemon per role, and it cannot be modified.
-            if is_there && !(is_wanted && fits) {
-                self.stop_sync_daemon(&line, role, sync).await?;
+            if is_running && !(is_wanted && is_current) {
+                self.stop_sync_daemon(&socket, role, sync).await?;
             }
-            if is_wanted && !fits {
+            if is_wanted && !is_current {
                 let new = Message::for_sync_daemon(
                     Command::NewDaemon,
                     Some(sync::daemon_attribute(role, sync)),
                 );
-                let done = line.execute(self.message(new)).await;
-                let what = format!("synchronize connections on interface {}", sync.interface);
-                done.map_err(|e| kernel_error(&what, &e))?;
+                let result = socket.execute(self.message(new)).await;
+                let operation = format!("synchronize connections on interface {}", sync.interface);
+                result.map_err(|e| kernel_error(&operation, &e))?;
             }
         }
         Ok(())
@@ -182,72 +182,75 @@ impl Ipvs {
     /// Sets the idle connection timeouts, which all virtual servers of a network namespace share.
     async fn set_timeouts(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
         timeouts: Timeouts,
     ) -> Result<(), DataPlaneError> {
         if timeouts == Timeouts::default() {
             return Ok(());
         }
-        let told = line
+        let response = socket
             .execute(self.message(Message::for_timeouts(timeouts)))
             .await;
-        told.map_err(|e| kernel_error("set the IPVS timeouts", &e))
+        response.map_err(|e| kernel_error("set the IPVS timeouts", &e))
     }
 
     async fn stop_sync_daemon(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
         role: u32,
         sync: &SyncDaemon,
     ) -> Result<(), DataPlaneError> {
         let old =
             Message::for_sync_daemon(Command::DelDaemon, Some(sync::daemon_attribute(role, sync)));
-        match line.execute(self.message(old)).await {
+        match socket.execute(self.message(old)).await {
             Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(()),
-            done => done.map_err(|e| kernel_error("stop an IPVS sync daemon", &e)),
+            result => result.map_err(|e| kernel_error("stop an IPVS sync daemon", &e)),
         }
     }
 
     async fn services(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
     ) -> Result<Vec<Service>, DataPlaneError> {
-        let question = self.message(Message::new(Command::GetService, None, None));
-        let told = line.dump(question).await;
-        let told = told.map_err(|e| kernel_error("list the IPVS virtual servers", &e))?;
-        Ok(told.iter().filter_map(|m| m.payload.service()).collect())
+        let request = self.message(Message::new(Command::GetService, None, None));
+        let response = socket.dump(request).await;
+        let response = response.map_err(|e| kernel_error("list the IPVS virtual servers", &e))?;
+        Ok(response
+            .iter()
+            .filter_map(|m| m.payload.service())
+            .collect())
     }
 
     /// Returns the current kernel state of the wanted services.
     async fn current_state(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
-        wanted: &[ServiceWithDests],
+        socket: &NetlinkSocket<GenlMessage<Message>>,
+        desired: &[ServiceWithDests],
         services: Vec<Service>,
     ) -> Result<Vec<ServiceWithDests>, DataPlaneError> {
-        let mut seen = Vec::new();
+        let mut current = Vec::new();
         for service in services {
-            if wanted
+            if desired
                 .iter()
                 .any(|w| diff::is_same_service(&w.service, &service))
             {
-                let dests = self.dests(line, &service).await?;
+                let dests = self.dests(socket, &service).await?;
                 let dests = dests.into_iter().map(|(dest, _)| dest).collect();
-                seen.push(ServiceWithDests { service, dests });
+                current.push(ServiceWithDests { service, dests });
             }
         }
-        Ok(seen)
+        Ok(current)
     }
 
     async fn dests(
         &self,
-        line: &NetlinkSocket<GenlMessage<Message>>,
+        socket: &NetlinkSocket<GenlMessage<Message>>,
         service: &Service,
     ) -> Result<Vec<(message::Dest, u32)>, DataPlaneError> {
-        let question = self.message(Message::new(Command::GetDest, Some(service), None));
-        let told = line.dump(question).await;
-        let told = told.map_err(|e| kernel_error("list the IPVS real servers", &e))?;
-        Ok(told
+        let request = self.message(Message::new(Command::GetDest, Some(service), None));
+        let response = socket.dump(request).await;
+        let response = response.map_err(|e| kernel_error("list the IPVS real servers", &e))?;
+        Ok(response
             .iter()
             .filter_map(|m| m.payload.dest(service))
             .collect())
@@ -294,12 +297,12 @@ fn operation_error(step: &IpvsOperation, error: &io::Error) -> DataPlaneError {
     kernel_error(&step.to_string(), error)
 }
 
-fn kernel_error(what: &str, error: &io::Error) -> DataPlaneError {
+fn kernel_error(operation: &str, error: &io::Error) -> DataPlaneError {
     if error.kind() == io::ErrorKind::PermissionDenied {
-        return DataPlaneError::Permission(what.to_owned());
+        return DataPlaneError::Permission(operation.to_owned());
     }
     DataPlaneError::Refused {
-        what: what.to_owned(),
+        what: operation.to_owned(),
         cause: error.to_string(),
     }
 }

@@ -17,31 +17,41 @@ pub(super) fn kernel_roles(roles: SyncRoles) -> [(u32, bool); 2] {
 
 /// Builds the daemon attribute for one role.
 pub(super) fn daemon_attribute(role: u32, sync: &SyncDaemon) -> DefaultNla {
-    let mut inside = vec![
+    let mut attributes = vec![
         u32_attribute(1, role),
         string_attribute(2, &sync.interface),
         u32_attribute(3, u32::from(sync.id)),
     ];
-    inside.extend(sync.max_bytes.map(|bytes| u16_attribute(4, bytes)));
-    inside.extend(sync.group.map(|group| match group {
+    attributes.extend(sync.max_bytes.map(|bytes| u16_attribute(4, bytes)));
+    attributes.extend(sync.group.map(|group| match group {
         IpAddr::V4(_) => DefaultNla::new(5, address_bytes(group)),
         IpAddr::V6(_) => DefaultNla::new(6, address_bytes(group)),
     }));
-    inside.extend(sync.port.map(|port| u16_attribute(7, port)));
-    inside.extend(sync.ttl.map(|ttl| DefaultNla::new(8, vec![ttl])));
-    nested_attribute(3, &inside)
+    attributes.extend(sync.port.map(|port| u16_attribute(7, port)));
+    attributes.extend(sync.ttl.map(|ttl| DefaultNla::new(8, vec![ttl])));
+    nested_attribute(3, &attributes)
 }
 
 /// Whether a running daemon has this role and configuration. Unset options match any value.
-pub(super) fn daemon_matches(inside: &Attributes, role: u32, sync: &SyncDaemon) -> bool {
-    let group = || inside.address(5, false).or_else(|| inside.address(6, true));
-    inside.get_u32(1) == Some(role)
-        && inside.get_string(2).as_deref() == Some(&sync.interface)
-        && inside.get_u32(3) == Some(u32::from(sync.id))
-        && sync.max_bytes.is_none_or(|n| inside.get_u16(4) == Some(n))
+pub(super) fn daemon_matches(attributes: &Attributes, role: u32, sync: &SyncDaemon) -> bool {
+    let group = || {
+        attributes
+            .address(5, false)
+            .or_else(|| attributes.address(6, true))
+    };
+    attributes.get_u32(1) == Some(role)
+        && attributes.get_string(2).as_deref() == Some(&sync.interface)
+        && attributes.get_u32(3) == Some(u32::from(sync.id))
+        && sync
+            .max_bytes
+            .is_none_or(|n| attributes.get_u16(4) == Some(n))
         && sync.group.is_none_or(|g| group() == Some(g))
-        && sync.port.is_none_or(|port| inside.get_u16(7) == Some(port))
-        && sync.ttl.is_none_or(|ttl| inside.array(8) == Some([ttl]))
+        && sync
+            .port
+            .is_none_or(|port| attributes.get_u16(7) == Some(port))
+        && sync
+            .ttl
+            .is_none_or(|ttl| attributes.array(8) == Some([ttl]))
 }
 
 #[cfg(test)]
@@ -60,15 +70,15 @@ mod tests {
             port: Some(8849),
             ttl: Some(2),
         };
-        let told = daemon_attribute(1, &sync);
-        let mut bytes = vec![0; told.value_len()];
-        told.emit_value(&mut bytes);
-        let seen = Attributes::parse(&bytes);
-        assert!(daemon_matches(&seen, 1, &sync));
-        assert!(!daemon_matches(&seen, 2, &sync));
+        let attribute = daemon_attribute(1, &sync);
+        let mut bytes = vec![0; attribute.value_len()];
+        attribute.emit_value(&mut bytes);
+        let parsed = Attributes::parse(&bytes);
+        assert!(daemon_matches(&parsed, 1, &sync));
+        assert!(!daemon_matches(&parsed, 2, &sync));
         sync.port = None;
-        assert!(daemon_matches(&seen, 1, &sync));
+        assert!(daemon_matches(&parsed, 1, &sync));
         sync.ttl = Some(3);
-        assert!(!daemon_matches(&seen, 1, &sync));
+        assert!(!daemon_matches(&parsed, 1, &sync));
     }
 }

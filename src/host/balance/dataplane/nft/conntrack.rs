@@ -25,7 +25,7 @@ const ESTABLISHED: u8 = 3;
 pub(super) struct TrackedConnection {
     protocol: u8,
     /// Original destination.
-    front: SocketAddr,
+    original_dest: SocketAddr,
     /// The real server.
     server: SocketAddr,
     /// Whether the connection is established.
@@ -40,24 +40,24 @@ impl TrackedConnection {
         else {
             return None;
         };
-        let (mut there, mut back, mut state) = (None, None, None);
+        let (mut original, mut reply, mut state) = (None, None, None);
         for attribute in attributes {
             match attribute {
-                ConntrackAttribute::CtaTupleOrig(tuple) => there = Some(tuple),
-                ConntrackAttribute::CtaTupleReply(tuple) => back = Some(tuple),
+                ConntrackAttribute::CtaTupleOrig(tuple) => original = Some(tuple),
+                ConntrackAttribute::CtaTupleReply(tuple) => reply = Some(tuple),
                 ConntrackAttribute::CtaProtoInfo(info) => state = tcp_state(info),
                 _ => {}
             }
         }
-        let (there, back) = (there?, back?);
-        let (protocol, _, front) = tuple_endpoints(there)?;
-        let (_, server, _) = tuple_endpoints(back)?;
-        (front != server).then(|| Self {
+        let (original, reply) = (original?, reply?);
+        let (protocol, _, original_dest) = tuple_endpoints(original)?;
+        let (_, server, _) = tuple_endpoints(reply)?;
+        (original_dest != server).then(|| Self {
             protocol,
-            front,
+            original_dest,
             server,
             is_active: state.is_none_or(|state| state == ESTABLISHED),
-            name: there.clone(),
+            name: original.clone(),
         })
     }
 
@@ -70,9 +70,10 @@ impl TrackedConnection {
             Protocol::Sctp => 132,
         };
         self.protocol == protocol
-            && table.fronts.iter().any(|front| match front {
+            && table.fronts.iter().any(|frontend| match frontend {
                 Frontend::Address(ip, port) => {
-                    *ip == self.front.ip() && (*port == 0 || *port == self.front.port())
+                    *ip == self.original_dest.ip()
+                        && (*port == 0 || *port == self.original_dest.port())
                 }
                 Frontend::Mark { .. } => false,
             })
@@ -80,7 +81,7 @@ impl TrackedConnection {
 
     fn is_served_by(&self, server: &Server) -> bool {
         let port = if server.port == 0 {
-            self.front.port()
+            self.original_dest.port()
         } else {
             server.port
         };
@@ -141,18 +142,21 @@ fn message(family: Family, inner: ConntrackMessage) -> NetfilterMessage {
 
 /// Lists all connections of one family that have destination NAT.
 async fn list_connections(
-    line: &NetlinkSocket<NetfilterMessage>,
+    socket: &NetlinkSocket<NetfilterMessage>,
     family: Family,
 ) -> io::Result<Vec<TrackedConnection>> {
-    let told = line
+    let response = socket
         .dump(message(family, ConntrackMessage::Get(Vec::new())))
         .await?;
-    Ok(told.iter().filter_map(TrackedConnection::parse).collect())
+    Ok(response
+        .iter()
+        .filter_map(TrackedConnection::parse)
+        .collect())
 }
 
 /// Counts the active connections of each server.
 pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
-    let line = NetlinkSocket::open(NETLINK_NETFILTER)?;
+    let socket = NetlinkSocket::open(NETLINK_NETFILTER)?;
     let mut counts = vec![0; table.servers.len()];
     let marked = |f: &Frontend| matches!(f, Frontend::Mark { .. });
     let any_mark = table.fronts.iter().any(marked);
@@ -164,11 +168,11 @@ pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
         {
             continue;
         }
-        for tracked in list_connections(&line, family).await? {
+        for tracked in list_connections(&socket, family).await? {
             let is_ours = tracked.is_active && (any_mark || tracked.belongs_to(table));
-            let place = table.servers.iter().position(|s| tracked.is_served_by(s));
-            if let Some(place) = place.filter(|_| is_ours) {
-                counts[place] += 1;
+            let index = table.servers.iter().position(|s| tracked.is_served_by(s));
+            if let Some(index) = index.filter(|_| is_ours) {
+                counts[index] += 1;
             }
         }
     }
@@ -176,30 +180,31 @@ pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
 }
 
 /// Deletes the conntrack entries of removed servers. The client's next packet then goes to another
-/// server, which resets the connection so that the client reconnects immediately. `gone` lists the
-/// removed servers, to cover connections matched by a firewall mark.
+/// server, which resets the connection so that the client reconnects immediately. `removed` lists
+/// the removed servers, to cover connections matched by a firewall mark.
 pub(super) async fn delete_connections(
     table: &Table,
     family: Family,
-    gone: &[SocketAddr],
+    removed: &[SocketAddr],
 ) -> io::Result<()> {
-    let line = NetlinkSocket::open(NETLINK_NETFILTER)?;
-    for tracked in list_connections(&line, family).await? {
-        let stays = table.servers.iter().any(|s| tracked.is_served_by(s));
-        let at = |gone: &SocketAddr| {
-            gone.ip() == tracked.server.ip() && [0, tracked.server.port()].contains(&gone.port())
+    let socket = NetlinkSocket::open(NETLINK_NETFILTER)?;
+    for tracked in list_connections(&socket, family).await? {
+        let is_configured = table.servers.iter().any(|s| tracked.is_served_by(s));
+        let at = |removed: &SocketAddr| {
+            removed.ip() == tracked.server.ip()
+                && [0, tracked.server.port()].contains(&removed.port())
         };
-        if stays || !(tracked.belongs_to(table) || gone.iter().any(at)) {
+        if is_configured || !(tracked.belongs_to(table) || removed.iter().any(at)) {
             continue;
         }
         let name = vec![ConntrackAttribute::CtaTupleOrig(tracked.name)];
-        match line
+        match socket
             .execute(message(family, ConntrackMessage::Delete(name)))
             .await
         {
             // The connection has already closed.
             Err(e) if e.raw_os_error() == Some(Errno::ENOENT as i32) => {}
-            told => told?,
+            response => response?,
         }
     }
     Ok(())

@@ -52,69 +52,73 @@ impl NftPlane {
     }
 
     pub(super) async fn apply(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let here = local_addresses().await?;
+        let local_ips = local_addresses().await?;
         let name = text::nft_table_name(&table.name);
-        let mut differed = false;
+        let mut changed = false;
         for family in Family::BOTH {
-            let part = text::build_family_table(table, family, &here);
+            let family_table = text::build_family_table(table, family, &local_ips);
             let listed = self.list(family, &name).await?;
-            if transaction::is_sealed(part.as_ref(), listed.as_deref()) {
+            if transaction::is_sealed(family_table.as_ref(), listed.as_deref()) {
                 continue;
             }
-            differed = true;
-            let change = NftTransaction::new(&name, family, part.as_ref(), listed.as_deref());
-            let what = format!("set table {} {name}", family.keyword());
-            let done = self.program.apply(change.text()).await;
-            done.map_err(|e| nft_error(&what, e))?;
-            let Some(part) = &part else { continue };
+            changed = true;
+            let change =
+                NftTransaction::new(&name, family, family_table.as_ref(), listed.as_deref());
+            let operation = format!("set table {} {name}", family.keyword());
+            let result = self.program.apply(change.text()).await;
+            result.map_err(|e| nft_error(&operation, e))?;
+            let Some(family_table) = &family_table else {
+                continue;
+            };
             // Directly routed connections are not tracked.
             if !text::uses_direct_routing(table) {
-                let gone =
-                    transaction::removed_servers(listed.as_deref().unwrap_or_default(), part);
-                let forgotten = conntrack::delete_connections(table, family, &gone).await;
-                forgotten
-                    .map_err(|e| conntrack_error("close connections to removed servers", &e))?;
+                let removed = transaction::removed_servers(
+                    listed.as_deref().unwrap_or_default(),
+                    family_table,
+                );
+                let deleted = conntrack::delete_connections(table, family, &removed).await;
+                deleted.map_err(|e| conntrack_error("close connections to removed servers", &e))?;
             }
-            self.seal(&name, part).await?;
+            self.seal(&name, family_table).await?;
         }
-        Ok(differed)
+        Ok(changed)
     }
 
     /// Adds the seal: an empty chain whose name is a digest of the table (see `transaction`).
-    async fn seal(&self, name: &str, part: &FamilyTable) -> Result<(), DataPlaneError> {
-        let family = part.family;
+    async fn seal(&self, name: &str, family_table: &FamilyTable) -> Result<(), DataPlaneError> {
+        let family = family_table.family;
         let Some(listed) = self.list(family, name).await? else {
             return Err(DataPlaneError::Refused {
                 what: format!("set table {} {name}", family.keyword()),
                 cause: "another process deleted the table concurrently".to_owned(),
             });
         };
-        let seal = transaction::seal_chain_name(part, &listed);
-        let what = format!(
+        let seal = transaction::seal_chain_name(family_table, &listed);
+        let operation = format!(
             "add the checksum chain to table {} {name}",
             family.keyword()
         );
         let args = ["add", "chain", family.keyword(), name, &seal];
-        self.run_nft(&what, &args).await.map(drop)
+        self.run_nft(&operation, &args).await.map(drop)
     }
 
     pub(super) async fn remove(&self, table: &Table) -> Result<(), DataPlaneError> {
         let name = text::nft_table_name(&table.name);
         for family in Family::BOTH {
             if self.list(family, &name).await?.is_some() {
-                let what = format!("delete table {} {name}", family.keyword());
+                let operation = format!("delete table {} {name}", family.keyword());
                 let args = ["delete", "table", family.keyword(), &name];
-                self.run_nft(&what, &args).await?;
+                self.run_nft(&operation, &args).await?;
             }
         }
         Ok(())
     }
 
     pub(super) async fn is_applied(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let here = local_addresses().await?;
+        let local_ips = local_addresses().await?;
         let name = text::nft_table_name(&table.name);
         for family in Family::BOTH {
-            let part = text::build_family_table(table, family, &here);
+            let family_table = text::build_family_table(table, family, &local_ips);
             let mut listed = self.list(family, &name).await?;
             for _ in 0..MAX_POLLS {
                 if !listed.as_deref().is_some_and(transaction::is_unfinished) {
@@ -123,7 +127,7 @@ impl NftPlane {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 listed = self.list(family, &name).await?;
             }
-            if !transaction::is_sealed(part.as_ref(), listed.as_deref()) {
+            if !transaction::is_sealed(family_table.as_ref(), listed.as_deref()) {
                 return Ok(false);
             }
         }
@@ -141,13 +145,16 @@ impl NftPlane {
             if self.list(family, &name).await?.is_none() {
                 continue;
             }
-            let what = format!("list connections of table {} {name}", family.keyword());
+            let operation = format!("list connections of table {} {name}", family.keyword());
             let args = ["-j", "list", "table", family.keyword(), &name];
-            let listed = self.run_nft(&what, &args).await?;
-            let remembered = set_counts::parse_set_counts(&listed);
-            let remembered = remembered.map_err(|cause| DataPlaneError::Refused { what, cause })?;
+            let listed = self.run_nft(&operation, &args).await?;
+            let set_sizes = set_counts::parse_set_counts(&listed);
+            let set_sizes = set_sizes.map_err(|cause| DataPlaneError::Refused {
+                what: operation,
+                cause,
+            })?;
             for (server, count) in table.servers.iter().zip(&mut counts) {
-                *count += remembered
+                *count += set_sizes
                     .get(&text::connection_set_name(server))
                     .copied()
                     .unwrap_or(0);
@@ -158,48 +165,48 @@ impl NftPlane {
 
     /// Lists a table without set elements. Returns `None` if it does not exist.
     async fn list(&self, family: Family, name: &str) -> Result<Option<String>, DataPlaneError> {
-        let what = format!("list table {} {name}", family.keyword());
+        let operation = format!("list table {} {name}", family.keyword());
         let args = ["-s", "-t", "-n", "list", "table", family.keyword(), name];
         match self.program.ask(&args).await {
             Ok(listed) => Ok(Some(listed)),
             Err(e) if e.is_absent() => Ok(None),
-            Err(e) => Err(nft_error(&what, e)),
+            Err(e) => Err(nft_error(&operation, e)),
         }
     }
 
-    async fn run_nft(&self, what: &str, args: &[&str]) -> Result<String, DataPlaneError> {
-        let told = self.program.ask(args).await;
-        told.map_err(|e| nft_error(what, e))
+    async fn run_nft(&self, operation: &str, args: &[&str]) -> Result<String, DataPlaneError> {
+        let result = self.program.ask(args).await;
+        result.map_err(|e| nft_error(operation, e))
     }
 }
 
-fn nft_error(what: &str, error: NftError) -> DataPlaneError {
+fn nft_error(operation: &str, error: NftError) -> DataPlaneError {
     match error {
-        NftError::Permission => DataPlaneError::Permission(what.to_owned()),
+        NftError::Permission => DataPlaneError::Permission(operation.to_owned()),
         other => DataPlaneError::Refused {
-            what: what.to_owned(),
+            what: operation.to_owned(),
             cause: other.to_string(),
         },
     }
 }
 
-fn conntrack_error(what: &str, error: &io::Error) -> DataPlaneError {
+fn conntrack_error(operation: &str, error: &io::Error) -> DataPlaneError {
     if error.kind() == io::ErrorKind::PermissionDenied {
-        return DataPlaneError::Permission(what.to_owned());
+        return DataPlaneError::Permission(operation.to_owned());
     }
     DataPlaneError::Refused {
-        what: what.to_owned(),
+        what: operation.to_owned(),
         cause: format!("connection tracking: {error}"),
     }
 }
 
 /// Returns the local addresses.
 async fn local_addresses() -> Result<Vec<IpAddr>, DataPlaneError> {
-    let refused = |e: crate::net::link::LinkError| DataPlaneError::Refused {
+    let to_error = |e: crate::net::link::LinkError| DataPlaneError::Refused {
         what: "list the local addresses".to_owned(),
         cause: e.to_string(),
     };
-    let kernel = RouteNetlink::connect().map_err(refused)?;
-    let seen = kernel.seen(None).await.map_err(refused)?;
-    Ok(seen.addresses.iter().map(|a| a.ip).collect())
+    let netlink = RouteNetlink::connect().map_err(to_error)?;
+    let snapshot = netlink.seen(None).await.map_err(to_error)?;
+    Ok(snapshot.addresses.iter().map(|a| a.ip).collect())
 }

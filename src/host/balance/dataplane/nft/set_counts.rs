@@ -14,11 +14,11 @@ pub(super) fn parse_set_counts(listed: &str) -> Result<BTreeMap<String, u32>, St
     let objects = listed["nftables"].as_array().into_iter().flatten();
     for set in objects.filter_map(|object| object.get("set")) {
         let entries = set["elem"].as_array().into_iter().flatten();
-        let lasts = |entry: &&Value| {
-            let left_s = entry["elem"]["expires"].as_u64();
-            left_s.is_some_and(|left_s| left_s > u64::from(CLOSED_TIMEOUT_S))
+        let is_open = |entry: &&Value| {
+            let remaining_s = entry["elem"]["expires"].as_u64();
+            remaining_s.is_some_and(|remaining_s| remaining_s > u64::from(CLOSED_TIMEOUT_S))
         };
-        let count = entries.filter(lasts).count() as u32;
+        let count = entries.filter(is_open).count() as u32;
         counts.extend(set["name"].as_str().map(|name| (name.to_owned(), count)));
     }
     Ok(counts)

@@ -15,7 +15,7 @@ pub(super) fn weighted_round_robin(weights: &[u32]) -> Vec<usize> {
     let weights = reduce_weights(weights);
     let sum: i64 = weights.iter().sum();
     let mut credit = vec![0; weights.len()];
-    let mut turns = Vec::new();
+    let mut sequence = Vec::new();
     for _ in 0..sum {
         for (credit, weight) in credit.iter_mut().zip(&weights) {
             *credit += weight;
@@ -25,19 +25,19 @@ pub(super) fn weighted_round_robin(weights: &[u32]) -> Vec<usize> {
             break;
         };
         credit[next] -= sum;
-        turns.push(next);
+        sequence.push(next);
     }
-    turns
+    sequence
 }
 
 /// Divides the weights by their GCD, and scales them down further if they still need too many
 /// slots.
 fn reduce_weights(weights: &[u32]) -> Vec<i64> {
     let common = weights.iter().fold(0, |a, b| gcd(a, *b)).max(1);
-    let most = TABLE_SIZES[TABLE_SIZES.len() - 1] as u64;
+    let max_slots = TABLE_SIZES[TABLE_SIZES.len() - 1] as u64;
     let sum: u64 = weights.iter().map(|w| u64::from(w / common)).sum();
-    let rough = sum.div_ceil(most).max(1);
-    let share = |w: &u32| (u64::from(w / common) / rough).max(u64::from(*w > 0)) as i64;
+    let scale = sum.div_ceil(max_slots).max(1);
+    let share = |w: &u32| (u64::from(w / common) / scale).max(u64::from(*w > 0)) as i64;
     weights.iter().map(share).collect()
 }
 
@@ -48,14 +48,14 @@ fn gcd(a: u32, b: u32) -> u32 {
 /// Builds a Maglev hash table: each server claims free slots in its own permutation order. When one
 /// is removed, the others keep nearly all their slots (spec keepalived §4.2, `mh`).
 pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
-    let greatest = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
-    if greatest == 0 {
+    let max_weight = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
+    if max_weight == 0 {
         return Vec::new();
     }
-    let size = choose_table_size(servers, greatest);
+    let size = choose_table_size(servers, max_weight);
     let mut order: Vec<usize> = (0..servers.len()).filter(|i| servers[*i].1 > 0).collect();
     order.sort_by(|a, b| servers[*a].0.cmp(&servers[*b].0));
-    let mut steps: Vec<SlotPermutation> = order
+    let mut permutations: Vec<SlotPermutation> = order
         .iter()
         .map(|i| SlotPermutation::new(&servers[*i].0, size))
         .collect();
@@ -63,28 +63,28 @@ pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
     let mut free = size;
     // A server with half the maximum weight claims a slot every second round; all claim one in the
     // first.
-    let mut credit = vec![greatest; order.len()];
+    let mut credit = vec![max_weight; order.len()];
     loop {
-        for (place, server) in order.iter().enumerate() {
-            if credit[place] >= greatest {
-                credit[place] -= greatest;
-                let number = steps[place].next_free(&taken);
-                taken[number] = Some(*server);
+        for (index, server) in order.iter().enumerate() {
+            if credit[index] >= max_weight {
+                credit[index] -= max_weight;
+                let slot = permutations[index].next_free(&taken);
+                taken[slot] = Some(*server);
                 free -= 1;
                 if free == 0 {
                     return taken.into_iter().flatten().collect();
                 }
             }
-            credit[place] += u64::from(servers[*server].1);
+            credit[index] += u64::from(servers[*server].1);
         }
     }
 }
 
-fn choose_table_size(servers: &[(String, u32)], greatest: u64) -> usize {
+fn choose_table_size(servers: &[(String, u32)], max_weight: u64) -> usize {
     let sum: u64 = servers.iter().map(|s| u64::from(s.1)).sum();
-    let least = servers.iter().map(|s| u64::from(s.1)).filter(|w| *w > 0);
-    let least = least.min().unwrap_or(greatest);
-    let needed = MIN_SLOTS_PER_SERVER.saturating_mul(sum / least);
+    let min_weight = servers.iter().map(|s| u64::from(s.1)).filter(|w| *w > 0);
+    let min_weight = min_weight.min().unwrap_or(max_weight);
+    let needed = MIN_SLOTS_PER_SERVER.saturating_mul(sum / min_weight);
     let fits = TABLE_SIZES.iter().find(|size| **size as u64 >= needed);
     *fits.unwrap_or(&TABLE_SIZES[TABLE_SIZES.len() - 1])
 }
@@ -113,10 +113,10 @@ impl SlotPermutation {
     /// Returns the next free slot. The caller ensures that there is one.
     fn next_free(&mut self, taken: &[Option<usize>]) -> usize {
         loop {
-            let number = self.next;
-            self.next = (number + self.step) % self.size;
-            if taken[number].is_none() {
-                return number;
+            let slot = self.next;
+            self.next = (slot + self.step) % self.size;
+            if taken[slot].is_none() {
+                return slot;
             }
         }
     }
@@ -131,14 +131,14 @@ mod tests {
         (1..).map(name).zip(weights.iter().copied()).collect()
     }
 
-    fn shares(numbers: &[usize], of: usize) -> Vec<usize> {
-        (0..of)
-            .map(|i| numbers.iter().filter(|n| **n == i).count())
+    fn shares(slots: &[usize], server_count: usize) -> Vec<usize> {
+        (0..server_count)
+            .map(|i| slots.iter().filter(|n| **n == i).count())
             .collect()
     }
 
     #[test]
-    fn turns_are_interleaved() {
+    fn round_robin_interleaves_servers() {
         assert_eq!(weighted_round_robin(&[3, 1]), [0, 0, 1, 0]);
         assert_eq!(weighted_round_robin(&[10, 10]), [0, 1]);
         assert_eq!(weighted_round_robin(&[0, 5]), [1]);
@@ -148,9 +148,9 @@ mod tests {
 
     #[test]
     fn coprime_weights_need_bounded_slots() {
-        let turns = weighted_round_robin(&[65535, 65521, 1]);
-        assert!(turns.len() < 4200, "{}", turns.len());
-        assert_eq!(shares(&turns, 3)[2], 1);
+        let sequence = weighted_round_robin(&[65535, 65521, 1]);
+        assert!(sequence.len() < 4200, "{}", sequence.len());
+        assert_eq!(shares(&sequence, 3)[2], 1);
     }
 
     #[test]
@@ -172,9 +172,9 @@ mod tests {
 
     #[test]
     fn the_order_of_servers_does_not_matter() {
-        let forth = servers(&[1, 2, 3]);
-        let back: Vec<_> = forth.iter().rev().cloned().collect();
-        let mirrored: Vec<usize> = maglev_table(&back).iter().map(|i| 2 - i).collect();
-        assert_eq!(maglev_table(&forth), mirrored);
+        let forward = servers(&[1, 2, 3]);
+        let reversed: Vec<_> = forward.iter().rev().cloned().collect();
+        let mirrored: Vec<usize> = maglev_table(&reversed).iter().map(|i| 2 - i).collect();
+        assert_eq!(maglev_table(&forward), mirrored);
     }
 }

@@ -66,8 +66,8 @@ impl Family {
         }
     }
 
-    fn matches_frontend(self, front: &Frontend) -> bool {
-        match front {
+    fn matches_frontend(self, frontend: &Frontend) -> bool {
+        match frontend {
             Frontend::Address(ip, _) => Self::from_ip(*ip) == self,
             Frontend::Mark { v6, .. } => *v6 == (self == Self::V6),
         }
@@ -79,7 +79,7 @@ impl Family {
 pub(super) struct FamilyTable {
     pub(super) family: Family,
     /// Conntrack timeout policies: name and declaration. A name always has the same declaration.
-    pub(super) ages: Vec<(String, String)>,
+    pub(super) timeout_policies: Vec<(String, String)>,
     /// Sets: name and declaration. Their elements survive rule changes.
     pub(super) sets: Vec<(String, String)>,
     /// Chains: name and rules.
@@ -90,12 +90,12 @@ impl FamilyTable {
     /// Renders the body of the table.
     pub(super) fn body(&self) -> String {
         let mut text = String::new();
-        for (name, declared) in &self.ages {
+        for (name, declaration) in &self.timeout_policies {
             // Writing to a string can't fail.
-            let _ = writeln!(text, "  ct timeout {name} {{ {declared} }}");
+            let _ = writeln!(text, "  ct timeout {name} {{ {declaration} }}");
         }
-        for (name, declared) in &self.sets {
-            let _ = writeln!(text, "  set {name} {{ {declared} }}");
+        for (name, declaration) in &self.sets {
+            let _ = writeln!(text, "  set {name} {{ {declaration} }}");
         }
         for (name, lines) in &self.chains {
             let _ = writeln!(text, "  chain {name} {{");
@@ -125,14 +125,14 @@ pub(super) fn nft_table_name(table: &str) -> String {
     name
 }
 
-/// Builds the table of one family, or `None` if no front end uses it. `here` lists the local
+/// Builds the table of one family, or `None` if no front end uses it. `local_ips` lists the local
 /// addresses.
 pub(super) fn build_family_table(
     table: &Table,
     family: Family,
-    here: &[IpAddr],
+    local_ips: &[IpAddr],
 ) -> Option<FamilyTable> {
-    let fronts: Vec<&Frontend> = table
+    let frontends: Vec<&Frontend> = table
         .fronts
         .iter()
         .filter(|f| family.matches_frontend(f))
@@ -144,18 +144,18 @@ pub(super) fn build_family_table(
             Family::from_ip(s.ip) == family && !matches!(s.method, ForwardingMethod::Tunnel(_))
         })
         .collect();
-    if fronts.is_empty() {
+    if frontends.is_empty() {
         return None;
     }
     let mut writer = RuleBuilder {
         table,
         family,
-        fronts,
+        fronts: frontends,
         servers,
-        here,
-        part: FamilyTable {
+        local_ips,
+        output: FamilyTable {
             family,
-            ages: Vec::new(),
+            timeout_policies: Vec::new(),
             sets: Vec::new(),
             chains: Vec::new(),
         },
@@ -165,7 +165,7 @@ pub(super) fn build_family_table(
     } else {
         writer.add_nat_rules();
     }
-    Some(writer.part)
+    Some(writer.output)
 }
 
 /// Whether any server uses direct routing.
@@ -179,22 +179,22 @@ pub(super) fn uses_direct_routing(table: &Table) -> bool {
 /// How new connections are distributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Distribution {
-    Turns,
+    RoundRobin,
     Client { port: bool },
     Destination,
-    Greatest,
+    HighestWeight,
 }
 
 /// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so those
 /// schedulers hash instead (spec keepalived §6.3).
 fn distribution_for(table: &Table) -> Distribution {
     match table.scheduler {
-        Scheduler::Rr | Scheduler::Wrr => Distribution::Turns,
+        Scheduler::Rr | Scheduler::Wrr => Distribution::RoundRobin,
         Scheduler::Sh | Scheduler::Mh => Distribution::Client {
             port: table.flags.port,
         },
         Scheduler::Dh | Scheduler::Lblc | Scheduler::Lblcr => Distribution::Destination,
-        Scheduler::Fo | Scheduler::Ovf => Distribution::Greatest,
+        Scheduler::Fo | Scheduler::Ovf => Distribution::HighestWeight,
         Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => {
             Distribution::Client { port: true }
         }
@@ -214,19 +214,19 @@ struct RuleBuilder<'a> {
     family: Family,
     fronts: Vec<&'a Frontend>,
     servers: Vec<&'a Server>,
-    here: &'a [IpAddr],
-    part: FamilyTable,
+    local_ips: &'a [IpAddr],
+    output: FamilyTable,
 }
 
 impl RuleBuilder<'_> {
     fn add_nat_rules(&mut self) {
         let spread = self.scheduling_chain("jump", "to", distribution_for(self.table));
-        self.part.chains.push(("spread".to_owned(), spread));
+        self.output.chains.push(("spread".to_owned(), spread));
         for server in self.servers.clone() {
             let mut lines = Vec::from_iter(self.connection_limit_rule(server));
             lines.extend(self.persistence_rule(server));
             lines.push(self.dnat(server));
-            self.part
+            self.output
                 .chains
                 .push((server_object_name("to", server), lines));
         }
@@ -242,20 +242,20 @@ impl RuleBuilder<'_> {
 
     /// Applies the configured conntrack timeouts, before DNAT and after marks are set.
     fn add_timeout_rules(&mut self) {
-        let Some((name, declared)) = timeout_policy(self.table, self.family) else {
+        let Some((name, declaration)) = timeout_policy(self.table, self.family) else {
             return;
         };
-        let then = format!("ct state new ct timeout set \"{name}\"");
-        self.part.ages.push((name, declared));
+        let action = format!("ct state new ct timeout set \"{name}\"");
+        self.output.timeout_policies.push((name, declaration));
         for (hook, chain) in [("prerouting", "arrive_age"), ("output", "leave_age")] {
             let hook = format!("filter hook {hook} priority mangle + 5");
-            self.add_base_chain(&hook, chain, &then);
+            self.add_base_chain(&hook, chain, &action);
         }
     }
 
     fn add_direct_routing_rules(&mut self) {
-        let word = self.family.keyword();
-        let key = format!("{word} saddr . th sport . {word} daddr . th dport");
+        let family_keyword = self.family.keyword();
+        let key = format!("{family_keyword} saddr . th sport . {family_keyword} daddr . th dport");
         let address = self.family.address_type();
         let kind = format!("{address} . inet_service . {address} . inet_service");
         let is_tcp = self.table.protocol == Protocol::Tcp;
@@ -265,28 +265,28 @@ impl RuleBuilder<'_> {
             IDLE_TCP_S
         };
 
-        let mut known = Vec::new();
+        let mut lookup_rules = Vec::new();
         if is_tcp {
             // A client may reuse a port for a new connection.
-            known.push("tcp flags & (fin|syn|rst|ack) == syn goto spread".to_owned());
+            lookup_rules.push("tcp flags & (fin|syn|rst|ack) == syn goto spread".to_owned());
         }
-        let belongs = |s: &&Server| {
+        let dispatch_rule = |s: &&Server| {
             format!(
                 "{key} @{} goto {}",
                 connection_set_name(s),
                 server_object_name("via", s)
             )
         };
-        known.extend(self.servers.iter().map(belongs));
-        known.push("goto spread".to_owned());
-        self.part.chains.push(("known".to_owned(), known));
+        lookup_rules.extend(self.servers.iter().map(dispatch_rule));
+        lookup_rules.push("goto spread".to_owned());
+        self.output.chains.push(("known".to_owned(), lookup_rules));
 
         let by = match distribution_for(self.table) {
-            Distribution::Turns => Distribution::Client { port: true },
+            Distribution::RoundRobin => Distribution::Client { port: true },
             other => other,
         };
         let spread = self.scheduling_chain("goto", "via", by);
-        self.part.chains.push(("spread".to_owned(), spread));
+        self.output.chains.push(("spread".to_owned(), spread));
 
         let mut translated = Vec::new();
         for server in self.servers.clone() {
@@ -294,10 +294,11 @@ impl RuleBuilder<'_> {
             let mut lines = Vec::new();
             if is_tcp {
                 // The final ACK follows the FIN and must not refresh the entry.
-                let (says, ends) = ("tcp flags & (syn|psh) != 0", "tcp flags & (fin|rst) != 0");
-                lines.push(format!("{says} update @{open} {{ {key} }}"));
+                let (has_data, closing) =
+                    ("tcp flags & (syn|psh) != 0", "tcp flags & (fin|rst) != 0");
+                lines.push(format!("{has_data} update @{open} {{ {key} }}"));
                 lines.push(format!(
-                    "{ends} update @{open} {{ {key} timeout {CLOSED_TIMEOUT_S}s }}"
+                    "{closing} update @{open} {{ {key} timeout {CLOSED_TIMEOUT_S}s }}"
                 ));
             } else {
                 lines.push(format!("update @{open} {{ {key} }}"));
@@ -306,14 +307,16 @@ impl RuleBuilder<'_> {
             if server.method == ForwardingMethod::Nat {
                 translated.push(format!("{key} @{open} {}", self.dnat(server)));
                 lines.push("accept".to_owned());
-            } else if self.here.contains(&server.ip) {
+            } else if self.local_ips.contains(&server.ip) {
                 lines.push("accept".to_owned());
             } else {
                 lines.push(format!("dup to {}", server.ip));
                 lines.push("drop".to_owned());
             }
-            self.part.sets.push((open, dynamic_set_spec(&kind, idle_s)));
-            self.part
+            self.output
+                .sets
+                .push((open, dynamic_set_spec(&kind, idle_s)));
+            self.output
                 .chains
                 .push((server_object_name("via", server), lines));
         }
@@ -326,18 +329,20 @@ impl RuleBuilder<'_> {
         let hook = format!("filter hook prerouting priority {priority}");
         // A standby director that is also a real server holds the address on `lo` and must not
         // forward packets from the active director again.
-        let both = self
+        let is_local_server = self
             .servers
             .iter()
-            .any(|s| s.method == ForwardingMethod::Direct && self.here.contains(&s.ip));
-        let active = if both {
+            .any(|s| s.method == ForwardingMethod::Direct && self.local_ips.contains(&s.ip));
+        let active = if is_local_server {
             "fib daddr . iif type local "
         } else {
             ""
         };
         self.add_base_chain(&hook, "pass", &format!("{active}goto known"));
         if !translated.is_empty() {
-            self.part.chains.push(("translate".to_owned(), translated));
+            self.output
+                .chains
+                .push(("translate".to_owned(), translated));
             self.add_base_chain(
                 "nat hook prerouting priority dstnat",
                 "arrive",
@@ -353,14 +358,14 @@ impl RuleBuilder<'_> {
         let live = || self.servers.iter().filter(|s| s.weight > 0);
         if let Some(persistence) = &self.table.persistence {
             let client = self.client_key(persistence);
-            let stays = |s: &&Server| {
-                let (kept, to) = (
+            let sticky_rule = |s: &&Server| {
+                let (set_name, to) = (
                     persistence_set_name(s, persistence),
                     server_object_name(chain, s),
                 );
-                format!("{client} @{kept} {verb} {to}")
+                format!("{client} @{set_name} {verb} {to}")
             };
-            lines.extend(live().map(stays));
+            lines.extend(live().map(sticky_rule));
         }
         lines.extend(self.selection_rule(verb, chain, by));
         // A server's chain returns at its connection limit, so try each of the others in turn.
@@ -378,11 +383,11 @@ impl RuleBuilder<'_> {
     /// Builds the rule that returns from a server's chain at its connection limit. The count is
     /// kept in a set so that it survives rule changes.
     fn connection_limit_rule(&mut self, server: &Server) -> Option<String> {
-        let most = Some(server.upper).filter(|n| *n > 0)?;
-        let set = format!("{}/{most}", server_object_name("load", server));
-        let declared = "type inet_proto; flags dynamic; size 256;";
-        let line = format!("add @{set} {{ meta l4proto ct count over {most} }} return");
-        self.part.sets.push((set, declared.to_owned()));
+        let limit = Some(server.upper).filter(|n| *n > 0)?;
+        let set = format!("{}/{limit}", server_object_name("load", server));
+        let declaration = "type inet_proto; flags dynamic; size 256;";
+        let line = format!("add @{set} {{ meta l4proto ct count over {limit} }} return");
+        self.output.sets.push((set, declaration.to_owned()));
         Some(line)
     }
 
@@ -393,8 +398,9 @@ impl RuleBuilder<'_> {
         let persistence = persistence.filter(|_| server.weight > 0)?;
         let set = persistence_set_name(server, persistence);
         let line = format!("update @{set} {{ {} }}", self.client_key(persistence));
-        let declared = dynamic_set_spec(self.family.address_type(), persistence.timeout_s.max(1));
-        self.part.sets.push((set, declared));
+        let declaration =
+            dynamic_set_spec(self.family.address_type(), persistence.timeout_s.max(1));
+        self.output.sets.push((set, declaration));
         Some(line)
     }
 
@@ -408,35 +414,45 @@ impl RuleBuilder<'_> {
     }
 
     /// Adds a base chain that matches traffic to the virtual server.
-    fn add_base_chain(&mut self, hook: &str, name: &str, then: &str) {
-        let (word, protocol) = (self.family.keyword(), self.protocol());
-        let rule = |front: &&Frontend| match front {
-            Frontend::Address(ip, 0) => format!("{word} daddr {ip} meta l4proto {protocol} {then}"),
-            Frontend::Address(ip, port) => {
-                format!("{word} daddr {ip} {protocol} dport {port} {then}")
+    fn add_base_chain(&mut self, hook: &str, name: &str, action: &str) {
+        let (family_keyword, protocol) = (self.family.keyword(), self.protocol());
+        let rule = |frontend: &&Frontend| match frontend {
+            Frontend::Address(ip, 0) => {
+                format!("{family_keyword} daddr {ip} meta l4proto {protocol} {action}")
             }
-            Frontend::Mark { mark, .. } => format!("meta mark {mark} {then}"),
+            Frontend::Address(ip, port) => {
+                format!("{family_keyword} daddr {ip} {protocol} dport {port} {action}")
+            }
+            Frontend::Mark { mark, .. } => format!("meta mark {mark} {action}"),
         };
         let mut lines = vec![format!("type {hook};")];
         lines.extend(self.fronts.iter().map(rule));
-        self.part.chains.push((name.to_owned(), lines));
+        self.output.chains.push((name.to_owned(), lines));
     }
 
     /// Builds the rule that selects a server for a new connection, or `None` if there is no server.
     fn selection_rule(&self, verb: &str, chain: &str, spread: Distribution) -> Option<String> {
-        let even = ignores_weights(self.table.scheduler);
-        let weight = |s: &&Server| if even { s.weight.min(1) } else { s.weight };
+        let equal_weights = ignores_weights(self.table.scheduler);
+        let weight = |s: &&Server| {
+            if equal_weights {
+                s.weight.min(1)
+            } else {
+                s.weight
+            }
+        };
         let target = |i: usize| format!("{verb} {}", server_object_name(chain, self.servers[i]));
-        let word = self.family.keyword();
+        let family_keyword = self.family.keyword();
         let by = match spread {
-            Distribution::Turns => None,
-            Distribution::Client { port: true } => Some(format!("{word} saddr . th sport")),
+            Distribution::RoundRobin => None,
+            Distribution::Client { port: true } => {
+                Some(format!("{family_keyword} saddr . th sport"))
+            }
             Distribution::Client { port: false } => Some(match &self.table.persistence {
                 Some(persistence) => self.client_key(persistence),
-                None => format!("{word} saddr"),
+                None => format!("{family_keyword} saddr"),
             }),
-            Distribution::Destination => Some(format!("{word} daddr")),
-            Distribution::Greatest => {
+            Distribution::Destination => Some(format!("{family_keyword} daddr")),
+            Distribution::HighestWeight => {
                 let live = (0..self.servers.len()).filter(|i| self.servers[*i].weight > 0);
                 return live
                     .rev()
@@ -444,7 +460,7 @@ impl RuleBuilder<'_> {
                     .map(target);
             }
         };
-        let numbers = match by {
+        let slot_servers = match by {
             None => {
                 slots::weighted_round_robin(&self.servers.iter().map(weight).collect::<Vec<_>>())
             }
@@ -453,17 +469,17 @@ impl RuleBuilder<'_> {
                 slots::maglev_table(&self.servers.iter().map(named).collect::<Vec<_>>())
             }
         };
-        let first = *numbers.first()?;
-        if numbers.iter().all(|n| *n == first) {
+        let first = *slot_servers.first()?;
+        if slot_servers.iter().all(|n| *n == first) {
             return Some(target(first));
         }
-        let count = numbers.len();
+        let count = slot_servers.len();
         let number = match by {
             None => format!("numgen inc mod {count}"),
             Some(key) => format!("jhash {key} mod {count} seed {HASH_SEED:#x}"),
         };
         let entries: Vec<String> = (0..)
-            .zip(numbers)
+            .zip(slot_servers)
             .map(|(n, i)| format!("{n} : {}", target(i)))
             .collect();
         Some(format!("{number} vmap {{ {} }}", entries.join(", ")))
@@ -499,9 +515,11 @@ fn timeout_policy(table: &Table, family: Family) -> Option<(String, String)> {
     let states: Vec<(&str, u32)> = match table.protocol {
         Protocol::Tcp => {
             let open = tcp_s.map(|s| ("established", s));
-            let ends = ["fin_wait", "close_wait", "last_ack", "time_wait"];
-            let ends = tcp_end_s.map(|s| ends.map(|state| (state, s)));
-            open.into_iter().chain(ends.into_iter().flatten()).collect()
+            let closing = ["fin_wait", "close_wait", "last_ack", "time_wait"];
+            let closing = tcp_end_s.map(|s| closing.map(|state| (state, s)));
+            open.into_iter()
+                .chain(closing.into_iter().flatten())
+                .collect()
         }
         Protocol::Udp => {
             let both = udp_s.map(|s| ["unreplied", "replied"].map(|state| (state, s)));
@@ -519,11 +537,11 @@ fn timeout_policy(table: &Table, family: Family) -> Option<(String, String)> {
         .iter()
         .map(|(state, s)| format!("{state} : {s}"))
         .collect();
-    let word = family.keyword();
+    let family_keyword = family.keyword();
     Some((
         name,
         format!(
-            "protocol {protocol}; l3proto {word}; policy = {{ {} }};",
+            "protocol {protocol}; l3proto {family_keyword}; policy = {{ {} }};",
             policy.join(", ")
         ),
     ))
@@ -534,9 +552,9 @@ fn dynamic_set_spec(kind: &str, timeout_s: u32) -> String {
 }
 
 /// Returns the name of a per-server chain or set.
-fn server_object_name(what: &str, server: &Server) -> String {
+fn server_object_name(prefix: &str, server: &Server) -> String {
     let ip = server.ip.to_string().replace(':', "_");
-    format!("{what}_{ip}/{}", server.port)
+    format!("{prefix}_{ip}/{}", server.port)
 }
 
 /// Returns the name of a server's persistence set. A set's timeout is immutable, so it is part of
@@ -564,10 +582,10 @@ pub(super) fn server_of_chain(chain: &str) -> Option<SocketAddr> {
 
 /// Describes the features that nftables approximates or ignores (spec keepalived §5.5).
 pub(in crate::balance::dataplane) fn unsupported_features(table: &Table) -> Vec<String> {
-    let mut said = Vec::new();
+    let mut warnings = Vec::new();
     let direct = uses_direct_routing(table);
     let scheduler = names::scheduler(table.scheduler);
-    let instead = match table.scheduler {
+    let fallback = match table.scheduler {
         Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => {
             Some("cannot compare connection counts; hashing the client's address and port instead")
         }
@@ -581,43 +599,43 @@ pub(in crate::balance::dataplane) fn unsupported_features(table: &Table) -> Vec<
         ),
         _ => None,
     };
-    said.extend(instead.map(|instead| format!("scheduler {scheduler}: nftables {instead}")));
+    warnings.extend(fallback.map(|fallback| format!("scheduler {scheduler}: nftables {fallback}")));
     if table.timeouts != Timeouts::default() && direct {
-        said.push(
+        warnings.push(
             "timeouts: ignored, because nftables does not track connections with direct routing"
                 .to_owned(),
         );
     }
     if table.one_packet {
-        said.push("ops: nftables balances connections, not individual packets".to_owned());
+        warnings.push("ops: nftables balances connections, not individual packets".to_owned());
     }
     let engine = table.persistence.as_ref().and_then(|p| p.engine.as_ref());
     if let Some(engine) = engine {
-        said.push(format!(
+        warnings.push(format!(
             "persistence_engine {engine}: nftables identifies clients by address only"
         ));
     }
     for server in &table.servers {
         let name = SocketAddr::new(server.ip, server.port);
         if matches!(server.method, ForwardingMethod::Tunnel(_)) {
-            said.push(format!(
+            warnings.push(format!(
                 "server {name}: gets no traffic, because nftables does not support tunnels; use \
                  NAT or DR"
             ));
         }
         if server.upper > 0 && direct {
-            said.push(format!(
+            warnings.push(format!(
                 "server {name}: uthreshold is ignored, because nftables does not count \
                  connections with direct routing"
             ));
         }
         if server.lower > 0 {
-            said.push(format!(
+            warnings.push(format!(
                 "server {name}: lthreshold is ignored; new connections resume below uthreshold"
             ));
         }
     }
-    said
+    warnings
 }
 
 #[cfg(test)]

@@ -23,11 +23,11 @@ impl NftTransaction {
     pub(super) fn new(
         name: &str,
         family: Family,
-        wanted: Option<&FamilyTable>,
+        desired: Option<&FamilyTable>,
         listed: Option<&str>,
     ) -> Self {
         let table = format!("{} {name}", family.keyword());
-        let Some(part) = wanted else {
+        let Some(family_table) = desired else {
             return Self(format!("delete table {table}\n"));
         };
         // The table may have been deleted since it was listed.
@@ -36,15 +36,20 @@ impl NftTransaction {
         for chain in object_names(listed, "chain") {
             text.push_str(&format!("delete chain {table} {chain}\n"));
         }
-        let is_wanted = |set: &&str| part.sets.iter().any(|(name, _)| name == set);
+        let is_wanted = |set: &&str| family_table.sets.iter().any(|(name, _)| name == set);
         for set in object_names(listed, "set").filter(|set| !is_wanted(set)) {
             text.push_str(&format!("delete set {table} {set}\n"));
         }
-        let is_wanted = |age: &&str| part.ages.iter().any(|(name, _)| name == age);
-        for age in timeout_policy_names(listed).filter(|age| !is_wanted(age)) {
-            text.push_str(&format!("delete ct timeout {table} {age}\n"));
+        let is_wanted = |policy: &&str| {
+            family_table
+                .timeout_policies
+                .iter()
+                .any(|(name, _)| name == policy)
+        };
+        for policy in timeout_policy_names(listed).filter(|policy| !is_wanted(policy)) {
+            text.push_str(&format!("delete ct timeout {table} {policy}\n"));
         }
-        text.push_str(&format!("table {table} {{\n{}}}\n", part.body()));
+        text.push_str(&format!("table {table} {{\n{}}}\n", family_table.body()));
         Self(text)
     }
 
@@ -54,10 +59,10 @@ impl NftTransaction {
 }
 
 /// Returns the listed servers that are no longer wanted.
-pub(super) fn removed_servers(listed: &str, wanted: &FamilyTable) -> Vec<SocketAddr> {
-    let stays = |chain: &&str| wanted.chains.iter().any(|(name, _)| name == chain);
-    let gone = object_names(listed, "chain").filter(|chain| !stays(chain));
-    gone.filter_map(text::server_of_chain).collect()
+pub(super) fn removed_servers(listed: &str, desired: &FamilyTable) -> Vec<SocketAddr> {
+    let is_desired = |chain: &&str| desired.chains.iter().any(|(name, _)| name == chain);
+    let removed = object_names(listed, "chain").filter(|chain| !is_desired(chain));
+    removed.filter_map(text::server_of_chain).collect()
 }
 
 /// Returns the names of all objects of one kind in a listed table.
@@ -74,11 +79,11 @@ fn timeout_policy_names(listed: &str) -> impl Iterator<Item = &str> {
     lines.filter_map(|line| line.strip_prefix("ct timeout ")?.strip_suffix(" {"))
 }
 
-/// Returns the seal chain name, which certifies that the listing was produced from `part` and is
-/// unmodified.
-pub(super) fn seal_chain_name(part: &FamilyTable, listed: &str) -> String {
+/// Returns the seal chain name, which certifies that the listing was produced from `family_table`
+/// and is unmodified.
+pub(super) fn seal_chain_name(family_table: &FamilyTable, listed: &str) -> String {
     let mut hasher = Md5::new();
-    hasher.update(part.body());
+    hasher.update(family_table.body());
     let mut skipping = false;
     for line in listed.lines().filter(|l| !l.trim().is_empty()) {
         let is_seal = line
@@ -95,11 +100,11 @@ pub(super) fn seal_chain_name(part: &FamilyTable, listed: &str) -> String {
 }
 
 /// Whether the listed table matches the desired one.
-pub(super) fn is_sealed(wanted: Option<&FamilyTable>, listed: Option<&str>) -> bool {
-    match (wanted, listed) {
+pub(super) fn is_sealed(desired: Option<&FamilyTable>, listed: Option<&str>) -> bool {
+    match (desired, listed) {
         (None, None) => true,
-        (Some(part), Some(listed)) => {
-            let seal = seal_chain_name(part, listed);
+        (Some(family_table), Some(listed)) => {
+            let seal = seal_chain_name(family_table, listed);
             seal_chain_names(listed).eq([seal.as_str()])
         }
         _ => false,
@@ -133,11 +138,11 @@ mod tests {
 }
 ";
 
-    fn part(chains: &[&str]) -> FamilyTable {
+    fn family_table(chains: &[&str]) -> FamilyTable {
         let chain = |name: &&str| ((*name).to_owned(), vec!["accept".to_owned()]);
         FamilyTable {
             family: Family::V4,
-            ages: Vec::new(),
+            timeout_policies: Vec::new(),
             sets: Vec::new(),
             chains: chains.iter().map(chain).collect(),
         }
@@ -145,13 +150,13 @@ mod tests {
 
     #[test]
     fn transaction_preserves_needed_sets() {
-        let mut part = part(&["to_10.0.0.2/80"]);
+        let mut family_table = family_table(&["to_10.0.0.2/80"]);
         let set = |name: &str| (name.to_owned(), "type ipv4_addr;".to_owned());
-        part.sets = vec![set("open_10.0.0.2/80")];
-        let text = |part: &FamilyTable| {
-            NftTransaction::new("web", Family::V4, Some(part), Some(LISTED)).text()
+        family_table.sets = vec![set("open_10.0.0.2/80")];
+        let text = |family_table: &FamilyTable| {
+            NftTransaction::new("web", Family::V4, Some(family_table), Some(LISTED)).text()
         };
-        insta::assert_snapshot!(text(&part), @"
+        insta::assert_snapshot!(text(&family_table), @"
             add table ip web
             flush table ip web
             delete chain ip web to_10.0.0.1/80
@@ -164,27 +169,27 @@ mod tests {
               }
             }
         ");
-        part.sets = vec![set("open_10.0.0.1/80")];
-        let text = text(&part);
+        family_table.sets = vec![set("open_10.0.0.1/80")];
+        let text = text(&family_table);
         assert!(!text.contains("delete set"), "{text}");
     }
 
     #[test]
     fn a_changed_rule_breaks_the_seal() {
-        let part = part(&["to_10.0.0.1/80"]);
+        let family_table = family_table(&["to_10.0.0.1/80"]);
         let sealed = |listed: &str| {
-            let seal = seal_chain_name(&part, listed);
+            let seal = seal_chain_name(&family_table, listed);
             let end = listed.rfind('}').unwrap();
             format!("{}\n\tchain {seal} {{\n\t}}\n}}\n", &listed[..end])
         };
         assert!(is_unfinished(LISTED));
-        assert!(!is_sealed(Some(&part), Some(LISTED)));
+        assert!(!is_sealed(Some(&family_table), Some(LISTED)));
         let listed = sealed(LISTED);
         assert!(!is_unfinished(&listed));
-        assert!(is_sealed(Some(&part), Some(&listed)));
+        assert!(is_sealed(Some(&family_table), Some(&listed)));
         let changed = listed.replace("10.0.0.1:80", "10.0.0.9:80");
-        assert!(!is_sealed(Some(&part), Some(&changed)));
-        let other = self::part(&["to_10.0.0.1/80", "spread"]);
+        assert!(!is_sealed(Some(&family_table), Some(&changed)));
+        let other = self::family_table(&["to_10.0.0.1/80", "spread"]);
         assert!(!is_sealed(Some(&other), Some(&listed)));
         assert!(!is_sealed(None, Some(&listed)));
         assert!(is_sealed(None, None));
@@ -192,7 +197,7 @@ mod tests {
 
     #[test]
     fn removed_servers_are_found_by_chain_name() {
-        let gone = removed_servers(LISTED, &part(&["to_10.0.0.1/80"]));
-        assert_eq!(gone, ["[fd00::1]:8080".parse().unwrap()]);
+        let removed = removed_servers(LISTED, &family_table(&["to_10.0.0.1/80"]));
+        assert_eq!(removed, ["[fd00::1]:8080".parse().unwrap()]);
     }
 }

@@ -30,8 +30,8 @@ fn table() -> Table {
 }
 
 /// Renders all tables of a resource.
-fn text(table: &Table, here: &[IpAddr]) -> String {
-    let parts = Family::BOTH.map(|family| build_family_table(table, family, here));
+fn text(table: &Table, local: &[IpAddr]) -> String {
+    let parts = Family::BOTH.map(|family| build_family_table(table, family, local));
     let text = |part: &FamilyTable| {
         let family = part.family.keyword();
         format!(
@@ -44,12 +44,12 @@ fn text(table: &Table, here: &[IpAddr]) -> String {
 }
 
 #[test]
-fn weighted_turns() {
+fn weighted_round_robin() {
     insta::assert_snapshot!(text(&table(), &[]));
 }
 
 #[test]
-fn clients_that_stay_a_full_server_and_a_drained_one() {
+fn persistence_with_limited_and_drained_servers() {
     let mut table = table();
     table.persistence = Some(Persistence {
         timeout_s: 300,
@@ -64,7 +64,7 @@ fn clients_that_stay_a_full_server_and_a_drained_one() {
 }
 
 #[test]
-fn marks_of_both_families_and_the_greatest_weight() {
+fn dual_stack_marks_with_failover_scheduler() {
     let mut table = table();
     table.scheduler = Scheduler::Fo;
     table.fronts = vec![
@@ -80,7 +80,7 @@ fn marks_of_both_families_and_the_greatest_weight() {
 
 /// Includes a real server that is also a director, and a sorry server reached by NAT.
 #[test]
-fn packets_that_go_on_unchanged() {
+fn direct_routing() {
     let mut table = table();
     table.scheduler = Scheduler::Fo;
     table.servers[0].method = ForwardingMethod::Direct;
@@ -88,8 +88,8 @@ fn packets_that_go_on_unchanged() {
     table
         .servers
         .push(server("10.0.3.1", 0, ForwardingMethod::Nat));
-    let here = table.servers[1].ip;
-    insta::assert_snapshot!(text(&table, &[here]));
+    let local = table.servers[1].ip;
+    insta::assert_snapshot!(text(&table, &[local]));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn resource_names_are_escaped_for_nft() {
 }
 
 #[test]
-fn what_is_missing_is_said() {
+fn unsupported_features_are_reported() {
     let mut table = table();
     assert_eq!(unsupported_features(&table), [""; 0]);
     table.scheduler = Scheduler::Wlc;
