@@ -362,23 +362,7 @@ fn build_response(answer: ApiResponse, view: &request::View, version: &str) -> R
     response
 }
 
-/// Parses a query string.
+/// Parses a query string. A malformed percent escape is left as it is.
 fn parse_query(query: &str) -> impl Iterator<Item = (String, String)> + '_ {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    pairs.map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (url_decode(name), url_decode(value))
-    })
-}
-
-/// Decodes a URL component: `%2F` becomes `/`, and `+` a space.
-fn url_decode(text: &str) -> String {
-    let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
-    while let Some(byte) = bytes.get(at) {
-        let hex = text.get(at + 1..at + 3).filter(|_| *byte == b'%');
-        let code = hex.and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        at += if code.is_some() { 3 } else { 1 };
-        out.push(code.unwrap_or(if *byte == b'+' { b' ' } else { *byte }));
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    form_urlencoded::parse(query.as_bytes()).into_owned()
 }

@@ -1,6 +1,16 @@
 //! Parsers for request headers and form fields. All input is untrusted; anything malformed is
 //! treated as absent.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// The bytes that are percent-encoded in a form or query field.
+const FIELD_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~')
+    .remove(b'/');
+
 /// Returns the host of `host:7630` or `[fd00::1]:7630`: a name, or an address without brackets.
 pub fn host(authority: &str) -> Option<&str> {
     if let Some(rest) = authority.strip_prefix('[') {
@@ -36,34 +46,26 @@ pub fn bearer(header: &str) -> Option<&str> {
 pub fn field(form: &str, name: &str) -> Option<String> {
     let mut fields = form.split('&').filter_map(|field| field.split_once('='));
     let (_, value) = fields.find(|field| field.0 == name)?;
-    let mut bytes = value.bytes();
-    let mut read = Vec::with_capacity(value.len());
-    while let Some(byte) = bytes.next() {
-        read.push(match byte {
-            b'+' => b' ',
-            b'%' => digit(bytes.next()?)? << 4 | digit(bytes.next()?)?,
-            other => other,
-        });
-    }
-    String::from_utf8(read).ok()
+    // `form_urlencoded` would accept malformed escapes and replace invalid UTF-8.
+    percent_decode(&value.replace('+', " "))
 }
 
-fn digit(letter: u8) -> Option<u8> {
-    let value = char::from(letter).to_digit(16)?;
-    u8::try_from(value).ok()
+/// Decodes percent-encoded text. Returns `None` if an escape is malformed or the result is not
+/// UTF-8.
+pub(crate) fn percent_decode(text: &str) -> Option<String> {
+    let starts_with_hex_pair = |rest: &str| {
+        let digits = rest.as_bytes().get(..2);
+        digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    };
+    if !text.split('%').skip(1).all(starts_with_hex_pair) {
+        return None;
+    }
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
 /// Percent-encodes text for a form or query field.
 pub fn as_field(text: &str) -> String {
-    let mut written = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-            written.push(char::from(byte));
-        } else {
-            written.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    written
+    utf8_percent_encode(text, FIELD_ESCAPES).to_string()
 }
 
 /// Accepts only a path on this site. Browsers treat `//host` and `/\host` as other hosts.

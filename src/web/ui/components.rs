@@ -2,6 +2,7 @@
 //! escaped.
 
 use maud::{Markup, Render, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::i18n::Locale;
 use crate::terms::DateTime;
@@ -76,33 +77,9 @@ pub(super) fn node_link(id: &str) -> Markup {
 
 /// Percent-encodes everything except ASCII letters, digits, `-`, `_` and `~`.
 pub(super) fn percent_encode(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => {
-                out.push(char::from(byte));
-            }
-            // This includes dots, since `.` and `..` would change the path.
-            other => out.push_str(&format!("%{other:02X}")),
-        }
-    }
-    out
-}
-
-/// Decodes percent-encoded text. Returns `None` if it is invalid.
-pub(super) fn percent_decode(text: &str) -> Option<String> {
-    let mut bytes = text.bytes();
-    let mut out = Vec::new();
-    while let Some(byte) = bytes.next() {
-        out.push(match byte {
-            b'%' => {
-                let digits = [bytes.next()?, bytes.next()?];
-                u8::from_str_radix(std::str::from_utf8(&digits).ok()?, 16).ok()?
-            }
-            other => other,
-        });
-    }
-    String::from_utf8(out).ok()
+    // Dots are encoded too, since `.` and `..` would change the path.
+    const ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPES).to_string()
 }
 
 /// Renders a shell command that one click selects.

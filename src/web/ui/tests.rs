@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 
-use super::components::{
-    message_with_commands, node_link, percent_decode, percent_encode, render_hint,
-};
+use super::components::{message_with_commands, node_link, percent_encode, render_hint};
 use super::overview::choose_headline;
 use super::snapshot::PageContext;
 use super::{View, failure_page};
 use crate::cib::Cib;
 use crate::daemon::DaemonSnapshot;
 use crate::i18n::Locale;
+use crate::remote_access::parse::percent_decode;
 use crate::rpc::{Caller, ClusterStatus, MetricsResponse, UserCredential};
 use crate::xml::Limits;
 use systole_admin::access::connect_impersonating;
