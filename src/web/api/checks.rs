@@ -14,7 +14,7 @@ use systole_admin::reports::drill::{DrillReport, Scenario, simulate};
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Loss {
+pub(super) struct DrillRequest {
     /// Simulate the loss of this node.
     node: Option<String>,
     /// Simulate the loss of all nodes of this site at once.
@@ -45,7 +45,7 @@ pub(super) struct Moves {
 }
 
 pub(super) fn run_drill(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let sent: Loss = ask.json_body()?;
+    let sent: DrillRequest = ask.json_body()?;
     let scenario = match (sent.node, sent.site) {
         (Some(node), _) => Scenario::Node(node),
         (None, Some(name)) => Scenario::Site {

@@ -11,7 +11,7 @@ use systole_admin::completion::{Candidate, Offer, in_text};
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Edited {
+pub(super) struct CompletionRequest {
     /// Statements in crm shell syntax.
     text: String,
     /// Cursor position in UTF-16 code units, as in browsers and editors. Defaults to the end.
@@ -29,7 +29,7 @@ pub(super) struct Completions {
 }
 
 pub(super) fn list_completions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let Edited { text, at } = ask.json_body()?;
+    let CompletionRequest { text, at } = ask.json_body()?;
     let at = at.map_or(text.len(), |at| utf16_to_byte_offset(&text, at));
     let Offer { from, words } = in_text(&ask.seen.cib()?, &text, at);
     let from = text[..from].encode_utf16().count();

@@ -47,9 +47,9 @@ impl Time {
 /// strings.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = Object))]
-pub(super) struct More(Value);
+pub(super) struct DaemonDetails(Value);
 
-impl From<Value> for More {
+impl From<Value> for DaemonDetails {
     fn from(mut value: Value) -> Self {
         for_each_object(&mut value["peers"], |peer| {
             normalize_enum_field(peer, "state")
@@ -144,7 +144,7 @@ mod tests {
             "peers": [{"id": 2, "state": {"Alive": {"incarnation": 5}}}, {"id": 3, "state": "Expired"}],
             "fencing": {"history": [{"state": "Done", "action": "Reboot", "completed_ms": 1500}]},
         });
-        let more = More::from(more);
+        let more = DaemonDetails::from(more);
         let expected = json!({
             "pid": 7,
             "peers": [{"id": 2, "state": "alive", "incarnation": 5}, {"id": 3, "state": "expired"}],

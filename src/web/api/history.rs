@@ -83,7 +83,7 @@ impl From<TransitionReport> for Transition {
 /// A node whose transitions are missing from the list.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Missing {
+struct MissingNode {
     /// The node's name.
     node: Option<String>,
     /// Why its transitions are unavailable.
@@ -96,13 +96,13 @@ struct Missing {
 pub(super) struct Transitions {
     transitions: Vec<Transition>,
     /// Nodes that were unreachable or do not support the request yet.
-    missing: Vec<Missing>,
+    missing: Vec<MissingNode>,
 }
 
 /// A configuration change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct Changed {
+pub(super) struct ConfigurationChange {
     number: u64,
     index: u64,
     time: Time,
@@ -112,12 +112,12 @@ pub(super) struct Changed {
     uid: Option<u32>,
     node: String,
     comment: String,
-    objects: Vec<Concerned>,
+    objects: Vec<ChangedObject>,
     patch: Option<String>,
     configuration: Option<String>,
 }
 
-impl From<ChangeReport> for Changed {
+impl From<ChangeReport> for ConfigurationChange {
     fn from(report: ChangeReport) -> Self {
         Self {
             number: report.number,
@@ -139,13 +139,13 @@ impl From<ChangeReport> for Changed {
 /// An affected object, and how it changed.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Concerned {
+struct ChangedObject {
     id: String,
     #[cfg_attr(test, schema(value_type = String))]
     how: ObjectChangeKind,
 }
 
-impl From<AffectedObject> for Concerned {
+impl From<AffectedObject> for ChangedObject {
     fn from(object: AffectedObject) -> Self {
         Self {
             id: object.id,
@@ -158,13 +158,13 @@ impl From<AffectedObject> for Concerned {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changes {
-    changes: Vec<Changed>,
+    changes: Vec<ConfigurationChange>,
 }
 
 /// `crm cib diff`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct Difference {
+pub(super) struct ConfigurationDiff {
     from: u64,
     to: u64,
     /// Changed lines in crm shell syntax, prefixed with `+` or `-`.
@@ -199,7 +199,7 @@ pub(super) fn list_history(ask: &mut ApiRequest) -> Result<ApiResponse, Problem>
 pub(super) fn list_transitions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let last = entry_limit(ask)?;
     let (found, missing) = transitions::list(&mut ask.seen, &ask.data, last)?;
-    let missing = missing.into_iter().map(|it| Missing {
+    let missing = missing.into_iter().map(|it| MissingNode {
         node: it.node,
         why: it.why,
     });
@@ -245,7 +245,7 @@ pub(super) fn list_changes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem>
     found.retain(|one| before.is_none_or(|before| one.number < before));
     let newest = found.len().saturating_sub(last);
     let reports = found[newest..].iter().map(ChangeReport::from);
-    let changes = reports.map(Changed::from).collect();
+    let changes = reports.map(ConfigurationChange::from).collect();
     ApiResponse::json(Changes { changes })
 }
 
@@ -260,11 +260,11 @@ pub(super) fn get_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     };
     let Some((from, to)) = word.split_once("..") else {
         let found = fetch_entry(&mut ask.seen, number(&word)?)?;
-        return ApiResponse::json(Changed::from(ChangeReport::from(&found)));
+        return ApiResponse::json(ConfigurationChange::from(ChangeReport::from(&found)));
     };
     let (from, to) = (number(from)?, number(to)?);
     let old = configuration_after(&fetch_entry(&mut ask.seen, from)?)?;
     let new = configuration_after(&fetch_entry(&mut ask.seen, to)?)?;
     let diff = lines_changed(&old, &new);
-    ApiResponse::json(Difference { from, to, diff })
+    ApiResponse::json(ConfigurationDiff { from, to, diff })
 }

@@ -275,7 +275,7 @@ async fn try_handle_route(
 /// Reads the request body, enforcing the size and time limits.
 async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     let most = match route.takes {
-        "Wanted" | "Edited" => Limits::CIB.bytes,
+        "DesiredConfiguration" | "CompletionRequest" => Limits::CIB.bytes,
         _ => MAX_BODY_BYTES,
     };
     let body = tokio::time::timeout(PATIENCE, to_bytes(body, most)).await;

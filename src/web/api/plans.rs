@@ -24,21 +24,21 @@ use systole_admin::ops::config_history::fetch_entry;
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Wanted {
+pub(super) struct DesiredConfiguration {
     /// Statements in crm shell syntax, or XML.
     text: String,
     /// Syntax of the text. If omitted, it is detected from the first character.
-    language: Option<Written>,
+    language: Option<ConfigurationSyntax>,
     /// `replace` deletes all objects that the text does not name, except nodes; `update` keeps
     /// them.
     #[serde(default)]
-    how: Becomes,
+    how: ApplyMode,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
-enum Written {
+enum ConfigurationSyntax {
     Crm,
     Xml,
 }
@@ -46,7 +46,7 @@ enum Written {
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
-enum Becomes {
+enum ApplyMode {
     #[default]
     Replace,
     Update,
@@ -56,7 +56,7 @@ enum Becomes {
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Under {
+pub(super) struct CommitParameters {
     /// Return the plan without applying the change.
     #[serde(default)]
     dry_run: bool,
@@ -76,7 +76,7 @@ const COMMIT_OPTION_FIELDS: [&str; 4] = ["dry_run", "shown", "comment", "confirm
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Deed {
+pub(super) struct ActionParameters {
     /// For `cleanup` and `refresh`: act only on this node.
     node: Option<String>,
     /// For `maintenance` of a resource: false ends maintenance.
@@ -90,7 +90,7 @@ pub(super) struct Deed {
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Place {
+pub(super) struct MoveRequest {
     /// The resource's id.
     resource: String,
     /// The target node. If omitted, the resource is moved off its current node.
@@ -106,7 +106,7 @@ pub(super) struct Place {
 /// The predicted effects of a change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct Planned {
+pub(super) struct PlanPreview {
     #[serde(flatten)]
     plan: Plan,
     /// True if the change affects neither the configuration nor any running resource.
@@ -115,7 +115,7 @@ pub(super) struct Planned {
     away_ms: Option<u64>,
 }
 
-impl From<Plan> for Planned {
+impl From<Plan> for PlanPreview {
     fn from(plan: Plan) -> Self {
         let away = |it: &Interrupted| it.expected_ms;
         let all: Option<Vec<u64>> = plan.interrupted.iter().map(away).collect();
@@ -130,7 +130,7 @@ impl From<Plan> for Planned {
 /// The result of a change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct Done {
+pub(super) struct ChangeResult {
     /// The equivalent shell command.
     command: String,
     /// Whether anything was changed.
@@ -142,7 +142,7 @@ pub(super) struct Done {
 /// The change awaiting confirmation.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct OnTrial {
+pub(super) struct TrialStatus {
     /// Null if no change is awaiting confirmation.
     trial: Option<Trial>,
 }
@@ -151,23 +151,23 @@ pub(super) struct OnTrial {
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(super) struct Word {
+pub(super) struct EndTrialRequest {
     /// Comment for the configuration history.
     #[serde(default)]
     comment: String,
 }
 
-impl Wanted {
+impl DesiredConfiguration {
     fn change(&self) -> ChangeRequest {
         ChangeRequest::Text {
             text: self.text.clone(),
             language: self.language.map(|language| match language {
-                Written::Crm => InputFormat::Crm,
-                Written::Xml => InputFormat::Xml,
+                ConfigurationSyntax::Crm => InputFormat::Crm,
+                ConfigurationSyntax::Xml => InputFormat::Xml,
             }),
             how: match self.how {
-                Becomes::Replace => LoadMode::Replace,
-                Becomes::Update => LoadMode::Update,
+                ApplyMode::Replace => LoadMode::Replace,
+                ApplyMode::Update => LoadMode::Update,
             },
         }
     }
@@ -175,7 +175,9 @@ impl Wanted {
 
 /// Splits the request body into the change and its commit options. Unknown fields are rejected,
 /// since they may have been meant to restrict the change.
-fn parse_change_body<T: DeserializeOwned>(ask: &ApiRequest) -> Result<(T, Under), Problem> {
+fn parse_change_body<T: DeserializeOwned>(
+    ask: &ApiRequest,
+) -> Result<(T, CommitParameters), Problem> {
     let mut wanted: Map<String, Value> = ask.json_body()?;
     let terms = COMMIT_OPTION_FIELDS
         .iter()
@@ -192,14 +194,14 @@ fn parse_change_body<T: DeserializeOwned>(ask: &ApiRequest) -> Result<(T, Under)
 fn compute_plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<ApiResponse, Problem> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    ApiResponse::json(Planned::from(plan(access, change)?))
+    ApiResponse::json(PlanPreview::from(plan(access, change)?))
 }
 
 /// Commits the change, or returns its plan for a dry run.
 fn commit_or_plan(
     ask: &mut ApiRequest,
     change: &ChangeRequest,
-    terms: Under,
+    terms: CommitParameters,
 ) -> Result<ApiResponse, Problem> {
     if terms.dry_run {
         return compute_plan(&mut ask.seen, change);
@@ -210,7 +212,7 @@ fn commit_or_plan(
         confirm_within_s: terms.confirm_within_s.filter(|seconds| *seconds > 0),
     };
     let CommitOutcome { changed, notes } = commit(ask.cluster(), change, &terms)?;
-    ApiResponse::json(Done {
+    ApiResponse::json(ChangeResult {
         command: change.command_line(),
         changed,
         notes,
@@ -218,13 +220,13 @@ fn commit_or_plan(
 }
 
 pub(super) fn preview_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (wanted, _): (Wanted, _) = parse_change_body(ask)?;
+    let (wanted, _): (DesiredConfiguration, _) = parse_change_body(ask)?;
     // A preview changes nothing, so it works without quorum.
     compute_plan(&mut ask.seen, &wanted.change())
 }
 
 pub(super) fn submit_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (wanted, terms): (Wanted, _) = parse_change_body(ask)?;
+    let (wanted, terms): (DesiredConfiguration, _) = parse_change_body(ask)?;
     commit_or_plan(ask, &wanted.change(), terms)
 }
 
@@ -234,7 +236,7 @@ pub(super) fn roll_back(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
         Failure::usage(format!("{word:?} is not a change number"))
             .cure("GET /api/v1/changes lists them")
     })?;
-    let mut terms: Under = ask.json_body()?;
+    let mut terms: CommitParameters = ask.json_body()?;
     let usual = || format!("rolled back to change {number}");
     terms.comment.get_or_insert_with(usual);
     // Report a nonexistent change before any other error.
@@ -244,7 +246,7 @@ pub(super) fn roll_back(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
 
 pub(super) fn get_unconfirmed_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let trial = full_status(ask)?.trial;
-    ApiResponse::json(OnTrial { trial })
+    ApiResponse::json(TrialStatus { trial })
 }
 
 pub(super) fn confirm(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
@@ -256,17 +258,17 @@ pub(super) fn revert(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
 }
 
 fn end(ask: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Problem> {
-    let word: Word = ask.json_body()?;
+    let word: EndTrialRequest = ask.json_body()?;
     resolve_unconfirmed_change(ask.cluster(), keep, &word.comment)?;
     let command = if keep { "confirm" } else { "revert" };
-    ApiResponse::json(Done {
+    ApiResponse::json(ChangeResult {
         command: format!("crm configure {command}"),
         changed: true,
         notes: Vec::new(),
     })
 }
 
-impl Deed {
+impl ActionParameters {
     /// Rejects parameters of other actions, since they may have been meant to restrict this one.
     fn check_parameters(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
         let for_one_node = matches!(action, "cleanup" | "refresh");
@@ -286,7 +288,7 @@ impl Deed {
 }
 
 pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (Deed, _) = parse_change_body(ask)?;
+    let (sent, terms): (ActionParameters, _) = parse_change_body(ask)?;
     sent.check_parameters(ask.path_param("action"), true)?;
     let (id, node) = (ask.path_param("id").to_owned(), sent.node);
     let deed = match ask.path_param("action") {
@@ -313,7 +315,7 @@ pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Probl
 }
 
 pub(super) fn node_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (Deed, _) = parse_change_body(ask)?;
+    let (sent, terms): (ActionParameters, _) = parse_change_body(ask)?;
     sent.check_parameters(ask.path_param("action"), false)?;
     let name = ask.path_param("name").to_owned();
     let deed = match ask.path_param("action") {
@@ -340,7 +342,7 @@ fn unknown_action(word: &str, known: &str) -> Problem {
 }
 
 pub(super) fn create_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (Place, _) = parse_change_body(ask)?;
+    let (sent, terms): (MoveRequest, _) = parse_change_body(ask)?;
     let (id, node) = (sent.resource, sent.node);
     let lasting = match sent.r#for.as_deref() {
         None => MoveLifetime::Usual,
@@ -356,7 +358,7 @@ pub(super) fn create_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> 
 
 /// Clears a move or ban constraint, and any equivalent ones for the same resource and node.
 pub(super) fn clear_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let terms: Under = ask.json_body()?;
+    let terms: CommitParameters = ask.json_body()?;
     let wanted = ask.path_param("id").to_owned();
     let mut moves = full_status(ask)?.moves.into_iter();
     let found = moves.find(|it| it.id == wanted).ok_or_else(|| {

@@ -13,12 +13,12 @@ const RETRY_AFTER_S: u16 = 2;
 
 /// A rejected or failed request.
 #[derive(Debug)]
-pub(super) struct Problem(Box<Told>);
+pub(super) struct Problem(Box<ProblemDetails>);
 
 /// Problem details of a failed request.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = Problem))]
-pub(super) struct Told {
+pub(super) struct ProblemDetails {
     /// `urn:systole:problem:` followed by the problem type.
     r#type: String,
     /// Summary of the problem type.
@@ -36,7 +36,7 @@ pub(super) struct Told {
     cure: Vec<String>,
     /// Position of the error in the submitted text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    r#where: Option<Where>,
+    r#where: Option<TextPosition>,
     /// The current plan, if it differs from the one that was reviewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<Box<Plan>>,
@@ -45,7 +45,7 @@ pub(super) struct Told {
 /// A position in the submitted text. Line and column start at 1 and count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Where {
+struct TextPosition {
     line: usize,
     column: usize,
     length: usize,
@@ -60,7 +60,7 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => CrmExit::TEMPORARY,
             _ => CrmExit::USAGE,
         };
-        Self(Box::new(Told {
+        Self(Box::new(ProblemDetails {
             r#type: format!("urn:systole:problem:{word}"),
             title: status.canonical_reason().unwrap_or("Problem"),
             status: status.as_u16(),
@@ -138,7 +138,7 @@ impl From<Failure> for Problem {
         let place = failure.source.as_ref().map(|(text, span)| {
             let before = text.get(..span.start).unwrap_or(text);
             let line = before.rsplit('\n').next().unwrap_or_default();
-            Where {
+            TextPosition {
                 line: before.matches('\n').count() + 1,
                 column: line.chars().count() + 1,
                 length: text

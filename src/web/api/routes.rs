@@ -201,7 +201,7 @@ pub(super) const ROUTES: &[Route] = &[
     ),
     get(
         "/changes/{number}",
-        "Changed",
+        "ConfigurationChange",
         history::get_change,
         "crm cib show N --json",
         "One change; 5..7 returns the diff between two",
@@ -217,7 +217,7 @@ pub(super) const ROUTES: &[Route] = &[
         work: RequestClass::Looks,
         ..post(
             "/completions",
-            ("Edited", "Completions"),
+            ("CompletionRequest", "Completions"),
             completions::list_completions,
             "crm configure, then Tab",
             (
@@ -228,7 +228,7 @@ pub(super) const ROUTES: &[Route] = &[
     },
     mark_as_forecast(post(
         "/plans",
-        ("Wanted", "Planned"),
+        ("DesiredConfiguration", "PlanPreview"),
         plans::preview_change,
         "crm apply -f FILE --dry-run --json",
         (
@@ -238,7 +238,7 @@ pub(super) const ROUTES: &[Route] = &[
     )),
     post(
         "/commits",
-        ("Wanted", "Done"),
+        ("DesiredConfiguration", "ChangeResult"),
         plans::submit_change,
         "crm apply -f FILE",
         (
@@ -248,28 +248,28 @@ pub(super) const ROUTES: &[Route] = &[
     ),
     get(
         "/trial",
-        "OnTrial",
+        "TrialStatus",
         plans::get_unconfirmed_change,
         "crm status",
         "The change awaiting confirmation",
     ),
     post(
         "/trial/confirm",
-        ("Word", "Done"),
+        ("EndTrialRequest", "ChangeResult"),
         plans::confirm,
         "crm configure confirm",
         ("Confirm the pending change", "{}"),
     ),
     post(
         "/trial/revert",
-        ("Word", "Done"),
+        ("EndTrialRequest", "ChangeResult"),
         plans::revert,
         "crm configure revert",
         ("Roll back the pending change now", "{}"),
     ),
     post(
         "/changes/{number}/rollback",
-        ("Under", "Done"),
+        ("CommitParameters", "ChangeResult"),
         plans::roll_back,
         "crm cib rollback N",
         (
@@ -286,7 +286,7 @@ pub(super) const ROUTES: &[Route] = &[
     ),
     post(
         "/moves",
-        ("Place", "Done"),
+        ("MoveRequest", "ChangeResult"),
         plans::create_move,
         "crm resource move RESOURCE NODE for 30m",
         (
@@ -298,7 +298,7 @@ pub(super) const ROUTES: &[Route] = &[
         method: Method::Delete,
         ..post(
             "/moves/{id}",
-            ("Under", "Done"),
+            ("CommitParameters", "ChangeResult"),
             plans::clear_move,
             "crm resource clear RESOURCE",
             ("Clear a move or ban", "{}"),
@@ -306,7 +306,7 @@ pub(super) const ROUTES: &[Route] = &[
     },
     post(
         "/resources/{id}/{action}",
-        ("Deed", "Done"),
+        ("ActionParameters", "ChangeResult"),
         plans::resource_action,
         "crm resource ACTION RESOURCE",
         (
@@ -316,7 +316,7 @@ pub(super) const ROUTES: &[Route] = &[
     ),
     post(
         "/nodes/{name}/{action}",
-        ("Deed", "Done"),
+        ("ActionParameters", "ChangeResult"),
         plans::node_action,
         "crm node ACTION NODE",
         (
@@ -326,7 +326,7 @@ pub(super) const ROUTES: &[Route] = &[
     ),
     mark_as_forecast(post(
         "/drills",
-        ("Loss", "Drills"),
+        ("DrillRequest", "Drills"),
         checks::run_drill,
         "crm drill --all-single-failures --json",
         ("Simulate the loss of nodes", r#"{"node": "NODE"}"#),

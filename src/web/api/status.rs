@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use axum::http::StatusCode;
 use serde::Serialize;
 
-use super::formats::{More, Time, Trial, convert_all};
+use super::formats::{DaemonDetails, Time, Trial, convert_all};
 use super::load_balancer::{Speaker, VirtualServer};
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse, SnapshotAccess};
@@ -40,7 +40,7 @@ pub(super) struct Status {
     troubles: Vec<ClusterProblem>,
     votes: Option<Vec<u64>>,
     paths: Option<Vec<Path>>,
-    more: Option<More>,
+    more: Option<DaemonDetails>,
     pub(super) moves: Vec<Move>,
     pub(super) trial: Option<Trial>,
 }
@@ -64,7 +64,7 @@ impl From<StatusReport> for Status {
             more: report.more.map(|mut more| {
                 // Released responses include the RFC 3339 fields that the CLI adds.
                 json_fields::beside(&mut more);
-                More::from(more)
+                DaemonDetails::from(more)
             }),
             moves: convert_all(report.moves),
             trial: report.trial.map(Trial::from),
@@ -139,7 +139,7 @@ pub(super) struct Resource {
     maintenance: bool,
     target_role: Option<String>,
     #[serde(flatten)]
-    is: Is,
+    is: ResourceContent,
 }
 
 impl From<ResourceStatus> for Resource {
@@ -157,15 +157,16 @@ impl From<ResourceStatus> for Resource {
     }
 }
 
+/// The fields that only a collective resource or only a primitive has.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
-enum Is {
-    Whole {
+enum ResourceContent {
+    Collective {
         #[cfg_attr(test, schema(no_recursion))]
         members: Vec<Resource>,
     },
-    Part {
+    Primitive {
         agent: String,
         role: String,
         active: bool,
@@ -181,10 +182,10 @@ enum Is {
     },
 }
 
-impl From<ResourceDetails> for Is {
+impl From<ResourceDetails> for ResourceContent {
     fn from(details: ResourceDetails) -> Self {
         match details {
-            ResourceDetails::Collective { members } => Self::Whole {
+            ResourceDetails::Collective { members } => Self::Collective {
                 members: convert_all(members),
             },
             ResourceDetails::Primitive {
@@ -196,7 +197,7 @@ impl From<ResourceDetails> for Is {
                 orphaned,
                 virtual_server,
                 vrrp,
-            } => Self::Part {
+            } => Self::Primitive {
                 agent,
                 role,
                 active,
@@ -290,7 +291,7 @@ pub(super) struct Cluster {
     certificates: Vec<Certificate>,
     authorities: u64,
     trial: Option<Trial>,
-    more: More,
+    more: DaemonDetails,
 }
 
 impl From<ClusterStatus> for Cluster {
@@ -439,16 +440,18 @@ fn find_resource(all: Vec<Resource>, id: &str) -> Option<Resource> {
     let instance = format!("{id}:");
     let is_meant = |one: &Resource| match &one.is {
         _ if one.id == id => true,
-        Is::Whole { members } => members.iter().any(|it| it.id.starts_with(&instance)),
-        Is::Part { .. } => false,
+        ResourceContent::Collective { members } => {
+            members.iter().any(|it| it.id.starts_with(&instance))
+        }
+        ResourceContent::Primitive { .. } => false,
     };
     all.into_iter().find_map(|one| {
         if is_meant(&one) {
             return Some(one);
         }
         match one.is {
-            Is::Whole { members } => find_resource(members, id),
-            Is::Part { .. } => None,
+            ResourceContent::Collective { members } => find_resource(members, id),
+            ResourceContent::Primitive { .. } => None,
         }
     })
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::problem::Told;
+use super::problem::ProblemDetails;
 use super::request::View;
 use super::routes::{Method, ROUTES, RequestClass, Route};
 use super::{checks, completions, history, index, plans, status};
@@ -11,6 +11,40 @@ use systole_admin::change::Plan;
 
 /// Path of the checked-in OpenAPI document.
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/api/openapi.json");
+
+/// Released schema names, each with the name that replaces it.
+const RENAMED_SCHEMAS: [(&str, &str); 30] = [
+    ("Becomes", "ApplyMode"),
+    ("Candidate", "CompletionCandidate"),
+    ("Changed", "ConfigurationChange"),
+    ("Concerned", "ChangedObject"),
+    ("Deed", "ActionParameters"),
+    ("Difference", "ConfigurationDiff"),
+    ("Done", "ChangeResult"),
+    ("Dropped", "DroppedAdvertisements"),
+    ("Edited", "CompletionRequest"),
+    ("Failed", "FailedOperation"),
+    ("Fate", "ResourceOutcome"),
+    ("GuardRail", "PlanWarning"),
+    ("Interrupted", "ServiceInterruption"),
+    ("Is", "ResourceContent"),
+    ("Left", "RemainingCapacity"),
+    ("Level", "ProofLevel"),
+    ("Loss", "DrillRequest"),
+    ("Mark", "PlanIdentifier"),
+    ("Missing", "MissingNode"),
+    ("More", "DaemonDetails"),
+    ("OnTrial", "TrialStatus"),
+    ("Place", "MoveRequest"),
+    ("Planned", "PlanPreview"),
+    ("Proof", "LossProof"),
+    ("Trouble", "ClusterProblem"),
+    ("Under", "CommitParameters"),
+    ("Wanted", "DesiredConfiguration"),
+    ("Where", "TextPosition"),
+    ("Word", "EndTrialRequest"),
+    ("Written", "ConfigurationSyntax"),
+];
 
 fn add<T: ToSchema>(all: &mut Map<String, Value>) {
     let mut found = vec![(T::name().into_owned(), <T as PartialSchema>::schema())];
@@ -29,7 +63,7 @@ fn add<T: ToSchema>(all: &mut Map<String, Value>) {
 fn schemas() -> Map<String, Value> {
     let mut all = Map::new();
     add::<View>(&mut all);
-    add::<Told>(&mut all);
+    add::<ProblemDetails>(&mut all);
     add::<Plan>(&mut all);
     add::<status::Status>(&mut all);
     add::<status::Cluster>(&mut all);
@@ -40,22 +74,52 @@ fn schemas() -> Map<String, Value> {
     add::<history::Transitions>(&mut all);
     add::<history::Transition>(&mut all);
     add::<history::Changes>(&mut all);
-    add::<history::Difference>(&mut all);
-    add::<plans::Planned>(&mut all);
-    add::<plans::Wanted>(&mut all);
-    add::<plans::Under>(&mut all);
-    add::<plans::Deed>(&mut all);
-    add::<plans::Place>(&mut all);
-    add::<plans::Done>(&mut all);
-    add::<plans::OnTrial>(&mut all);
-    add::<plans::Word>(&mut all);
-    add::<completions::Edited>(&mut all);
+    add::<history::ConfigurationDiff>(&mut all);
+    add::<plans::PlanPreview>(&mut all);
+    add::<plans::DesiredConfiguration>(&mut all);
+    add::<plans::CommitParameters>(&mut all);
+    add::<plans::ActionParameters>(&mut all);
+    add::<plans::MoveRequest>(&mut all);
+    add::<plans::ChangeResult>(&mut all);
+    add::<plans::TrialStatus>(&mut all);
+    add::<plans::EndTrialRequest>(&mut all);
+    add::<completions::CompletionRequest>(&mut all);
     add::<completions::Completions>(&mut all);
-    add::<checks::Loss>(&mut all);
+    add::<checks::DrillRequest>(&mut all);
     add::<checks::Drills>(&mut all);
     add::<checks::Findings>(&mut all);
     add::<checks::Moves>(&mut all);
+    apply_standard_names(&mut all);
     all
+}
+
+/// Files each renamed schema under its new name, and keeps the released name as a deprecated
+/// reference to it, for generated clients. Types of other crates declare their released names.
+fn apply_standard_names(schemas: &mut Map<String, Value>) {
+    schemas.values_mut().for_each(rename_references);
+    for (released, standard) in RENAMED_SCHEMAS {
+        let mut alias = reference(standard);
+        alias["deprecated"] = true.into();
+        alias["description"] = format!("Deprecated: use {standard}.").into();
+        if let Some(schema) = schemas.insert(released.to_owned(), alias) {
+            let duplicate = schemas.insert(standard.to_owned(), schema);
+            assert!(duplicate.is_none(), "two schemas are named {standard}");
+        }
+    }
+}
+
+/// Points every reference to a released schema name at the new name.
+fn rename_references(value: &mut Value) {
+    let mut renamed = RENAMED_SCHEMAS.into_iter();
+    let found = renamed.find(|(released, _)| value["$ref"] == reference(released)["$ref"]);
+    if let Some((_, standard)) = found {
+        value["$ref"] = reference(standard)["$ref"].take();
+    }
+    match value {
+        Value::Object(object) => object.values_mut().for_each(rename_references),
+        Value::Array(array) => array.iter_mut().for_each(rename_references),
+        _ => {}
+    }
 }
 
 fn reference(name: &str) -> Value {
@@ -68,10 +132,12 @@ fn content(route: &Route) -> Value {
         kind if kind.contains('/') => return json!({ kind: { "schema": { "type": "string" } } }),
         "" => json!({ "type": "object" }),
         // A dry run returns the plan instead.
-        "Done" if route.takes != "Word" => {
-            json!({ "oneOf": [reference("Done"), reference("Planned")] })
+        "ChangeResult" if route.takes != "EndTrialRequest" => {
+            json!({ "oneOf": [reference("ChangeResult"), reference("PlanPreview")] })
         }
-        "Changed" => json!({ "oneOf": [reference("Changed"), reference("Difference")] }),
+        "ConfigurationChange" => {
+            json!({ "oneOf": [reference("ConfigurationChange"), reference("ConfigurationDiff")] })
+        }
         name => reference(name),
     };
     let view = json!({ "type": "object", "required": ["view"], "properties": { "view": reference("View") } });
@@ -105,9 +171,11 @@ fn described() -> Value {
             },
         });
         if !route.takes.is_empty() {
-            let both = json!({ "allOf": [reference(route.takes), reference("Under")] });
+            let both = json!({ "allOf": [reference(route.takes), reference("CommitParameters")] });
             let schema = match route.takes {
-                "Wanted" | "Deed" | "Place" => json!({ "schema": both }),
+                "DesiredConfiguration" | "ActionParameters" | "MoveRequest" => {
+                    json!({ "schema": both })
+                }
                 name => json!({ "schema": reference(name) }),
             };
             one["requestBody"] = json!({ "content": { "application/json": schema } });
@@ -148,6 +216,13 @@ fn every_schema_reference_resolves() {
             _ => {}
         }
     }
+}
+
+#[test]
+fn no_reference_uses_a_deprecated_schema_name() {
+    let mut document = described();
+    rename_references(&mut document);
+    assert_eq!(document, described());
 }
 
 #[test]
