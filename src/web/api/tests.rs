@@ -144,12 +144,51 @@ fn content(route: &Route) -> Value {
     json!({ "application/json": { "schema": { "allOf": [schema, view] } } })
 }
 
+/// Describes `GET /health`, which is not in the route table because it returns no report.
+fn health_operation() -> Value {
+    json!({
+        "summary": "Health check for load balancers: 200 with quorum, 503 without",
+        "parameters": [],
+        "responses": {
+            "200": { "description": "This node has quorum" },
+            "503": { "description": "This node has no quorum, or its daemon is not responding" },
+        },
+    })
+}
+
+/// Describes `GET /events`, which is not in the route table because it returns a stream.
+fn events_operation(problem: &Value) -> Value {
+    json!({
+        "summary": "Server-sent event stream",
+        "parameters": [{
+            "name": "Last-Event-ID",
+            "in": "header",
+            "required": false,
+            "description": "Resume after the event with this id, which may be from any node",
+            "schema": { "type": "integer", "minimum": 0 },
+        }],
+        "responses": {
+            "200": {
+                "description": "Events of the types `status`, `change`, `transition`, `operation`, \
+                    `fencing`, `trial`, `node`, `page`, `reset` and `bye`, each with JSON data",
+                "content": { "text/event-stream": { "schema": { "type": "string" } } },
+            },
+            "default": problem,
+        },
+    })
+}
+
 fn described() -> Value {
     let problem = json!({
         "description": "The request failed",
         "content": { "application/problem+json": { "schema": reference("Problem") } },
     });
     let mut paths = Map::new();
+    paths.insert("/health".into(), json!({ "get": health_operation() }));
+    paths.insert(
+        "/events".into(),
+        json!({ "get": events_operation(&problem) }),
+    );
     for route in ROUTES {
         let names = route
             .path
@@ -223,6 +262,15 @@ fn no_reference_uses_a_deprecated_schema_name() {
     let mut document = described();
     rename_references(&mut document);
     assert_eq!(document, described());
+}
+
+#[test]
+fn status_of_a_failed_operation_is_an_integer() {
+    let schemas = schemas();
+    assert_eq!(
+        schemas["FailedOperation"]["properties"]["status"]["type"],
+        "integer"
+    );
 }
 
 #[test]
