@@ -17,9 +17,9 @@ impl Network {
             None => (text.trim(), None),
         };
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Some(most), |bits| bits.parse().ok())?;
-        (bits <= most).then_some(Self { address, bits })
+        let max_bits = if address.is_ipv4() { 32 } else { 128 };
+        let bits = bits.map_or(Some(max_bits), |bits| bits.parse().ok())?;
+        (bits <= max_bits).then_some(Self { address, bits })
     }
 
     fn contains(&self, other: IpAddr) -> bool {
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn matches_only_addresses_in_the_network() {
-        let may = |networks: &[&str], from: &str| {
+        let allows = |networks: &[&str], from: &str| {
             let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
             is_allowed(&networks, from.parse().expect("an address"))
         };
@@ -82,10 +82,10 @@ mod tests {
             (&["2001:db8::/32"], "2001:db9::1", false),
             (&[], "127.0.0.1", false),
         ] {
-            assert_eq!(may(networks, from), Ok(expected), "{networks:?} {from}");
+            assert_eq!(allows(networks, from), Ok(expected), "{networks:?} {from}");
         }
         for bad in ["10.0.0.0/33", "here", "10.0.0.0/x", ""] {
-            assert!(may(&["127.0.0.1", bad], "127.0.0.1").is_err(), "{bad}");
+            assert!(allows(&["127.0.0.1", bad], "127.0.0.1").is_err(), "{bad}");
         }
     }
 }

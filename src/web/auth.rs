@@ -30,10 +30,10 @@ const ESTABLISHED: &str = "01";
 #[derive(Debug, Clone)]
 pub(super) enum AuthMethod {
     /// A remote request with an access token that the daemon accepted.
-    Shown(Arc<TokenClient>),
+    Token(Arc<TokenClient>),
     /// A remote request whose token could not be verified. The UI shows only that the daemon is
     /// down.
-    Unknown,
+    Unverified,
 }
 
 /// A client authenticated by an access token.
@@ -44,32 +44,32 @@ pub(super) struct TokenClient {
     /// The token's scope, which limits the user's permissions.
     pub(super) scope: Scope,
     /// The presented token.
-    pub(super) ticket: BearerSecret,
+    pub(super) token: BearerSecret,
     /// Whether the token is a cookie, which a browser sends automatically, even for another site's
     /// requests.
-    pub(super) by_browser: bool,
+    pub(super) is_cookie: bool,
 }
 
 /// The parts of a request that the web UI uses.
 #[derive(Debug, Clone)]
 pub(super) struct WebRequest {
-    ends: Option<ConnectionAddrs>,
-    way: Option<AuthMethod>,
+    addrs: Option<ConnectionAddrs>,
+    auth: Option<AuthMethod>,
     host: String,
     /// The request's origin according to the browser: `Sec-Fetch-Site`, and `Origin`, which older
     /// browsers send too.
-    site: String,
+    fetch_site: String,
     origin: String,
     /// The requested path.
     pub(super) path: String,
     /// Whether the script requests only the main part of the page.
-    pub(super) part: bool,
+    pub(super) main_only: bool,
     /// The colour theme that the user chose.
     pub(super) theme: Option<&'static str>,
     /// The UI language.
-    pub(super) say: Locale,
+    pub(super) locale: Locale,
     /// The path with its query, to return to after a language change.
-    pub(super) place: String,
+    pub(super) path_and_query: String,
 }
 
 /// An authenticated user.
@@ -80,15 +80,15 @@ pub(super) struct WebUser {
     /// The token's scope; unrestricted if there is no token.
     pub(super) scope: Scope,
     /// The readable part of the CIB, if ACLs restrict this user.
-    pub(super) part: Option<Cib>,
+    pub(super) readable_cib: Option<Cib>,
     /// The credential with which the daemon identifies and authorizes this user.
-    pass: UserCredential,
+    credential: UserCredential,
 }
 
 impl WebUser {
     /// Returns cluster access with the same permissions as this user has in the CLI.
     pub(super) fn access(&self, socket: &Path) -> Box<dyn Access> {
-        access::connect_impersonating(socket.to_owned(), self.pass.clone())
+        access::connect_impersonating(socket.to_owned(), self.credential.clone())
     }
 }
 
@@ -96,7 +96,7 @@ impl<S: Sync> FromRequestParts<S> for WebRequest {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        let ends = parts.extensions.get::<ConnectInfo<ConnectionAddrs>>();
+        let addrs = parts.extensions.get::<ConnectInfo<ConnectionAddrs>>();
         let text = |name| header_text(&parts.headers, name).to_owned();
         let cookies = text(header::COOKIE.as_str());
         let chosen = |theme: &&str| {
@@ -106,16 +106,16 @@ impl<S: Sync> FromRequestParts<S> for WebRequest {
         // HTTP/2 carries the host in the URI.
         let authority = parts.uri.authority().map(ToString::to_string);
         Ok(Self {
-            ends: ends.map(|ends| ends.0),
-            way: parts.extensions.get::<AuthMethod>().cloned(),
+            addrs: addrs.map(|addrs| addrs.0),
+            auth: parts.extensions.get::<AuthMethod>().cloned(),
             host: authority.unwrap_or_else(|| text(header::HOST.as_str())),
-            site: text("sec-fetch-site"),
+            fetch_site: text("sec-fetch-site"),
             origin: text(header::ORIGIN.as_str()),
             path: parts.uri.path().to_owned(),
-            part: text("x-part") == "main",
+            main_only: text("x-part") == "main",
             theme: ["light", "dark"].into_iter().find(chosen),
-            say: Locale::from_headers(&parts.headers),
-            place: parts
+            locale: Locale::from_headers(&parts.headers),
+            path_and_query: parts
                 .uri
                 .path_and_query()
                 .map_or("/", |it| it.as_str())
@@ -133,10 +133,10 @@ impl WebRequest {
     /// Checks that the request comes from this host and uses a loopback host name, which prevents
     /// DNS rebinding. Remote requests were already checked on admission.
     pub(super) fn require_local(&self) -> Result<(), (StatusCode, String)> {
-        if self.way.is_some() {
+        if self.auth.is_some() {
             return Ok(());
         }
-        let from = self.ends.map(|ends| ends.peer.ip().to_canonical());
+        let from = self.addrs.map(|addrs| addrs.peer.ip().to_canonical());
         if !from.is_some_and(|ip| ip.is_loopback()) {
             let text = "This page is only available to users logged in on this machine. From your \
                  machine, run:\n\n  ssh -L 9664:localhost:9664 HOST\n\nThen open \
@@ -159,7 +159,7 @@ impl WebRequest {
 
     /// Returns whether the request came through the remote listener.
     pub(super) fn is_remote(&self) -> bool {
-        self.way.is_some()
+        self.auth.is_some()
     }
 
     /// Rejects cross-site request forgery. API clients send no origin headers, and other sites
@@ -170,18 +170,18 @@ impl WebRequest {
     pub(super) fn check_csrf(&self) -> Result<(), (StatusCode, String)> {
         // Another site cannot forge a bearer token. A browser that sends a session cookie also
         // sends its origin.
-        let silent = match &self.way {
-            Some(AuthMethod::Shown(shown)) if !shown.by_browser => return Ok(()),
+        let may_omit_origin = match &self.auth {
+            Some(AuthMethod::Token(client)) if !client.is_cookie => return Ok(()),
             Some(_) => false,
             None => true,
         };
-        let own_page = match (self.site.as_str(), self.origin.as_str()) {
+        let is_same_origin = match (self.fetch_site.as_str(), self.origin.as_str()) {
             ("same-origin", _) => true,
-            ("", "") => silent,
+            ("", "") => may_omit_origin,
             ("", origin) => origin.split_once("://").is_some_and(|it| it.1 == self.host),
             _ => false,
         };
-        if own_page {
+        if is_same_origin {
             return Ok(());
         }
         let text = "Cross-site request rejected; nothing was changed.\n";
@@ -194,14 +194,14 @@ impl WebRequest {
     /// Explains how to get access.
     pub(super) fn authenticate_full_reader(
         &self,
-        seen: &DaemonSnapshot,
+        snapshot: &DaemonSnapshot,
     ) -> Result<WebUser, String> {
-        let visitor = self.authenticate(&seen.measured.admin_group)?;
+        let user = self.authenticate(&snapshot.metrics.admin_group)?;
         let everything = AdminRequest::Log { last: 0 };
-        let group = &seen.measured.admin_group;
-        authorise(&visitor.caller, group, &everything, &seen.cib)
+        let group = &snapshot.metrics.admin_group;
+        authorise(&user.caller, group, &everything, &snapshot.cib)
             .map_err(|denied| denied.to_string())?;
-        Ok(visitor)
+        Ok(user)
     }
 
     /// Authenticates the caller, and also admits users whose role may read only part of the CIB.
@@ -211,23 +211,24 @@ impl WebRequest {
     /// Explains how to get access.
     pub(super) fn authenticate_partial_reader(
         &self,
-        seen: &DaemonSnapshot,
+        snapshot: &DaemonSnapshot,
     ) -> Result<WebUser, String> {
-        let denied = match self.authenticate_full_reader(seen) {
-            Ok(visitor) => return Ok(visitor),
+        let denied = match self.authenticate_full_reader(snapshot) {
+            Ok(user) => return Ok(user),
             Err(denied) => denied,
         };
-        let group = &seen.measured.admin_group;
-        let visitor = self.authenticate(group)?;
-        authorise(&visitor.caller, group, &AdminRequest::Status, &seen.cib)
+        let group = &snapshot.metrics.admin_group;
+        let user = self.authenticate(group)?;
+        authorise(&user.caller, group, &AdminRequest::Status, &snapshot.cib)
             .map_err(|_| denied.clone())?;
         let mut origin = Origin::default();
-        visitor.caller.sign(&mut origin, &seen.cib);
-        let part = Acl::of(&seen.cib, &origin).map(|acl| acl.redact(seen.cib.root()));
-        match part {
+        user.caller.sign(&mut origin, &snapshot.cib);
+        let readable_cib =
+            Acl::of(&snapshot.cib, &origin).map(|acl| acl.redact(snapshot.cib.root()));
+        match readable_cib {
             Some(Ok(root)) => Ok(WebUser {
-                part: Some(Cib::new(root)),
-                ..visitor
+                readable_cib: Some(Cib::new(root)),
+                ..user
             }),
             _ => Err(denied),
         }
@@ -250,23 +251,25 @@ impl WebRequest {
     }
 
     fn authenticate(&self, admin_group: &str) -> Result<WebUser, String> {
-        match &self.way {
-            Some(AuthMethod::Shown(shown)) => {
+        match &self.auth {
+            Some(AuthMethod::Token(client)) => {
                 return Ok(WebUser {
-                    caller: shown.caller.clone(),
-                    scope: shown.scope,
-                    part: None,
-                    pass: UserCredential::Token(shown.ticket.clone()),
+                    caller: client.caller.clone(),
+                    scope: client.scope,
+                    readable_cib: None,
+                    credential: UserCredential::Token(client.token.clone()),
                 });
             }
-            Some(AuthMethod::Unknown) => {
+            Some(AuthMethod::Unverified) => {
                 return Err("the daemon could not verify the access token: reload the page".into());
             }
             None => {}
         }
         let unknown = "failed to identify the local user of this connection: reload the page";
-        let ends = self.ends.and_then(|ends| Some((ends.peer, ends.own?)));
-        let (peer, own) = ends.ok_or(unknown)?;
+        let addrs = self
+            .addrs
+            .and_then(|addrs| Some((addrs.peer, addrs.local?)));
+        let (peer, own) = addrs.ok_or(unknown)?;
         let mut tables = TCP_TABLES
             .iter()
             .filter_map(|file| std::fs::read_to_string(file).ok());
@@ -275,8 +278,8 @@ impl WebRequest {
         Ok(WebUser {
             caller: Caller::known(uid, None, admin_group),
             scope: Scope::Admin,
-            part: None,
-            pass: UserCredential::User(uid),
+            readable_cib: None,
+            credential: UserCredential::User(uid),
         })
     }
 }
@@ -297,16 +300,16 @@ fn socket_owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let canonical = |at: SocketAddr| SocketAddr::new(at.ip().to_canonical(), at.port());
     let wanted = (canonical(peer), canonical(own));
     table.lines().skip(1).find_map(|line| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let [_, local, remote, state, _, _, _, uid, _, inode, ..] = words[..] else {
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let [_, local, remote, state, _, _, _, uid, _, inode, ..] = columns[..] else {
             return None;
         };
-        let ends = (
+        let addrs = (
             canonical(parse_proc_address(local)?),
             canonical(parse_proc_address(remote)?),
         );
         let is_open = state == ESTABLISHED && inode != "0";
-        (is_open && ends == wanted).then(|| uid.parse().ok())?
+        (is_open && addrs == wanted).then(|| uid.parse().ok())?
     })
 }
 
@@ -355,46 +358,49 @@ mod tests {
 
     #[test]
     fn rejects_cross_site_requests() {
-        let visit = |way: Option<AuthMethod>, site: &str, origin: &str| {
-            let visit = WebRequest {
-                ends: None,
-                way,
+        let check = |auth: Option<AuthMethod>, site: &str, origin: &str| {
+            let check = WebRequest {
+                addrs: None,
+                auth,
                 host: "localhost:9664".to_owned(),
-                site: site.to_owned(),
+                fetch_site: site.to_owned(),
                 origin: origin.to_owned(),
                 path: "/".to_owned(),
-                part: false,
+                main_only: false,
                 theme: None,
-                say: Locale::En,
-                place: "/".to_owned(),
+                locale: Locale::En,
+                path_and_query: "/".to_owned(),
             };
-            visit.check_csrf().is_ok()
+            check.check_csrf().is_ok()
         };
-        let sent = |site: &str, origin: &str| visit(None, site, origin);
-        assert!(sent("", ""), "curl");
-        assert!(sent("same-origin", "http://localhost:9664"));
-        assert!(sent("", "http://localhost:9664"), "an old browser");
-        assert!(!sent("cross-site", "http://evil.example"));
-        assert!(!sent("same-site", "http://localhost:8000"));
-        assert!(!sent("", "http://localhost:8000"));
-        assert!(!sent("", "null"), "a page in a frame without rights");
+        let accepts_local = |site: &str, origin: &str| check(None, site, origin);
+        assert!(accepts_local("", ""), "curl");
+        assert!(accepts_local("same-origin", "http://localhost:9664"));
+        assert!(accepts_local("", "http://localhost:9664"), "an old browser");
+        assert!(!accepts_local("cross-site", "http://evil.example"));
+        assert!(!accepts_local("same-site", "http://localhost:8000"));
+        assert!(!accepts_local("", "http://localhost:8000"));
+        assert!(
+            !accepts_local("", "null"),
+            "a page in a frame without rights"
+        );
 
-        let shown = |by_browser| {
-            let shown = TokenClient {
+        let client = |is_cookie| {
+            let client = TokenClient {
                 caller: Caller::known(0, None, "haclient"),
                 scope: Scope::Admin,
-                ticket: BearerSecret(String::new()),
-                by_browser,
+                token: BearerSecret(String::new()),
+                is_cookie,
             };
-            Some(AuthMethod::Shown(Arc::new(shown)))
+            Some(AuthMethod::Token(Arc::new(client)))
         };
-        assert!(visit(shown(true), "same-origin", ""));
+        assert!(check(client(true), "same-origin", ""));
         assert!(
-            !visit(shown(true), "", ""),
+            !check(client(true), "", ""),
             "a browser says where it begins"
         );
-        assert!(!visit(shown(true), "cross-site", ""));
-        assert!(visit(shown(false), "", ""), "a program with its token");
+        assert!(!check(client(true), "cross-site", ""));
+        assert!(check(client(false), "", ""), "a program with its token");
     }
 
     #[test]
@@ -427,10 +433,10 @@ mod tests {
 
     #[test]
     fn finds_own_connection_in_the_kernel_table() {
-        let door = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let own = door.local_addr().expect("it has one");
-        let visitor = std::net::TcpStream::connect(own).expect("it listens");
-        let peer = visitor.local_addr().expect("it has one");
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let own = listener.local_addr().expect("it has one");
+        let client = std::net::TcpStream::connect(own).expect("it listens");
+        let peer = client.local_addr().expect("it has one");
         let table = std::fs::read_to_string(TCP_TABLES[0]).expect("Linux");
         let uid = rustix::process::getuid().as_raw();
         assert_eq!(socket_owner(&table, peer, own), Some(uid));

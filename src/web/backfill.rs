@@ -31,9 +31,9 @@ pub(super) async fn backfill_event_log(metrics: Arc<Mutex<Metrics>>, paths: Path
     loop {
         tokio::time::sleep(RETRY_DELAY).await;
         let (socket, data) = (paths.socket.clone(), paths.data.clone());
-        let known = tokio::task::spawn_blocking(move || load_decisions(&socket, &data));
-        if let Ok(Some(notes)) = known.await {
-            metrics.lock().await.diary.backfill(notes);
+        let loaded = tokio::task::spawn_blocking(move || load_decisions(&socket, &data));
+        if let Ok(Some(entries)) = loaded.await {
+            metrics.lock().await.event_log.backfill(entries);
             return;
         }
     }
@@ -41,32 +41,33 @@ pub(super) async fn backfill_event_log(metrics: Arc<Mutex<Metrics>>, paths: Path
 
 /// Returns the decisions with their reasons, oldest first, or `None` if the daemon is unavailable.
 fn load_decisions(socket: &Path, data: &Path) -> Option<Vec<EventLogEntry>> {
-    let (began, mut access) = (Mono::now(), access::connect_to_socket(socket.to_owned()));
+    let (started, mut access) = (Mono::now(), access::connect_to_socket(socket.to_owned()));
     let all = transition_archive::list(&mut *access, data, MAX_TRANSITIONS).ok()?;
     if all.missing.iter().any(|it| it.node.is_none()) {
         return None;
     }
-    let mut notes: Vec<EventLogEntry> = Vec::new();
-    for one in all.found.iter().rev() {
-        if Mono::now().since(began) > LOAD_TIMEOUT_MS {
+    let mut entries: Vec<EventLogEntry> = Vec::new();
+    for archived in all.found.iter().rev() {
+        if Mono::now().since(started) > LOAD_TIMEOUT_MS {
             break;
         }
         // The input may have been overwritten in the meantime.
-        let Ok(saved) = transition_archive::read(&mut *access, data, one) else {
+        let Ok(saved) = transition_archive::read(&mut *access, data, archived) else {
             continue;
         };
-        let asked = ExplainContext::from_cib(Cib::new(saved.cib), None, saved.transition.is_none());
-        let why = summarize_changes(&asked.outcome, MAX_SENTENCES);
+        let context =
+            ExplainContext::from_cib(Cib::new(saved.cib), None, saved.transition.is_none());
+        let why = summarize_changes(&context.outcome, MAX_SENTENCES);
         if !why.is_empty() {
-            notes.push(EventLogEntry {
-                from_ms: one.kept_ms,
-                until_ms: one.kept_ms,
-                what: EventLogKind::Decided(why),
+            entries.push(EventLogEntry {
+                from_ms: archived.kept_ms,
+                until_ms: archived.kept_ms,
+                kind: EventLogKind::Decision(why),
             });
         }
     }
-    notes.reverse();
+    entries.reverse();
     // The same decision repeats until it has been carried out.
-    notes.dedup_by(|later, earlier| later.what == earlier.what);
-    Some(notes)
+    entries.dedup_by(|later, earlier| later.kind == earlier.kind);
+    Some(entries)
 }

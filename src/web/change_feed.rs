@@ -48,7 +48,7 @@ pub(super) struct ChangeFeed {
     from: u64,
     /// The CIB version after the latest change, if known.
     version: String,
-    newest: VecDeque<FeedEntry>,
+    entries: VecDeque<FeedEntry>,
     /// Number of changes recorded so far.
     recorded: u64,
     /// The daemon has skipped changes before the next notice.
@@ -67,7 +67,7 @@ impl ChangeFeed {
     /// Starts a subscription at this index. Earlier changes are discarded if there may be a gap.
     pub(super) fn start_at(&mut self, from: u64) {
         if from > self.latest_index() {
-            self.newest.clear();
+            self.entries.clear();
             self.from = from;
         }
     }
@@ -79,7 +79,7 @@ impl ChangeFeed {
             return;
         }
         let has_gap = std::mem::take(&mut self.has_gap);
-        if notice.index <= self.from && self.newest.is_empty() {
+        if notice.index <= self.from && self.entries.is_empty() {
             self.version.clone_from(&notice.version);
             return;
         }
@@ -93,23 +93,23 @@ impl ChangeFeed {
         self.version.clone_from(&notice.version);
         let Some(patch) = patch.filter(|_| !has_gap) else {
             // After a gap or an oversized change, clients must reread everything.
-            self.newest.clear();
+            self.entries.clear();
             self.from = notice.index;
             return;
         };
-        if self.newest.len() >= MAX_CHANGES
-            && let Some(oldest) = self.newest.pop_front()
+        if self.entries.len() >= MAX_CHANGES
+            && let Some(oldest) = self.entries.pop_front()
         {
             self.from = oldest.index;
         }
         self.recorded += 1;
-        self.newest
+        self.entries
             .push_back(summarize_change(notice, &patch, self.recorded));
     }
 
     /// Returns the index of the latest change.
     pub(super) fn latest_index(&self) -> u64 {
-        self.newest.back().map_or(self.from, |it| it.index)
+        self.entries.back().map_or(self.from, |it| it.index)
     }
 
     /// Returns the changes up to the index `until` that follow the index `sent`, or `None` if not
@@ -119,7 +119,7 @@ impl ChangeFeed {
         if !(self.from..=self.latest_index()).contains(&sent.min(until)) {
             return None;
         }
-        let due = || self.newest.iter().filter(|it| it.index <= until);
+        let due = || self.entries.iter().filter(|it| it.index <= until);
         let is_late = |it: &FeedEntry| it.index == sent && serial.is_some_and(|s| it.serial > s);
         let entries = due().filter(|it| it.index > sent || is_late(it));
         Some(Unsent {
@@ -200,10 +200,12 @@ fn collect_operations(found: &mut FeedEntry, path: &str, part: &Element) {
         let number = key.and_then(Result::ok).map(|key| key.transition);
         let number = number.filter(|number| *number >= 0);
         found.transitions.extend(number);
-        let done = operation_event(op.get("on_node").unwrap_or_default(), rsc, op);
+        let event = operation_event(op.get("on_node").unwrap_or_default(), rsc, op);
         // The same operation is recorded as both the last operation and the last failure.
-        if let Some(done) = done.filter(|done| !done.routine && !found.operations.contains(done)) {
-            found.operations.push(done);
+        if let Some(event) =
+            event.filter(|event| !event.routine && !found.operations.contains(event))
+        {
+            found.operations.push(event);
         }
     }
 }
@@ -247,13 +249,13 @@ mod tests {
         };
         let op = "<node_state id='2'><lrm id='2'><lrm_resources><lrm_resource id='vip'/></lrm_resources></lrm></node_state>";
         let vip = "<primitive id='vip'><meta_attributes id='vip-meta'/></primitive>";
-        let mut kept = ChangeFeed::default();
-        kept.start_at(5);
-        kept.record(&notice(6, &with("", ""), &with(vip, "")));
+        let mut feed = ChangeFeed::default();
+        feed.start_at(5);
+        feed.record(&notice(6, &with("", ""), &with(vip, "")));
         let empty = "<node_state id='2'><lrm id='2'><lrm_resources/></lrm></node_state>";
-        kept.record(&notice(7, &with(vip, empty), &with(vip, op)));
-        let told = kept.changes_after(5).expect("all are there");
-        let told: Vec<_> = told
+        feed.record(&notice(7, &with(vip, empty), &with(vip, op)));
+        let entries = feed.changes_after(5).expect("all are there");
+        let entries: Vec<_> = entries
             .iter()
             .map(|it| {
                 (
@@ -264,11 +266,11 @@ mod tests {
                 )
             })
             .collect();
-        assert_eq!(told, [(true, 0, true, 1), (false, 1, true, 1)]);
-        assert_eq!(kept.changes_after(6).map(|it| it.len()), Some(1));
-        assert_eq!(kept.changes_after(7), Some(Vec::new()));
-        assert_eq!(kept.changes_after(4), None, "earlier changes are unknown");
-        assert_eq!(kept.changes_after(8), None, "that is another cluster's");
+        assert_eq!(entries, [(true, 0, true, 1), (false, 1, true, 1)]);
+        assert_eq!(feed.changes_after(6).map(|it| it.len()), Some(1));
+        assert_eq!(feed.changes_after(7), Some(Vec::new()));
+        assert_eq!(feed.changes_after(4), None, "earlier changes are unknown");
+        assert_eq!(feed.changes_after(8), None, "that is another cluster's");
     }
 
     /// A change to the given epoch, committed at `index`.
@@ -317,16 +319,16 @@ mod tests {
 
     #[test]
     fn evicts_oldest_changes_and_reports_the_gap() {
-        let mut kept = ChangeFeed::default();
+        let mut feed = ChangeFeed::default();
         let text = |n: u64| write::compact(&Element::new("cib").with("epoch", n.to_string()));
         for n in 1..=MAX_CHANGES as u64 + 1 {
-            kept.record(&notice(n, &text(n - 1), &text(n)));
+            feed.record(&notice(n, &text(n - 1), &text(n)));
         }
-        assert_eq!(kept.changes_after(0), None);
-        assert_eq!(kept.changes_after(1).map(|it| it.len()), Some(MAX_CHANGES));
-        kept.start_at(1);
-        assert!(kept.changes_after(1).is_some(), "nothing was missed");
-        kept.start_at(10_000);
-        assert_eq!(kept.changes_after(5_000), None, "the daemon was away");
+        assert_eq!(feed.changes_after(0), None);
+        assert_eq!(feed.changes_after(1).map(|it| it.len()), Some(MAX_CHANGES));
+        feed.start_at(1);
+        assert!(feed.changes_after(1).is_some(), "nothing was missed");
+        feed.start_at(10_000);
+        assert_eq!(feed.changes_after(5_000), None, "the daemon was away");
     }
 }

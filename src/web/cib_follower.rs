@@ -12,36 +12,39 @@ pub(super) type TimedNotice = (Mono, ChangeNotice);
 /// The latest known CIB, if any.
 #[derive(Default)]
 pub(super) struct CibFollower {
-    newest: Option<Cib>,
+    latest: Option<Cib>,
 }
 
 impl CibFollower {
     /// Applies the notices and returns each resulting CIB. After a patch that does not apply, the
     /// CIB is unknown until the next [`take`](Self::take).
-    pub(super) fn apply_notices(&mut self, news: &[TimedNotice]) -> Vec<(Mono, Cib)> {
+    pub(super) fn apply_notices(&mut self, notices: &[TimedNotice]) -> Vec<(Mono, Cib)> {
         let mut states = Vec::new();
-        for (at, notice) in news {
-            let Some(known) = self.newest.take() else {
+        for (at, notice) in notices {
+            let Some(current) = self.latest.take() else {
                 break;
             };
             let patch = notice.patch.as_ref();
             let patch = patch.and_then(|text| parse(text, &Limits::STORED).ok());
             let Some(patch) = patch.and_then(|patch| Patch::from_element(&patch).ok()) else {
                 // A no-op write has no patch and leaves the version unchanged.
-                self.newest = Some(known).filter(|it| it.version().to_string() == notice.version);
+                self.latest = Some(current).filter(|it| it.version().to_string() == notice.version);
                 continue;
             };
             // This change is already included in the known CIB.
-            if patch.target.is_some_and(|target| target <= known.version()) {
-                self.newest = Some(known);
+            if patch
+                .target
+                .is_some_and(|target| target <= current.version())
+            {
+                self.latest = Some(current);
                 continue;
             }
-            if patch.check_source(known.version()).is_ok()
-                && let Ok(root) = patch.apply(known.root())
+            if patch.check_source(current.version()).is_ok()
+                && let Ok(root) = patch.apply(current.root())
             {
                 let cib = Cib::new(root);
                 states.push((*at, cib.clone()));
-                self.newest = Some(cib);
+                self.latest = Some(cib);
             }
         }
         states
@@ -49,12 +52,12 @@ impl CibFollower {
 
     /// Returns the latest CIB, if it is known.
     pub(super) fn latest(&self) -> Option<&Cib> {
-        self.newest.as_ref()
+        self.latest.as_ref()
     }
 
     /// Sets the CIB to which later notices are applied.
     pub(super) fn set_cib(&mut self, cib: Cib) {
-        self.newest = Some(cib);
+        self.latest = Some(cib);
     }
 }
 
@@ -67,9 +70,9 @@ mod tests {
     #[test]
     fn yields_each_change_exactly_once() {
         let mut cib = Cib::empty();
-        let mut followed = CibFollower::default();
-        followed.set_cib(cib.clone());
-        let mut news = Vec::new();
+        let mut follower = CibFollower::default();
+        follower.set_cib(cib.clone());
+        let mut notices = Vec::new();
         for id in ["a", "b", "c"] {
             let element = Element::new("primitive")
                 .with("id", id)
@@ -85,7 +88,7 @@ mod tests {
                 version: cib.version().to_string(),
                 patch: Some(write::compact(&patch.to_element())),
             };
-            news.push((Mono(news.len() as u64), notice));
+            notices.push((Mono(notices.len() as u64), notice));
         }
         let has = |states: &[(Mono, Cib)]| -> Vec<usize> {
             let resources = states
@@ -93,12 +96,12 @@ mod tests {
                 .filter_map(|(_, cib)| cib.section("resources"));
             resources.map(|all| all.children().count()).collect()
         };
-        assert_eq!(has(&followed.apply_notices(&news[..2])), [1, 2]);
-        assert_eq!(has(&followed.apply_notices(&news)), [3]);
-        assert_eq!(followed.latest().map(Cib::version), Some(cib.version()));
+        assert_eq!(has(&follower.apply_notices(&notices[..2])), [1, 2]);
+        assert_eq!(has(&follower.apply_notices(&notices)), [3]);
+        assert_eq!(follower.latest().map(Cib::version), Some(cib.version()));
         // One notice is missing.
-        followed.set_cib(Cib::empty());
-        assert!(followed.apply_notices(&news[1..]).is_empty());
-        assert!(followed.latest().is_none());
+        follower.set_cib(Cib::empty());
+        assert!(follower.apply_notices(&notices[1..]).is_empty());
+        assert!(follower.latest().is_none());
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct DaemonSnapshot {
     /// The cluster as this node sees it.
     pub(super) status: ClusterStatus,
     /// The daemon's metrics.
-    pub(super) measured: MetricsResponse,
+    pub(super) metrics: MetricsResponse,
     /// The local CIB.
     pub(super) cib: Cib,
 }
@@ -42,65 +42,72 @@ impl DaemonClient {
     ///
     /// # Errors
     /// Why the daemon did not respond.
-    pub(super) async fn snapshot(&mut self, known: Option<Cib>) -> Result<DaemonSnapshot, String> {
-        let had_one = self.client.is_some();
-        let asked = async {
-            match self.fetch_snapshot(known.as_ref()).await {
+    pub(super) async fn snapshot(
+        &mut self,
+        known_cib: Option<Cib>,
+    ) -> Result<DaemonSnapshot, String> {
+        let was_connected = self.client.is_some();
+        let request = async {
+            match self.fetch_snapshot(known_cib.as_ref()).await {
                 // The daemon may have restarted since the last request, so reconnect.
-                Err(_) if had_one => {
+                Err(_) if was_connected => {
                     self.client = None;
-                    self.fetch_snapshot(known.as_ref()).await
+                    self.fetch_snapshot(known_cib.as_ref()).await
                 }
-                answer => answer,
+                response => response,
             }
         };
-        let answer = tokio::time::timeout(REQUEST_TIMEOUT, asked).await;
-        let answer =
-            answer.unwrap_or_else(|_| Err(format!("no answer within {REQUEST_TIMEOUT:?}")));
-        if answer.is_err() {
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
+        let response =
+            response.unwrap_or_else(|_| Err(format!("no answer within {REQUEST_TIMEOUT:?}")));
+        if response.is_err() {
             self.client = None;
         }
-        answer
+        response
     }
 
-    async fn fetch_snapshot(&mut self, known: Option<&Cib>) -> Result<DaemonSnapshot, String> {
+    async fn fetch_snapshot(&mut self, known_cib: Option<&Cib>) -> Result<DaemonSnapshot, String> {
         let client = match &mut self.client {
             Some(client) => client,
             none => {
-                let made = Client::connect(&self.socket).await;
-                none.insert(made.map_err(|e| e.to_string())?)
+                let connected = Client::connect(&self.socket).await;
+                none.insert(connected.map_err(|e| e.to_string())?)
             }
         };
-        let (mut other, metrics) = (client.clone(), AdminCall::Metrics(()).into());
-        let both = tokio::join!(client.call(&AdminRequest::Status), other.call(&metrics));
+        let (mut other, metrics_request) = (client.clone(), AdminCall::Metrics(()).into());
+        let both = tokio::join!(
+            client.call(&AdminRequest::Status),
+            other.call(&metrics_request)
+        );
         let status = match both.0.map_err(|e| e.to_string())? {
             AdminResponse::Status(status) => *status,
             other => return Err(error_message(&other)),
         };
         // A daemon of the previous release does not support this request; continue without its
         // metrics.
-        let measured = match both.1.map_err(|e| e.to_string())? {
+        let daemon_metrics = match both.1.map_err(|e| e.to_string())? {
             AdminResponse::Json(value) => serde_json::from_value(value).unwrap_or_default(),
             _ => MetricsResponse::default(),
         };
-        if let Some(cib) = known {
+        if let Some(cib) = known_cib {
             self.cib = Some((cib.version().to_string(), cib.clone()));
             return Ok(DaemonSnapshot {
                 status,
-                measured,
+                metrics: daemon_metrics,
                 cib: cib.clone(),
             });
         }
-        let known = self.cib.take();
-        let known = known.filter(|(mark, _)| !mark.is_empty() && *mark == measured.cib);
-        let cib = match known {
+        let known_cib = self.cib.take();
+        let known_cib =
+            known_cib.filter(|(version, _)| !version.is_empty() && *version == daemon_metrics.cib);
+        let cib = match known_cib {
             Some((_, cib)) => cib,
             None => read_cib(client).await?,
         };
-        self.cib = Some((measured.cib.clone(), cib.clone()));
+        self.cib = Some((daemon_metrics.cib.clone(), cib.clone()));
         Ok(DaemonSnapshot {
             status,
-            measured,
+            metrics: daemon_metrics,
             cib,
         })
     }
@@ -119,8 +126,8 @@ async fn read_cib(client: &mut Client) -> Result<Cib, String> {
     }
 }
 
-fn error_message(answer: &AdminResponse) -> String {
-    match answer {
+fn error_message(response: &AdminResponse) -> String {
+    match response {
         AdminResponse::Failed { message, .. } => message.clone(),
         _ => "unexpected response from the daemon".to_owned(),
     }

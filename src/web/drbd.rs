@@ -90,14 +90,14 @@ pub(super) async fn collect_metrics() -> Result<Vec<MetricFamily>, String> {
     spec.output_limit = MAX_OUTPUT_BYTES;
     // A process stuck in the kernel cannot be killed, and would block every scrape.
     let run = tokio::spawn(process::run(spec, std::future::pending()));
-    let Ok(Ok(ended)) = tokio::time::timeout(2 * DRBDSETUP_TIMEOUT, run).await else {
+    let Ok(Ok(finished)) = tokio::time::timeout(2 * DRBDSETUP_TIMEOUT, run).await else {
         return Err(format!("`{program} status --json` hangs"));
     };
-    if ended.how != ProcessExit::Exited(0) {
+    if finished.how != ProcessExit::Exited(0) {
         return Err(format!(
             "`{program} status --json`: {:?}; {}",
-            ended.how,
-            ended.stderr.text().trim()
+            finished.how,
+            finished.stderr.text().trim()
         ));
     }
     let split = std::fs::read_dir(SPLIT_BRAIN_FILES.0)
@@ -105,8 +105,8 @@ pub(super) async fn collect_metrics() -> Result<Vec<MetricFamily>, String> {
         .flatten()
         .flatten();
     let split = split.map(|file| file.file_name().to_string_lossy().into_owned());
-    let said = ended.stdout.text();
-    parse_status(&said, split)
+    let stdout = finished.stdout.text();
+    parse_status(&stdout, split)
         .map_err(|e| format!("failed to parse the output of `{program} status --json`: {e}"))
 }
 

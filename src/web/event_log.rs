@@ -21,39 +21,39 @@ const MAX_SENTENCES: usize = 6;
 pub(super) struct EventLogEntry {
     pub(super) from_ms: i64,
     pub(super) until_ms: i64,
-    pub(super) what: EventLogKind,
+    pub(super) kind: EventLogKind,
 }
 
 /// The kind of event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum EventLogKind {
     /// A node was declared lost; the event starts when it was last heard.
-    Lost(String),
+    NodeLost(String),
     /// A node came online.
-    Came(String),
+    NodeOnline(String),
     /// The actions that the cluster started, and why.
-    Decided(Vec<String>),
+    Decision(Vec<String>),
     /// A resource operation completed; keyed by node, time in seconds and call id.
-    Done((String, i64, i64), Box<ClusterEventRecord>),
+    Operation((String, i64, i64), Box<ClusterEventRecord>),
     /// A service outage.
-    Away(String),
+    Outage(String),
 }
 
 /// The event log.
 #[derive(Debug, Default)]
 pub(super) struct EventLog {
-    notes: VecDeque<EventLogEntry>,
-    known: Option<CibBaseline>,
+    entries: VecDeque<EventLogEntry>,
+    baseline: Option<CibBaseline>,
     /// The latest event to which the cluster will react, with the CIB at that time.
-    asks: Option<(Mono, Cib)>,
+    pending_trigger: Option<(Mono, Cib)>,
     /// A paired reading of both clocks, so that simultaneous events get the same timestamp.
-    compared: Option<(Mono, i64)>,
+    clock_anchor: Option<(Mono, i64)>,
 }
 
 #[derive(Debug)]
 struct CibBaseline {
     operations: BTreeSet<(String, i64, i64)>,
-    gone: BTreeSet<String>,
+    lost_nodes: BTreeSet<String>,
     configuration: (i64, i64),
 }
 
@@ -64,95 +64,97 @@ impl EventLog {
         &mut self,
         at: Mono,
         cib: &Cib,
-        gone: &BTreeSet<String>,
-        heard: impl Fn(&str) -> Option<Mono>,
+        lost_nodes: &BTreeSet<String>,
+        last_heard: impl Fn(&str) -> Option<Mono>,
     ) {
         let mut operations = OperationEvents::new();
         collect_operations(cib.root(), &mut operations);
         let version = cib.version();
         let now = CibBaseline {
             operations: operations.keys().cloned().collect(),
-            gone: gone.clone(),
+            lost_nodes: lost_nodes.clone(),
             configuration: (version.admin_epoch, version.epoch),
         };
-        let Some(before) = self.known.replace(now) else {
+        let Some(before) = self.baseline.replace(now) else {
             return;
         };
-        let mut asks = before.configuration != (version.admin_epoch, version.epoch);
-        for node in gone.difference(&before.gone) {
-            let since = heard(node).map_or(at, |heard| heard.min(at));
-            self.record(since, at, EventLogKind::Lost(node.clone()));
-            asks = true;
+        let mut triggers_decision = before.configuration != (version.admin_epoch, version.epoch);
+        for node in lost_nodes.difference(&before.lost_nodes) {
+            let since = last_heard(node).map_or(at, |last_heard| last_heard.min(at));
+            self.record(since, at, EventLogKind::NodeLost(node.clone()));
+            triggers_decision = true;
         }
-        for node in before.gone.difference(gone) {
-            self.record(at, at, EventLogKind::Came(node.clone()));
+        for node in before.lost_nodes.difference(lost_nodes) {
+            self.record(at, at, EventLogKind::NodeOnline(node.clone()));
         }
         for (key, event) in operations {
             if before.operations.contains(&key) || event.routine {
                 continue;
             }
-            asks |= event.failed;
+            triggers_decision |= event.failed;
             let from = at.minus(event.took_ms.unwrap_or(0));
-            self.record(from, at, EventLogKind::Done(key, Box::new(event)));
+            self.record(from, at, EventLogKind::Operation(key, Box::new(event)));
         }
-        if asks {
-            self.asks = Some((at, cib.clone()));
+        if triggers_decision {
+            self.pending_trigger = Some((at, cib.clone()));
         }
     }
 
     /// Records outages that have ended.
     pub(super) fn record_outages(&mut self, outages: Vec<Outage>) {
         for it in outages {
-            self.record(it.from, it.until, EventLogKind::Away(it.service));
+            self.record(it.from, it.until, EventLogKind::Outage(it.service));
         }
     }
 
     /// Records how the cluster reacts to the latest event and why, by running the policy engine on
     /// the same CIB.
     pub(super) fn record_decision(&mut self) {
-        let Some((at, cib)) = self.asks.take() else {
+        let Some((at, cib)) = self.pending_trigger.take() else {
             return;
         };
         let why = summarize_changes(
             &ExplainContext::from_cib(cib, Some(true), false).outcome,
             MAX_SENTENCES,
         );
-        let is_new = |note: &EventLogEntry| !matches!(&note.what, EventLogKind::Decided(known) if *known == why);
-        if !why.is_empty() && self.notes.iter().rev().take(MAX_SENTENCES).all(is_new) {
-            self.record(at, at, EventLogKind::Decided(why));
+        let is_new = |entry: &EventLogEntry| !matches!(&entry.kind, EventLogKind::Decision(known) if *known == why);
+        if !why.is_empty() && self.entries.iter().rev().take(MAX_SENTENCES).all(is_new) {
+            self.record(at, at, EventLogKind::Decision(why));
         }
     }
 
     /// Prepends events from before the first observed one. `past` is ordered oldest first.
     pub(super) fn backfill(&mut self, past: Vec<EventLogEntry>) {
-        let first = self.notes.front().map_or(i64::MAX, |it| it.from_ms);
-        let room = MAX_ENTRIES.saturating_sub(self.notes.len());
+        let first = self.entries.front().map_or(i64::MAX, |it| it.from_ms);
+        let capacity = MAX_ENTRIES.saturating_sub(self.entries.len());
         let before = past.into_iter().rev().filter(|it| it.from_ms < first);
-        before.take(room).for_each(|it| self.notes.push_front(it));
+        before
+            .take(capacity)
+            .for_each(|it| self.entries.push_front(it));
     }
 
     /// Returns all events in the order in which they were observed.
     pub(super) fn entries(&self) -> Vec<EventLogEntry> {
-        self.notes.iter().cloned().collect()
+        self.entries.iter().cloned().collect()
     }
 
-    fn record(&mut self, from: Mono, until: Mono, what: EventLogKind) {
-        let known = self
-            .compared
+    fn record(&mut self, from: Mono, until: Mono, kind: EventLogKind) {
+        let anchor = self
+            .clock_anchor
             .filter(|(then, _)| until.since(*then) < CLOCK_RESYNC_MS);
-        let (then, then_ms) = known.unwrap_or_else(|| (Mono::now(), clock::wall_ms()));
-        self.compared = Some((then, then_ms));
+        let (then, then_ms) = anchor.unwrap_or_else(|| (Mono::now(), clock::wall_ms()));
+        self.clock_anchor = Some((then, then_ms));
         let ms = |at: Mono| {
             let later = then_ms.saturating_add_unsigned(at.since(then));
             later.saturating_sub_unsigned(then.since(at))
         };
-        if self.notes.len() == MAX_ENTRIES {
-            self.notes.pop_front();
+        if self.entries.len() == MAX_ENTRIES {
+            self.entries.pop_front();
         }
-        self.notes.push_back(EventLogEntry {
+        self.entries.push_back(EventLogEntry {
             from_ms: ms(from),
             until_ms: ms(until),
-            what,
+            kind,
         });
     }
 }
@@ -179,31 +181,31 @@ mod tests {
                  exec-time='40' last-rc-change='9' transition-key='1:1:0:x'/>"
             )
         };
-        let mut diary = EventLog::default();
+        let mut log = EventLog::default();
         let (none, lost) = (BTreeSet::new(), BTreeSet::from(["h2".to_owned()]));
         let now = Mono::now();
-        let heard = |_: &str| Some(now.minus(500));
-        diary.observe(now, &cib(1, &op(1, "stop")), &none, heard);
-        assert_eq!(diary.entries(), [], "who has just come saw nothing happen");
+        let last_heard = |_: &str| Some(now.minus(500));
+        log.observe(now, &cib(1, &op(1, "stop")), &none, last_heard);
+        assert_eq!(log.entries(), [], "who has just come saw nothing happen");
         let both = op(1, "stop") + &op(2, "start");
-        diary.observe(now, &cib(1, &both), &lost, heard);
-        diary.observe(now, &cib(1, &both), &none, heard);
-        let told: Vec<_> = diary.entries();
-        let lasted: Vec<_> = told.iter().map(|it| it.until_ms - it.from_ms).collect();
-        assert_eq!(lasted, [500, 40, 0]);
-        assert_eq!(told[0].what, EventLogKind::Lost("h2".into()));
+        log.observe(now, &cib(1, &both), &lost, last_heard);
+        log.observe(now, &cib(1, &both), &none, last_heard);
+        let entries: Vec<_> = log.entries();
+        let durations: Vec<_> = entries.iter().map(|it| it.until_ms - it.from_ms).collect();
+        assert_eq!(durations, [500, 40, 0]);
+        assert_eq!(entries[0].kind, EventLogKind::NodeLost("h2".into()));
         assert!(
-            matches!(&told[1].what, EventLogKind::Done(key, _) if *key == ("h1".into(), 9, 2)),
-            "{told:?}"
+            matches!(&entries[1].kind, EventLogKind::Operation(key, _) if *key == ("h1".into(), 9, 2)),
+            "{entries:?}"
         );
-        assert_eq!(told[2].what, EventLogKind::Came("h2".into()));
+        assert_eq!(entries[2].kind, EventLogKind::NodeOnline("h2".into()));
         let decided = |ms: i64| EventLogEntry {
             from_ms: ms,
             until_ms: ms,
-            what: EventLogKind::Decided(vec![ms.to_string()]),
+            kind: EventLogKind::Decision(vec![ms.to_string()]),
         };
-        diary.backfill(vec![decided(1), decided(2), decided(i64::MAX)]);
-        assert_eq!(diary.entries()[..2], [decided(1), decided(2)]);
-        assert_eq!(diary.entries().len(), 5, "what was seen needs no memory");
+        log.backfill(vec![decided(1), decided(2), decided(i64::MAX)]);
+        assert_eq!(log.entries()[..2], [decided(1), decided(2)]);
+        assert_eq!(log.entries().len(), 5, "what was seen needs no memory");
     }
 }

@@ -31,11 +31,11 @@ const RESOURCE_STATES: [&str; 5] = ["active", "orphaned", "blocked", "failed", "
 /// Converts the `crm_mon` view of this CIB to metric families. `old_roles` selects the names
 /// `master` and `slave`.
 pub(super) fn pacemaker_metrics(cib: &Cib, old_roles: bool) -> Vec<MetricFamily> {
-    let look = MonitorOptions {
+    let monitor = MonitorOptions {
         form: MonitorFormat::Xml,
         ..MonitorOptions::default()
     };
-    let Ok(RenderedStatus::Elements(page)) = look.page(cib, None, &HtmlHead::default()) else {
+    let Ok(RenderedStatus::Elements(page)) = monitor.page(cib, None, &HtmlHead::default()) else {
         return Vec::new();
     };
     let part = |tag: &str| page.iter().find(|element| element.is(tag));
@@ -76,11 +76,11 @@ struct RoleFormatter {
 
 impl RoleFormatter {
     fn format(&self, role: &str) -> String {
-        let word = role.to_lowercase();
-        match (self.old_roles, word.as_str()) {
+        let role_name = role.to_lowercase();
+        match (self.old_roles, role_name.as_str()) {
             (true, "promoted") => "master".to_owned(),
             (true, "unpromoted") => "slave".to_owned(),
-            _ => word,
+            _ => role_name,
         }
     }
 }
@@ -168,7 +168,7 @@ fn add_resource_samples<'e>(
             let on: Vec<&str> = on.filter_map(|node| node.get("name")).collect();
             // A stopped resource has series too.
             let on = if on.is_empty() { vec![""] } else { on };
-            let word = role.format(of("role"));
+            let role_name = role.format(of("role"));
             for node in on {
                 for status in RESOURCE_STATES {
                     let labels = [
@@ -178,7 +178,7 @@ fn add_resource_samples<'e>(
                         ("managed", of("managed")),
                         ("node", node),
                         ("resource", id),
-                        ("role", &word),
+                        ("role", &role_name),
                         ("status", status),
                     ];
                     family.add(&labels, bool_attribute(Some(element), status));
@@ -210,8 +210,8 @@ fn failure_metrics(list: Option<&Element>) -> (MetricFamily, MetricFamily) {
             let labels = [("node", name), ("resource", rsc.id().unwrap_or_default())];
             let number = |name: &str| rsc.get(name).and_then(|text| text.parse::<f64>().ok());
             let count = number("fail-count").unwrap_or(0.0);
-            let endless = count >= f64::from(Score::INFINITY.value());
-            counts.add(&labels, if endless { f64::INFINITY } else { count });
+            let is_infinite = count >= f64::from(Score::INFINITY.value());
+            counts.add(&labels, if is_infinite { f64::INFINITY } else { count });
             thresholds.add(&labels, number("migration-threshold").unwrap_or(0.0));
         }
     }
@@ -234,12 +234,12 @@ fn location_metrics(cib: &Element, role: &RoleFormatter) -> MetricFamily {
             Some(score) => f64::from(score.value()),
             None => 0.0,
         };
-        let word = role.format(of("role"));
+        let role_name = role.format(of("role"));
         let labels = [
             ("constraint", of("id")),
             ("node", of("node")),
             ("resource", of("rsc")),
-            ("role", &word),
+            ("role", &role_name),
         ];
         family.add(&labels, score);
     }
@@ -265,11 +265,11 @@ pub(super) fn corosync_metrics(ring: &MembershipView) -> Vec<MetricFamily> {
         "ha_cluster_corosync_member_votes",
         "Votes of each reachable member.",
     );
-    let here = ring
+    let reachable = ring
         .members()
         .iter()
         .filter(|member| ring.is_in_partition(member));
-    for member in here {
+    for member in reachable {
         let labels = [
             ("local", &*ring.is_local(member).to_string()),
             ("node", member.name.as_str()),
@@ -303,8 +303,8 @@ fn ring_metrics(ring: &MembershipView) -> (MetricFamily, MetricFamily) {
         .unwrap_or_default();
     let mut faulty = 0;
     for (number, address) in own.iter().enumerate() {
-        let well = ring.is_link_healthy(number);
-        faulty += usize::from(!well);
+        let is_healthy = ring.is_link_healthy(number);
+        faulty += usize::from(!is_healthy);
         let labels = [
             ("address", &*address.ip().to_string()),
             ("node_id", &ring.status.me.to_string()),
@@ -313,7 +313,7 @@ fn ring_metrics(ring: &MembershipView) -> (MetricFamily, MetricFamily) {
             // time.
             ("ring_id", &ring.status.name),
         ];
-        rings.add(&labels, f64::from(u8::from(well)));
+        rings.add(&labels, f64::from(u8::from(is_healthy)));
     }
     let errors = MetricFamily::gauge(
         "ha_cluster_corosync_ring_errors",

@@ -22,10 +22,10 @@ impl ExpositionFormat {
     /// Selects the format from an `Accept` header.
     pub(super) fn from_accept_header(accept: &str) -> Self {
         let is_wanted = |part: &str| {
-            let mut words = part.split(';').map(str::trim);
-            let name = words.next().unwrap_or_default();
-            let refused = words.any(|word| {
-                let number = word.strip_prefix("q=").and_then(|q| q.parse::<f64>().ok());
+            let mut params = part.split(';').map(str::trim);
+            let name = params.next().unwrap_or_default();
+            let refused = params.any(|param| {
+                let number = param.strip_prefix("q=").and_then(|q| q.parse::<f64>().ok());
                 number.is_some_and(|q| q <= 0.0)
             });
             name.eq_ignore_ascii_case("application/openmetrics-text") && !refused
@@ -55,15 +55,15 @@ impl ExpositionFormat {
 
 /// Writes the families in order, each with its series sorted. The caller appends [`ExpositionFormat::trailer`]
 /// after the last one.
-pub(super) fn render_families(families: &[MetricFamily], form: ExpositionFormat) -> String {
+pub(super) fn render_families(families: &[MetricFamily], format: ExpositionFormat) -> String {
     let mut out = String::new();
     for family in families {
-        write_family(&mut out, family, form);
+        write_family(&mut out, family, format);
     }
     out
 }
 
-fn write_family(out: &mut String, family: &MetricFamily, form: ExpositionFormat) {
+fn write_family(out: &mut String, family: &MetricFamily, format: ExpositionFormat) {
     let kind = match family.kind {
         MetricKind::Gauge => "gauge",
         MetricKind::Counter => "counter",
@@ -76,12 +76,15 @@ fn write_family(out: &mut String, family: &MetricFamily, form: ExpositionFormat)
     };
     let name = &family.name;
     // A counter's family name has the suffix in the Prometheus format, but not in OpenMetrics.
-    let called = match form {
+    let family_name = match format {
         ExpositionFormat::Prometheus => format!("{name}{total}"),
         ExpositionFormat::OpenMetrics => name.clone(),
     };
-    let help = escape_text(&family.help, form == ExpositionFormat::OpenMetrics);
-    let _ = writeln!(out, "# HELP {called} {help}\n# TYPE {called} {kind}");
+    let help = escape_text(&family.help, format == ExpositionFormat::OpenMetrics);
+    let _ = writeln!(
+        out,
+        "# HELP {family_name} {help}\n# TYPE {family_name} {kind}"
+    );
     // Merge samples with equal labels: a duplicate series makes the scraper reject the whole
     // response.
     let mut lines: BTreeMap<String, &Value> = BTreeMap::new();
@@ -89,9 +92,9 @@ fn write_family(out: &mut String, family: &MetricFamily, form: ExpositionFormat)
         let labels = sample.labels.iter();
         let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escape_text(value, true)));
         let labels = labels.collect::<Vec<_>>().join(",");
-        let known = lines.entry(labels).or_insert(&sample.value);
-        if is_greater(&sample.value, known) {
-            *known = &sample.value;
+        let merged = lines.entry(labels).or_insert(&sample.value);
+        if is_greater(&sample.value, merged) {
+            *merged = &sample.value;
         }
     }
     for (labels, value) in lines {
@@ -103,7 +106,7 @@ fn write_family(out: &mut String, family: &MetricFamily, form: ExpositionFormat)
                     false => writeln!(out, "{name}{total}{{{labels}}} {value}"),
                 };
             }
-            Value::Spread(spread) => write_buckets(out, name, &labels, spread),
+            Value::Spread(histogram) => write_buckets(out, name, &labels, histogram),
         }
     }
 }
@@ -112,11 +115,11 @@ fn is_greater(one: &Value, other: &Value) -> bool {
     matches!((one, other), (Value::Number(one), Value::Number(other)) if one > other)
 }
 
-fn write_buckets(out: &mut String, name: &str, labels: &str, spread: &HistogramData) {
+fn write_buckets(out: &mut String, name: &str, labels: &str, histogram: &HistogramData) {
     let comma = if labels.is_empty() { "" } else { "," };
-    let bounds = spread.bounds.iter().copied();
+    let bounds = histogram.bounds.iter().copied();
     let mut sum = 0;
-    for (bound, count) in bounds.chain([f64::INFINITY]).zip(&spread.counts) {
+    for (bound, count) in bounds.chain([f64::INFINITY]).zip(&histogram.counts) {
         sum += count;
         let bound = match format_number(bound) {
             // Use OpenMetrics notation in both formats, so that a series is the same in either.
@@ -129,7 +132,7 @@ fn write_buckets(out: &mut String, name: &str, labels: &str, spread: &HistogramD
         "" => String::new(),
         labels => format!("{{{labels}}}"),
     };
-    let total = format_number(spread.sum);
+    let total = format_number(histogram.sum);
     let _ = writeln!(
         out,
         "{name}_sum{labels} {total}\n{name}_count{labels} {sum}"
@@ -147,13 +150,13 @@ fn format_number(value: f64) -> String {
 /// a label and stop some parsers.
 fn escape_text(text: &str, quotes: bool) -> String {
     let mut out = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '\\' => out.push_str("\\\\"),
             '\n' => out.push_str("\\n"),
             '"' if quotes => out.push_str("\\\""),
-            letter if letter.is_control() && letter != '\t' => out.push('\u{fffd}'),
-            letter => out.push(letter),
+            character if character.is_control() && character != '\t' => out.push('\u{fffd}'),
+            character => out.push(character),
         }
     }
     out
@@ -166,7 +169,7 @@ mod tests {
 
     #[test]
     fn openmetrics_is_used_only_on_request() {
-        for (accept, form) in [
+        for (accept, format) in [
             ("", ExpositionFormat::Prometheus),
             ("*/*", ExpositionFormat::Prometheus),
             ("text/plain;version=0.0.4", ExpositionFormat::Prometheus),
@@ -185,7 +188,7 @@ mod tests {
         ] {
             assert_eq!(
                 ExpositionFormat::from_accept_header(accept),
-                form,
+                format,
                 "{accept}"
             );
         }
@@ -209,7 +212,7 @@ mod tests {
     #[test]
     fn counters_and_histograms_have_their_suffixes() {
         let count = MetricFamily::new("c", "C.", MetricKind::Counter).with(&[], 3.0);
-        let spread = HistogramData {
+        let histogram = HistogramData {
             bounds: vec![0.25, 1.0],
             counts: vec![2, 0, 1],
             sum: 4.5,
@@ -217,7 +220,7 @@ mod tests {
         let mut times = MetricFamily::new("t", "T.", MetricKind::Histogram);
         times.samples.push(Sample {
             labels: vec![("a".into(), "x".into())],
-            value: Value::Spread(spread),
+            value: Value::Spread(histogram),
         });
         let both = [count, times];
         let lines = "t_bucket{a=\"x\",le=\"0.25\"} 2\nt_bucket{a=\"x\",le=\"1.0\"} 2\n\

@@ -26,18 +26,18 @@ pub(super) type FindingCounts = [usize; 3];
 
 /// Refreshes the findings forever.
 pub(super) async fn refresh_forever(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
-    let mut asked = None;
+    let mut last_run = None;
     loop {
         tokio::time::sleep(LEADER_POLL_INTERVAL).await;
-        let is_fresh = asked.is_some_and(|at| Mono::now().since(at) < RESULT_TTL_MS);
+        let is_fresh = last_run.is_some_and(|at| Mono::now().since(at) < RESULT_TTL_MS);
         match run_checks(&metrics, socket, is_fresh).await {
             Some(Some(found)) => {
-                asked = Some(Mono::now());
+                last_run = Some(Mono::now());
                 metrics.lock().await.findings = Some(found);
             }
             Some(None) => {}
             None => {
-                asked = None;
+                last_run = None;
                 metrics.lock().await.findings = None;
             }
         }
@@ -51,23 +51,23 @@ async fn run_checks(
     socket: &Path,
     is_fresh: bool,
 ) -> Option<Option<FindingCounts>> {
-    let seen = metrics.lock().await.snapshot().await.ok()?;
-    let (status, cib) = (seen.status, seen.cib);
+    let snapshot = metrics.lock().await.snapshot().await.ok()?;
+    let (status, cib) = (snapshot.status, snapshot.cib);
     if status.leader != Some(status.me) {
         return None;
     }
     if is_fresh {
         return Some(None);
     }
-    let asked = tokio::task::spawn_blocking(move || {
+    let prepared = tokio::task::spawn_blocking(move || {
         let request = checkup_request(&facts_of(&cib), &status);
         (request, cib, status)
     });
-    let (request, cib, status) = asked.await.ok()?;
+    let (request, cib, status) = prepared.await.ok()?;
     let mut client = Client::connect(socket).await.ok()?;
     let call = AdminCall::Checkup(request).into();
-    let answer = tokio::time::timeout(CHECK_TIMEOUT, client.call(&call)).await;
-    let Ok(Ok(AdminResponse::Json(reports))) = answer else {
+    let response = tokio::time::timeout(CHECK_TIMEOUT, client.call(&call)).await;
+    let Ok(Ok(AdminResponse::Json(reports))) = response else {
         return None;
     };
     let nodes: Vec<NodeHealthReport> = serde_json::from_value(reports).ok()?;

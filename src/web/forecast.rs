@@ -20,10 +20,10 @@ const SLOW_INTERVAL_MS: u64 = 3_600_000;
 #[derive(Debug, Default)]
 pub(super) struct ForecastMetrics {
     /// The configuration version and the online nodes.
-    from: String,
-    began: Option<Mono>,
+    inputs: String,
+    started: Option<Mono>,
     is_slow: bool,
-    found: BTreeMap<String, WorstCase>,
+    worst_cases: BTreeMap<String, WorstCase>,
 }
 
 impl ForecastMetrics {
@@ -38,31 +38,31 @@ impl ForecastMetrics {
             .status()
             .into_iter()
             .flat_map(|status| status.children());
-        let there = states.filter(|state| state.get("join") == Some("member"));
-        let there: Vec<&str> = there.filter_map(|state| state.get("uname")).collect();
-        let from = format!(
+        let online = states.filter(|state| state.get("join") == Some("member"));
+        let online: Vec<&str> = online.filter_map(|state| state.get("uname")).collect();
+        let inputs = format!(
             "{}.{} {}",
             version.admin_epoch,
             version.epoch,
-            there.join(" ")
+            online.join(" ")
         );
         let pause_ms = if self.is_slow {
             SLOW_INTERVAL_MS
         } else {
             MIN_INTERVAL_MS
         };
-        let waits = self.began.is_some_and(|at| now.since(at) < pause_ms);
-        if waits || from == self.from {
+        let is_too_soon = self.started.is_some_and(|at| now.since(at) < pause_ms);
+        if is_too_soon || inputs == self.inputs {
             return false;
         }
-        (self.from, self.began) = (from, Some(now));
+        (self.inputs, self.started) = (inputs, Some(now));
         true
     }
 
     /// Stores the result of a forecast.
-    pub(super) fn store_result(&mut self, found: BTreeMap<String, WorstCase>) {
-        let took_ms = self.began.map_or(0, |at| Mono::now().since(at));
-        (self.found, self.is_slow) = (found, took_ms > SLOW_THRESHOLD_MS);
+    pub(super) fn store_result(&mut self, worst_cases: BTreeMap<String, WorstCase>) {
+        let took_ms = self.started.map_or(0, |at| Mono::now().since(at));
+        (self.worst_cases, self.is_slow) = (worst_cases, took_ms > SLOW_THRESHOLD_MS);
     }
 
     /// Returns the latest forecast as metric families.
@@ -72,22 +72,22 @@ impl ForecastMetrics {
             "Whether a resource keeps running or is recovered after the loss of any single node. \
              Leader only.",
         );
-        let mut away = MetricFamily::gauge(
+        let mut outage = MetricFamily::gauge(
             "systole_expected_outage_seconds",
             "Worst-case recovery time after a single node's loss is proven, from measured \
              timings; +Inf if the resource cannot be recovered, -1 if an operation has no timing \
              history.",
         );
-        for (rsc, prospect) in &self.found {
+        for (rsc, worst_case) in &self.worst_cases {
             let labels = [("resource", rsc.as_str())];
-            survives.add(&labels, f64::from(u8::from(prospect.survives)));
-            let seconds = match prospect.away_ms {
-                _ if !prospect.survives => f64::INFINITY,
+            survives.add(&labels, f64::from(u8::from(worst_case.survives)));
+            let seconds = match worst_case.away_ms {
+                _ if !worst_case.survives => f64::INFINITY,
                 Some(ms) => ms as f64 / 1000.0,
                 None => -1.0,
             };
-            away.add(&labels, seconds);
+            outage.add(&labels, seconds);
         }
-        [survives, away]
+        [survives, outage]
     }
 }

@@ -104,14 +104,14 @@ impl Locale {
             let weight = parts.find_map(|it| it.strip_prefix("q=").or(it.strip_prefix("Q=")));
             let weight: f32 = weight.map_or(1.0, |it| it.trim().parse().unwrap_or(0.0));
             // Ignore the region: a regional variant is better than another language.
-            let known = match range.split('-').next() {
+            let locale = match range.split('-').next() {
                 Some("en" | "*") => Self::En,
                 Some("de") => Self::De,
                 Some("zh") => Self::Zh,
                 _ => continue,
             };
             if weight > best.0 {
-                best = (weight, known);
+                best = (weight, locale);
             }
         }
         best.1
@@ -127,7 +127,7 @@ pub(super) struct LocaleQuery {
 
 /// Stores the chosen language in a cookie and redirects back. Needs no JavaScript.
 pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response {
-    let Some(tongue) = Locale::from_tag(&choice.speak) else {
+    let Some(locale) = Locale::from_tag(&choice.speak) else {
         return (StatusCode::NOT_FOUND, "unsupported language\n").into_response();
     };
     let back = choice.back.as_deref().and_then(own_place);
@@ -138,7 +138,7 @@ pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response
             header::SET_COOKIE,
             format!(
                 "{LOCALE_COOKIE}={}; Path=/; Max-Age=31536000; SameSite=Lax",
-                tongue.lang()
+                locale.lang()
             ),
         ),
     ];
@@ -257,31 +257,33 @@ mod tests {
 
     #[tokio::test]
     async fn language_choice_is_stored_and_redirects_back() {
-        for tongue in Locale::ALL {
+        for locale in Locale::ALL {
             let choice = LocaleQuery {
-                speak: tongue.lang().to_owned(),
+                speak: locale.lang().to_owned(),
                 back: Some("/nodes/h%201?x=1".to_owned()),
             };
-            let answer = switch_locale(Query(choice)).await;
-            assert_eq!(answer.headers()[header::LOCATION], "/nodes/h%201?x=1");
-            let cookie = answer.headers()[header::SET_COOKIE].to_str().expect("text");
+            let response = switch_locale(Query(choice)).await;
+            assert_eq!(response.headers()[header::LOCATION], "/nodes/h%201?x=1");
+            let cookie = response.headers()[header::SET_COOKIE]
+                .to_str()
+                .expect("text");
             let mut headers = HeaderMap::new();
             let other = "systole_theme=dark; ".to_owned();
-            let shown = other + cookie.split(';').next().expect("a cookie");
-            headers.insert(header::COOKIE, shown.parse().expect("a header"));
+            let cookies = other + cookie.split(';').next().expect("a cookie");
+            headers.insert(header::COOKIE, cookies.parse().expect("a header"));
             headers.insert(
                 header::ACCEPT_LANGUAGE,
                 "de, zh;q=0.9".parse().expect("a header"),
             );
-            assert_eq!(Locale::from_headers(&headers), tongue);
+            assert_eq!(Locale::from_headers(&headers), locale);
         }
         for back in ["//evil.example", "https://evil.example"] {
             let choice = LocaleQuery {
                 speak: "de".to_owned(),
                 back: Some(back.to_owned()),
             };
-            let answer = switch_locale(Query(choice)).await;
-            assert_eq!(answer.headers()[header::LOCATION], "/");
+            let response = switch_locale(Query(choice)).await;
+            assert_eq!(response.headers()[header::LOCATION], "/");
         }
     }
 }

@@ -17,12 +17,12 @@ fn bool_value(yes: bool) -> f64 {
 
 /// Builds the metric families from the states that the nodes report.
 pub(super) fn build_families(states: &LoadBalancerStates) -> Vec<MetricFamily> {
-    let mut found = BalancerFamilies::new();
-    for (said, servers) in &states.virtual_servers {
-        found.add_virtual_server(said, servers);
+    let mut families = BalancerFamilies::new();
+    for (reports, servers) in &states.virtual_servers {
+        families.add_virtual_server(reports, servers);
     }
-    for said in &states.speakers {
-        found.add_speaker(said);
+    for reports in &states.speakers {
+        families.add_speaker(reports);
     }
     let BalancerFamilies {
         running,
@@ -30,7 +30,7 @@ pub(super) fn build_families(states: &LoadBalancerStates) -> Vec<MetricFamily> {
         up,
         weight,
         state,
-    } = found;
+    } = families;
     vec![running, quorum, up, weight, state]
 }
 
@@ -68,15 +68,15 @@ impl BalancerFamilies {
         }
     }
 
-    fn add_virtual_server(&mut self, said: &PerNodeStatus<Picture>, servers: &[SocketAddr]) {
-        for (node, picture) in &said.nodes {
-            let labels = [("node", node.as_str()), ("resource", &said.id)];
-            let picture = picture.as_ref();
-            self.running.add(&labels, bool_value(picture.is_some()));
-            let has_quorum = picture.is_some_and(|it| it.quorum);
+    fn add_virtual_server(&mut self, reports: &PerNodeStatus<Picture>, servers: &[SocketAddr]) {
+        for (node, status) in &reports.nodes {
+            let labels = [("node", node.as_str()), ("resource", &reports.id)];
+            let status = status.as_ref();
+            self.running.add(&labels, bool_value(status.is_some()));
+            let has_quorum = status.is_some_and(|it| it.quorum);
             self.quorum.add(&labels, bool_value(has_quorum));
             for at in servers {
-                let mut all = picture.iter().flat_map(|it| &it.servers);
+                let mut all = status.iter().flat_map(|it| &it.servers);
                 let server = all.find(|server| server.at == *at);
                 let at = at.to_string();
                 let labels = [labels[0], labels[1], ("server", &at)];
@@ -88,16 +88,16 @@ impl BalancerFamilies {
         }
     }
 
-    fn add_speaker(&mut self, said: &PerNodeStatus<Story>) {
-        for (node, story) in &said.nodes {
+    fn add_speaker(&mut self, reports: &PerNodeStatus<Story>) {
+        for (node, status) in &reports.nodes {
             for state in SPEAKER_STATES {
                 let labels = [
                     ("node", node.as_str()),
-                    ("resource", &said.id),
+                    ("resource", &reports.id),
                     ("state", state),
                 ];
-                let is_so = story.as_ref().is_some_and(|it| it.state == state);
-                self.state.add(&labels, bool_value(is_so));
+                let is_current = status.as_ref().is_some_and(|it| it.state == state);
+                self.state.add(&labels, bool_value(is_current));
             }
         }
     }

@@ -46,40 +46,40 @@ impl RenderedFamilies {
         }
     }
 
-    fn text(&mut self, form: ExpositionFormat) -> &str {
-        let place = &mut self.texts[usize::from(form == ExpositionFormat::OpenMetrics)];
-        place.get_or_insert_with(|| exposition::render_families(&self.families, form))
+    fn text(&mut self, format: ExpositionFormat) -> &str {
+        let cached = &mut self.texts[usize::from(format == ExpositionFormat::OpenMetrics)];
+        cached.get_or_insert_with(|| exposition::render_families(&self.families, format))
     }
 }
 
 /// The metrics derived from one CIB.
 struct CibMetrics {
-    mark: String,
+    cib_version: String,
     old_roles: bool,
-    made: Mono,
+    computed_at: Mono,
     took_ms: u64,
-    part: RenderedFamilies,
+    rendered: RenderedFamilies,
 }
 
 /// State of the metrics endpoint.
 pub(super) struct Metrics {
     daemon: DaemonClient,
-    of_cib: Option<CibMetrics>,
-    now: Option<(Mono, RenderedFamilies)>,
-    followed: CibFollower,
+    cib_metrics: Option<CibMetrics>,
+    scrape_cache: Option<(Mono, RenderedFamilies)>,
+    follower: CibFollower,
     /// Time taken to analyse one CIB for outages.
     step_ms: u64,
     outages: OutageTracker,
     /// The observed events.
-    pub(super) diary: EventLog,
+    pub(super) event_log: EventLog,
     /// The node loss forecast.
-    pub(super) foresight: ForecastMetrics,
+    pub(super) forecast: ForecastMetrics,
     /// The findings of `crm doctor`, if this node ran the checks.
     pub(super) findings: Option<FindingCounts>,
     /// The last DRBD error that was logged.
-    drbd_trouble: Option<String>,
+    drbd_error: Option<String>,
     /// Whether the warning about scrape size has been logged.
-    is_long: bool,
+    warned_about_size: bool,
 }
 
 impl Metrics {
@@ -87,42 +87,42 @@ impl Metrics {
     pub(super) fn new(paths: &Paths) -> Self {
         Self {
             daemon: DaemonClient::new(paths.socket.clone()),
-            of_cib: None,
-            now: None,
-            followed: CibFollower::default(),
+            cib_metrics: None,
+            scrape_cache: None,
+            follower: CibFollower::default(),
             step_ms: 0,
             outages: OutageTracker::default(),
-            diary: EventLog::default(),
-            foresight: ForecastMetrics::default(),
+            event_log: EventLog::default(),
+            forecast: ForecastMetrics::default(),
             findings: None,
-            drbd_trouble: None,
-            is_long: false,
+            drbd_error: None,
+            warned_about_size: false,
         }
     }
 
     /// Renders the metrics.
     pub(super) async fn render(
         &mut self,
-        form: ExpositionFormat,
+        format: ExpositionFormat,
         settings: &MetricsSettings,
     ) -> String {
         let fresh = |(at, _): &(Mono, RenderedFamilies)| Mono::now().since(*at) < SCRAPE_CACHE_MS;
-        if !self.now.as_ref().is_some_and(fresh) {
+        if !self.scrape_cache.as_ref().is_some_and(fresh) {
             let mut families = self.collect(settings).await;
             if settings.drbd {
                 self.add_drbd(&mut families).await;
             }
-            let part = RenderedFamilies::new(families);
-            self.now = Some((Mono::now(), part));
+            let rendered = RenderedFamilies::new(families);
+            self.scrape_cache = Some((Mono::now(), rendered));
         }
         let mut out = String::new();
-        if let Some(of_cib) = &mut self.of_cib {
-            out.push_str(of_cib.part.text(form));
+        if let Some(cib_metrics) = &mut self.cib_metrics {
+            out.push_str(cib_metrics.rendered.text(format));
         }
-        if let Some((_, part)) = &mut self.now {
-            out.push_str(part.text(form));
+        if let Some((_, rendered)) = &mut self.scrape_cache {
+            out.push_str(rendered.text(format));
         }
-        out.push_str(form.trailer());
+        out.push_str(format.trailer());
         out
     }
 
@@ -137,24 +137,24 @@ impl Metrics {
     /// Processes change notices. Returns the input for a new forecast if one is due.
     pub(super) async fn process_changes(
         &mut self,
-        news: &[TimedNotice],
+        notices: &[TimedNotice],
     ) -> Option<(Cib, ClusterStatus)> {
-        let mut states = self.followed.apply_notices(news);
-        let known = self.followed.latest().cloned();
-        let seen = self.daemon.snapshot(known).await.ok()?;
+        let mut states = self.follower.apply_notices(notices);
+        let known_cib = self.follower.latest().cloned();
+        let snapshot = self.daemon.snapshot(known_cib).await.ok()?;
         let answered = Mono::now();
-        if self.followed.latest().is_none() {
-            self.followed.set_cib(seen.cib.clone());
-            states.push((Mono::now(), seen.cib.clone()));
+        if self.follower.latest().is_none() {
+            self.follower.set_cib(snapshot.cib.clone());
+            states.push((Mono::now(), snapshot.cib.clone()));
         }
         // To a partitioned node, all other nodes and their resources appear to be down.
-        if !seen.status.quorate {
+        if !snapshot.status.quorate {
             return None;
         }
         // After a burst of changes in a large cluster, process only the final state.
-        let late = self.step_ms.saturating_mul(states.len() as u64) > MAX_BACKLOG_MS;
-        let states = states.split_off(if late { states.len() - 1 } else { 0 });
-        let (began, count) = (Mono::now(), states.len().max(1) as u64);
+        let is_backlogged = self.step_ms.saturating_mul(states.len() as u64) > MAX_BACKLOG_MS;
+        let states = states.split_off(if is_backlogged { states.len() - 1 } else { 0 });
+        let (started, count) = (Mono::now(), states.len().max(1) as u64);
         let found = tokio::task::spawn_blocking(move || {
             let states = states.into_iter();
             let found = states.map(|(at, cib)| (at, service_states(&cib, &facts_of(&cib)), cib));
@@ -162,40 +162,42 @@ impl Metrics {
         });
         let found = found.await.ok()?;
         let now = Mono::now();
-        self.step_ms = now.since(began) / count;
-        let heard = &seen.measured.heard_ms_ago;
-        let heard = |name: &str| {
-            let (_, ago_ms) = heard.iter().find(|(node, _)| node == name)?;
+        self.step_ms = now.since(started) / count;
+        let last_heard = &snapshot.metrics.heard_ms_ago;
+        let last_heard = |name: &str| {
+            let (_, ago_ms) = last_heard.iter().find(|(node, _)| node == name)?;
             Some(answered.minus(*ago_ms))
         };
-        let mut diary = std::mem::take(&mut self.diary);
+        let mut event_log = std::mem::take(&mut self.event_log);
         for (at, found, cib) in found {
-            diary.observe(at, &cib, &found.1, heard);
-            self.outages.observe(at, found, heard);
-            diary.record_outages(self.outages.take_ended());
+            event_log.observe(at, &cib, &found.1, last_heard);
+            self.outages.observe(at, found, last_heard);
+            event_log.record_outages(self.outages.take_ended());
         }
         // Explaining a decision takes as long as making it, so do not block the runtime.
         let decided = tokio::task::spawn_blocking(move || {
-            diary.record_decision();
-            diary
+            event_log.record_decision();
+            event_log
         });
-        self.diary = decided.await.unwrap_or_default();
-        let wanted = self.foresight.start_if_due(now, &seen.cib, &seen.status);
-        wanted.then_some((seen.cib, seen.status))
+        self.event_log = decided.await.unwrap_or_default();
+        let is_due = self
+            .forecast
+            .start_if_due(now, &snapshot.cib, &snapshot.status);
+        is_due.then_some((snapshot.cib, snapshot.status))
     }
 
     /// Queries the daemon. If it does not respond, the cluster metrics are dropped, so that
     /// scrapers never see stale values.
     async fn collect(&mut self, settings: &MetricsSettings) -> Vec<MetricFamily> {
-        let began = Mono::now();
+        let started = Mono::now();
         let usage = Usage::families([("web", Usage::own())]);
         match self.daemon.snapshot(None).await {
-            Ok(seen) => {
-                let mut families = self.build_families(seen, began, settings).await;
+            Ok(snapshot) => {
+                let mut families = self.build_families(snapshot, started, settings).await;
                 for family in usage {
                     match families.iter_mut().find(|it| it.name == family.name) {
                         // All samples of a family must be adjacent.
-                        Some(known) => known.samples.extend(family.samples),
+                        Some(existing) => existing.samples.extend(family.samples),
                         None => families.push(family),
                     }
                 }
@@ -203,9 +205,9 @@ impl Metrics {
             }
             Err(why) => {
                 tracing::debug!("cluster metrics are unavailable: {why}");
-                self.of_cib = None;
+                self.cib_metrics = None;
                 let mut families = vec![up_metric(false)];
-                families.extend(scrape_metrics(false, [Mono::now().since(began); 2]));
+                families.extend(scrape_metrics(false, [Mono::now().since(started); 2]));
                 families.extend(usage);
                 families
             }
@@ -214,13 +216,13 @@ impl Metrics {
 
     /// Adds the DRBD metrics, which are local and available without the daemon.
     async fn add_drbd(&mut self, families: &mut Vec<MetricFamily>) {
-        let began = Mono::now();
-        let (disks, trouble) = match drbd::collect_metrics().await {
+        let started = Mono::now();
+        let (disks, error) = match drbd::collect_metrics().await {
             Ok(disks) => (disks, None),
             Err(why) => (Vec::new(), Some(why)),
         };
-        let took_s = Mono::now().since(began) as f64 / 1000.0;
-        let success = f64::from(u8::from(trouble.is_none()));
+        let took_s = Mono::now().since(started) as f64 / 1000.0;
+        let success = f64::from(u8::from(error.is_none()));
         for family in families.iter_mut() {
             let value = match family.name.as_str() {
                 "ha_cluster_scrape_success" => success,
@@ -230,35 +232,35 @@ impl Metrics {
             family.add(&[("collector", "drbd")], value);
         }
         families.extend(disks);
-        if let Some(why) = trouble.as_ref().filter(|_| trouble != self.drbd_trouble) {
+        if let Some(why) = error.as_ref().filter(|_| error != self.drbd_error) {
             tracing::warn!("DRBD metrics are unavailable: {why}");
         }
-        self.drbd_trouble = trouble;
+        self.drbd_error = error;
     }
 
     async fn build_families(
         &mut self,
-        seen: DaemonSnapshot,
-        began: Mono,
+        snapshot: DaemonSnapshot,
+        started: Mono,
         settings: &MetricsSettings,
     ) -> Vec<MetricFamily> {
         let DaemonSnapshot {
             status,
-            measured,
+            metrics: daemon_metrics,
             cib,
-        } = seen;
-        let asked_ms = Mono::now().since(began);
+        } = snapshot;
+        let query_ms = Mono::now().since(started);
         let took_ms = if serves_cluster_metrics(settings.cluster, &status) {
-            self.refresh_cib_metrics(&measured.cib, &cib, settings.old_roles)
+            self.refresh_cib_metrics(&daemon_metrics.cib, &cib, settings.old_roles)
                 .await
         } else {
-            self.of_cib = None;
+            self.cib_metrics = None;
             0
         };
         self.warn_if_large(settings.cluster);
         let mut families = vec![up_metric(true)];
-        families.extend(scrape_metrics(true, [asked_ms, took_ms]));
-        if let Some(changed_s) = measured.changed_s {
+        families.extend(scrape_metrics(true, [query_ms, took_ms]));
+        if let Some(changed_s) = daemon_metrics.changed_s {
             let family = MetricFamily::gauge(
                 "ha_cluster_pacemaker_config_last_change",
                 "Unix time of the last configuration change, in seconds.",
@@ -267,27 +269,27 @@ impl Metrics {
         }
         families.extend(systole_metrics::status_metrics(&status));
         families.extend(systole_metrics::align_with_configuration(
-            measured.families,
+            daemon_metrics.families,
             &status,
             &cib,
         ));
         families.extend(exporter::corosync_metrics(&MembershipView { status }));
         families.extend(self.outages.families(Mono::now()));
-        families.extend(self.foresight.families());
+        families.extend(self.forecast.families());
         families.extend(self.findings.map(findings::family));
         systole_metrics::add_standard_names(&mut families);
         families
     }
 
     /// Warns once if every node serves the same large set of metrics.
-    fn warn_if_large(&mut self, tellers: ClusterMetricsExporters) {
-        let families = self.of_cib.iter().flat_map(|it| &it.part.families);
+    fn warn_if_large(&mut self, exporters: ClusterMetricsExporters) {
+        let families = self.cib_metrics.iter().flat_map(|it| &it.rendered.families);
         let lines: usize = families.map(|family| family.samples.len()).sum();
         if lines >= SERIES_WARNING_THRESHOLD
-            && tellers == ClusterMetricsExporters::All
-            && !self.is_long
+            && exporters == ClusterMetricsExporters::All
+            && !self.warned_about_size
         {
-            self.is_long = true;
+            self.warned_about_size = true;
             tracing::warn!(
                 "each node serves {lines} cluster-wide series: set `cluster = \"leader\"` in \
                  [metrics] to serve them only on the leader"
@@ -296,23 +298,23 @@ impl Metrics {
     }
 
     /// Refreshes the CIB-derived metrics if needed, and returns how long computing them took.
-    async fn refresh_cib_metrics(&mut self, mark: &str, cib: &Cib, old_roles: bool) -> u64 {
+    async fn refresh_cib_metrics(&mut self, cib_version: &str, cib: &Cib, old_roles: bool) -> u64 {
         let now = Mono::now();
-        let known = self.of_cib.as_ref().filter(|known| {
-            known.mark == mark
-                && known.old_roles == old_roles
-                && now.since(known.made) < CIB_METRICS_TTL_MS
+        let cached = self.cib_metrics.as_ref().filter(|cached| {
+            cached.cib_version == cib_version
+                && cached.old_roles == old_roles
+                && now.since(cached.computed_at) < CIB_METRICS_TTL_MS
         });
-        if let Some(known) = known {
-            return known.took_ms;
+        if let Some(cached) = cached {
+            return cached.took_ms;
         }
         let cib = cib.clone();
-        let made = tokio::task::spawn_blocking(move || {
+        let computed = tokio::task::spawn_blocking(move || {
             let mut families = exporter::pacemaker_metrics(&cib, old_roles);
             families.extend(systole_metrics::cib_metrics(&cib));
             families
         });
-        let part = match made.await {
+        let rendered = match computed.await {
             Ok(families) => RenderedFamilies::new(families),
             Err(e) => {
                 tracing::error!("failed to compute metrics from the CIB: {e}");
@@ -320,12 +322,12 @@ impl Metrics {
             }
         };
         let took_ms = Mono::now().since(now);
-        self.of_cib = Some(CibMetrics {
-            mark: mark.to_owned(),
+        self.cib_metrics = Some(CibMetrics {
+            cib_version: cib_version.to_owned(),
             old_roles,
-            made: now,
+            computed_at: now,
             took_ms,
-            part,
+            rendered,
         });
         took_ms
     }
@@ -333,8 +335,8 @@ impl Metrics {
 
 /// Returns whether this node serves cluster-wide metrics. Without a leader every node does, so that
 /// they do not disappear without quorum.
-fn serves_cluster_metrics(tellers: ClusterMetricsExporters, status: &ClusterStatus) -> bool {
-    tellers == ClusterMetricsExporters::All
+fn serves_cluster_metrics(exporters: ClusterMetricsExporters, status: &ClusterStatus) -> bool {
+    exporters == ClusterMetricsExporters::All
         || status.leader.is_none_or(|leader| leader == status.me)
 }
 
@@ -369,7 +371,7 @@ mod tests {
 
     #[test]
     fn cluster_metrics_are_served_by_all_nodes_or_the_leader() {
-        let seen = |leader| ClusterStatus {
+        let status = |leader| ClusterStatus {
             me: NodeId(2),
             leader,
             ..ClusterStatus::default()
@@ -377,19 +379,19 @@ mod tests {
         for leader in [None, Some(NodeId(1)), Some(NodeId(2))] {
             assert!(serves_cluster_metrics(
                 ClusterMetricsExporters::All,
-                &seen(leader)
+                &status(leader)
             ));
         }
         assert!(serves_cluster_metrics(
             ClusterMetricsExporters::Leader,
-            &seen(Some(NodeId(2)))
+            &status(Some(NodeId(2)))
         ));
         assert!(!serves_cluster_metrics(
             ClusterMetricsExporters::Leader,
-            &seen(Some(NodeId(1)))
+            &status(Some(NodeId(1)))
         ));
         assert!(
-            serves_cluster_metrics(ClusterMetricsExporters::Leader, &seen(None)),
+            serves_cluster_metrics(ClusterMetricsExporters::Leader, &status(None)),
             "without quorum"
         );
     }

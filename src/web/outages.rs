@@ -13,8 +13,8 @@ use systole_admin::analysis::service::ServiceState;
 /// Outage state of every configured service.
 #[derive(Debug, Default)]
 pub(super) struct OutageTracker {
-    known: BTreeMap<String, ServiceOutageState>,
-    over: Vec<Outage>,
+    services: BTreeMap<String, ServiceOutageState>,
+    ended: Vec<Outage>,
 }
 
 /// An outage that has ended.
@@ -30,7 +30,7 @@ pub(super) struct Outage {
 
 #[derive(Debug, Default)]
 struct ServiceOutageState {
-    away_since: Option<Mono>,
+    down_since: Option<Mono>,
     /// Total duration of the outages that have ended.
     sum_ms: u64,
     /// The nodes on which the service last ran.
@@ -43,43 +43,43 @@ impl OutageTracker {
     pub(super) fn observe(
         &mut self,
         now: Mono,
-        (services, gone): (BTreeMap<String, ServiceState>, BTreeSet<String>),
-        heard: impl Fn(&str) -> Option<Mono>,
+        (services, lost_nodes): (BTreeMap<String, ServiceState>, BTreeSet<String>),
+        last_heard: impl Fn(&str) -> Option<Mono>,
     ) {
-        self.known.retain(|id, _| services.contains_key(id));
+        self.services.retain(|id, _| services.contains_key(id));
         for (id, service) in services {
-            let known = self.known.entry(id.clone()).or_default();
+            let state = self.services.entry(id.clone()).or_default();
             if service.wanted && !service.runs {
-                let lost = known.on.iter().filter(|node| gone.contains(*node));
-                let last = lost.filter_map(|node| heard(node)).max();
+                let lost = state.on.iter().filter(|node| lost_nodes.contains(*node));
+                let last = lost.filter_map(|node| last_heard(node)).max();
                 let since = last.map_or(now, |at| at.min(now));
-                known.away_since.get_or_insert(since);
+                state.down_since.get_or_insert(since);
                 continue;
             }
-            if let Some(since) = known.away_since.take() {
-                known.sum_ms += now.since(since);
+            if let Some(since) = state.down_since.take() {
+                state.sum_ms += now.since(since);
                 // Record only recoveries: skip a service that was stopped on request or has never
                 // run.
-                if service.runs && !known.on.is_empty() {
-                    self.over.push(Outage {
+                if service.runs && !state.on.is_empty() {
+                    self.ended.push(Outage {
                         service: id,
                         from: since,
                         until: now,
                     });
                 }
             }
-            known.on = service.on;
+            state.on = service.on;
         }
     }
 
     /// Returns the outages that ended since the last call.
     pub(super) fn take_ended(&mut self) -> Vec<Outage> {
-        std::mem::take(&mut self.over)
+        std::mem::take(&mut self.ended)
     }
 
     /// Returns the current values as metric families.
     pub(super) fn families(&self, now: Mono) -> [MetricFamily; 2] {
-        let mut away = MetricFamily::gauge(
+        let mut current = MetricFamily::gauge(
             "systole_resource_down_seconds",
             "Duration of the current outage of a resource that should be running; 0 if it runs or \
              should not.",
@@ -89,13 +89,13 @@ impl OutageTracker {
             "Total outage time of a resource since this process started.",
             MetricKind::Counter,
         );
-        for (id, known) in &self.known {
-            let ms = known.away_since.map_or(0, |since| now.since(since));
+        for (id, state) in &self.services {
+            let ms = state.down_since.map_or(0, |since| now.since(since));
             let labels = [("resource", id.as_str())];
-            away.add(&labels, ms as f64 / 1000.0);
-            sum.add(&labels, (known.sum_ms + ms) as f64 / 1000.0);
+            current.add(&labels, ms as f64 / 1000.0);
+            sum.add(&labels, (state.sum_ms + ms) as f64 / 1000.0);
         }
-        [away, sum]
+        [current, sum]
     }
 }
 
@@ -104,16 +104,22 @@ mod tests {
     use super::*;
     use crate::counts::Value;
 
-    fn look(outages: &mut OutageTracker, at: u64, wanted: bool, on: &[&str], gone: &[&str]) {
+    fn observe(
+        outages: &mut OutageTracker,
+        at: u64,
+        wanted: bool,
+        on: &[&str],
+        lost_nodes: &[&str],
+    ) {
         let service = ServiceState {
             wanted,
             runs: !on.is_empty(),
             on: on.iter().map(ToString::to_string).collect(),
         };
-        let gone = gone.iter().map(ToString::to_string).collect();
+        let lost_nodes = lost_nodes.iter().map(ToString::to_string).collect();
         let services = BTreeMap::from([("db".to_owned(), service)]);
-        let heard = |node: &str| (node == "h1").then_some(Mono(9_400));
-        outages.observe(Mono(at), (services, gone), heard);
+        let last_heard = |node: &str| (node == "h1").then_some(Mono(9_400));
+        outages.observe(Mono(at), (services, lost_nodes), last_heard);
     }
 
     fn seconds(outages: &OutageTracker, now: u64) -> [f64; 2] {
@@ -128,27 +134,27 @@ mod tests {
     #[test]
     fn outage_starts_when_the_node_was_last_heard() {
         let mut outages = OutageTracker::default();
-        look(&mut outages, 5_000, true, &["h1"], &[]);
+        observe(&mut outages, 5_000, true, &["h1"], &[]);
         assert_eq!(seconds(&outages, 9_000), [0.0, 0.0]);
-        look(&mut outages, 10_000, true, &[], &["h1"]);
+        observe(&mut outages, 10_000, true, &[], &["h1"]);
         assert_eq!(seconds(&outages, 10_400), [1.0, 1.0]);
         assert_eq!(outages.take_ended(), []);
-        look(&mut outages, 11_400, true, &["h2"], &["h1"]);
+        observe(&mut outages, 11_400, true, &["h2"], &["h1"]);
         assert_eq!(seconds(&outages, 20_000), [0.0, 2.0]);
-        let [over] = &outages.take_ended()[..] else {
+        let [outage] = &outages.take_ended()[..] else {
             panic!("it was away once");
         };
-        assert_eq!((over.from, over.until), (Mono(9_400), Mono(11_400)));
+        assert_eq!((outage.from, outage.until), (Mono(9_400), Mono(11_400)));
         // On a node that is still online, the outage starts now.
-        look(&mut outages, 20_000, true, &[], &["h1"]);
+        observe(&mut outages, 20_000, true, &[], &["h1"]);
         assert_eq!(seconds(&outages, 20_500), [0.5, 2.5]);
     }
 
     #[test]
     fn requested_stop_is_not_an_outage() {
         let mut outages = OutageTracker::default();
-        look(&mut outages, 1_000, true, &[], &[]);
-        look(&mut outages, 2_000, false, &[], &[]);
+        observe(&mut outages, 1_000, true, &[], &[]);
+        observe(&mut outages, 2_000, false, &[], &[]);
         assert_eq!(seconds(&outages, 9_000), [0.0, 1.0]);
     }
 }

@@ -56,64 +56,65 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
         metrics: Arc::new(Mutex::new(Metrics::new(&paths))),
         paths,
     });
-    let pages = Arc::new(SubscriberHub::new());
+    let hub = Arc::new(SubscriberHub::new());
     let clusters = Arc::new(ClusterMonitor::default());
-    let page = ui::routes(&shared.metrics, &pages, &clusters, &shared.paths);
-    let (pages_of, paths) = (Arc::clone(&pages), settings.clone());
-    let others = move || WebSettings::load(&paths).map_err(|e| e.to_string());
-    tokio::spawn(clusters.poll_forever(pages_of, others));
-    let interface = api::routes(&shared.metrics, &pages, &shared.paths);
-    let farewell = handle_sigterm(Arc::clone(&shared.metrics), Arc::clone(&pages));
-    let (metrics_of, pages_of) = (Arc::clone(&shared.metrics), Arc::clone(&pages));
-    tokio::spawn(async move { pages_of.poll_local_state(metrics_of).await });
-    let (metrics_of, socket) = (Arc::clone(&shared.metrics), shared.paths.socket.clone());
-    tokio::spawn(async move { watch::follow_forever(metrics_of, &socket, &pages).await });
-    let (metrics_of, socket) = (Arc::clone(&shared.metrics), shared.paths.socket.clone());
-    tokio::spawn(async move { findings::refresh_forever(metrics_of, &socket).await });
-    let metrics_of = Arc::clone(&shared.metrics);
+    let ui_routes = ui::routes(&shared.metrics, &hub, &clusters, &shared.paths);
+    let (task_hub, paths) = (Arc::clone(&hub), settings.clone());
+    let load_settings = move || WebSettings::load(&paths).map_err(|e| e.to_string());
+    tokio::spawn(clusters.poll_forever(task_hub, load_settings));
+    let api_routes = api::routes(&shared.metrics, &hub, &shared.paths);
+    let shutdown = handle_sigterm(Arc::clone(&shared.metrics), Arc::clone(&hub));
+    let (task_metrics, task_hub) = (Arc::clone(&shared.metrics), Arc::clone(&hub));
+    tokio::spawn(async move { task_hub.poll_local_state(task_metrics).await });
+    let (task_metrics, socket) = (Arc::clone(&shared.metrics), shared.paths.socket.clone());
+    tokio::spawn(async move { watch::follow_forever(task_metrics, &socket, &hub).await });
+    let (task_metrics, socket) = (Arc::clone(&shared.metrics), shared.paths.socket.clone());
+    tokio::spawn(async move { findings::refresh_forever(task_metrics, &socket).await });
+    let task_metrics = Arc::clone(&shared.metrics);
     tokio::spawn(backfill::backfill_event_log(
-        metrics_of,
+        task_metrics,
         shared.paths.clone(),
     ));
     let routes = Router::new()
         .route("/metrics", get(serve_metrics))
         .with_state(shared)
-        .merge(page)
-        .merge(interface);
+        .merge(ui_routes)
+        .merge(api_routes);
     // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tokio::spawn(super::remote_access::serve_remote(settings, routes.clone()));
     let service = routes.into_make_service_with_connect_info::<ConnectionAddrs>();
     tokio::select! {
         served = async { axum::serve(listener, service).await } => served.map_err(|e| e.to_string()),
-        left = farewell => left,
+        result = shutdown => result,
     }
 }
 
 /// Waits for SIGTERM, then tells subscribers which other node to use.
 async fn handle_sigterm(
     metrics: Arc<Mutex<Metrics>>,
-    pages: Arc<SubscriberHub>,
+    hub: Arc<SubscriberHub>,
 ) -> Result<(), String> {
-    let mut end = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
-    end.recv().await;
-    let seen = async { metrics.lock().await.snapshot().await.ok() };
-    let seen = tokio::time::timeout(SHUTDOWN_LOOKUP_TIMEOUT, seen).await;
-    let other = seen.ok().flatten().and_then(|seen| {
-        let facts = facts_of(&seen.cib);
-        let (me, members) = (seen.status.me, seen.status.members);
-        let there = |name: &str| {
+    let mut sigterm = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
+    sigterm.recv().await;
+    let snapshot = async { metrics.lock().await.snapshot().await.ok() };
+    let snapshot = tokio::time::timeout(SHUTDOWN_LOOKUP_TIMEOUT, snapshot).await;
+    let other = snapshot.ok().flatten().and_then(|snapshot| {
+        let facts = facts_of(&snapshot.cib);
+        let (me, members) = (snapshot.status.me, snapshot.status.members);
+        let is_online = |name: &str| {
             facts
                 .node_by_name(name)
                 .is_some_and(|at| facts.nodes[at].online)
         };
-        let mut others = members.into_iter().filter(|it| it.id != me);
-        others.find(|it| there(it.name.as_str()))
+        let mut load_settings = members.into_iter().filter(|it| it.id != me);
+        load_settings.find(|it| is_online(it.name.as_str()))
     });
     let addresses = other.iter().flat_map(|it| &it.addresses);
     let addresses: Vec<String> = addresses.map(|at| at.ip().to_string()).collect();
-    let word = json!({ "node": other.as_ref().map(|it| it.name.as_str()), "addresses": addresses });
-    pages.announce_shutdown(word.to_string()).await;
+    let message =
+        json!({ "node": other.as_ref().map(|it| it.name.as_str()), "addresses": addresses });
+    hub.announce_shutdown(message.to_string()).await;
     Ok(())
 }
 
@@ -137,14 +138,14 @@ pub(super) struct ConnectionAddrs {
     /// The client's address.
     pub(super) peer: SocketAddr,
     /// The local address.
-    pub(super) own: Option<SocketAddr>,
+    pub(super) local: Option<SocketAddr>,
 }
 
 impl Connected<IncomingStream<'_, TcpListener>> for ConnectionAddrs {
     fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
         Self {
             peer: *stream.remote_addr(),
-            own: stream.io().local_addr().ok(),
+            local: stream.io().local_addr().ok(),
         }
     }
 }
@@ -152,11 +153,11 @@ impl Connected<IncomingStream<'_, TcpListener>> for ConnectionAddrs {
 async fn serve_metrics(
     State(shared): State<Arc<WebServerState>>,
     ConnectInfo(ConnectionAddrs { peer, .. }): ConnectInfo<ConnectionAddrs>,
-    visit: WebRequest,
+    request: WebRequest,
     headers: HeaderMap,
 ) -> Response {
-    let admitted = match visit.is_remote() {
-        true => authorize_token(&shared, visit).await,
+    let admitted = match request.is_remote() {
+        true => authorize_token(&shared, request).await,
         false => check_allowlist(&shared.paths, peer.ip()),
     };
     let settings = match admitted {
@@ -165,24 +166,25 @@ async fn serve_metrics(
     };
     let accept = headers.get_all(header::ACCEPT).iter();
     let accept = accept.filter_map(|value| value.to_str().ok());
-    let form = ExpositionFormat::from_accept_header(&accept.collect::<Vec<_>>().join(","));
-    let text = shared.metrics.lock().await.render(form, &settings).await;
-    ([(header::CONTENT_TYPE, form.content_type())], text).into_response()
+    let format = ExpositionFormat::from_accept_header(&accept.collect::<Vec<_>>().join(","));
+    let text = shared.metrics.lock().await.render(format, &settings).await;
+    ([(header::CONTENT_TYPE, format.content_type())], text).into_response()
 }
 
 /// Authorizes a remote client with a token. It need not be in the allowlist, but must be allowed to
 /// read the whole CIB, since the metrics reveal that much.
 async fn authorize_token(
     shared: &WebServerState,
-    visit: WebRequest,
+    request: WebRequest,
 ) -> Result<MetricsSettings, (StatusCode, String)> {
-    let seen = shared.metrics.lock().await.snapshot().await;
+    let snapshot = shared.metrics.lock().await.snapshot().await;
     // Without a daemon, the metrics reveal only that it is down.
-    if let Ok(seen) = seen {
-        let known =
-            tokio::task::spawn_blocking(move || visit.authenticate_full_reader(&seen).map(|_| ()));
-        let known = known.await.unwrap_or_else(|e| Err(e.to_string()));
-        known.map_err(|why| (StatusCode::FORBIDDEN, why + "\n"))?;
+    if let Ok(snapshot) = snapshot {
+        let authorized = tokio::task::spawn_blocking(move || {
+            request.authenticate_full_reader(&snapshot).map(|_| ())
+        });
+        let authorized = authorized.await.unwrap_or_else(|e| Err(e.to_string()));
+        authorized.map_err(|why| (StatusCode::FORBIDDEN, why + "\n"))?;
     }
     let settings = MetricsSettings::load(&shared.paths);
     settings.map_err(|e| (StatusCode::INTERNAL_SERVER_ERROR, e.to_string() + "\n"))
@@ -191,8 +193,8 @@ async fn authorize_token(
 /// Checks the address allowlist. The settings are reread on every request, so changes need no
 /// restart.
 fn check_allowlist(paths: &Paths, from: IpAddr) -> Result<MetricsSettings, (StatusCode, String)> {
-    let broken = |why: String| (StatusCode::INTERNAL_SERVER_ERROR, why + "\n");
-    let settings = MetricsSettings::load(paths).map_err(|e| broken(e.to_string()))?;
+    let internal_error = |why: String| (StatusCode::INTERNAL_SERVER_ERROR, why + "\n");
+    let settings = MetricsSettings::load(paths).map_err(|e| internal_error(e.to_string()))?;
     let file = MetricsSettings::file(paths);
     let file = file.display();
     match allowlist::is_allowed(&settings.from, from) {
@@ -207,6 +209,8 @@ fn check_allowlist(paths: &Paths, from: IpAddr) -> Result<MetricsSettings, (Stat
             );
             Err((StatusCode::FORBIDDEN, text))
         }
-        Err(why) => Err(broken(format!("{file}: `from` in [metrics]: {why}"))),
+        Err(why) => Err(internal_error(format!(
+            "{file}: `from` in [metrics]: {why}"
+        ))),
     }
 }

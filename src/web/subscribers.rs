@@ -21,23 +21,23 @@ const MAX_SUBSCRIBERS: usize = 64;
 
 /// The notification hub for open pages and event streams.
 pub(super) struct SubscriberHub {
-    number: watch::Sender<u64>,
-    first: Notify,
+    notifications: watch::Sender<u64>,
+    subscribed: Notify,
     /// The final message, set when the process is about to exit.
-    farewell: watch::Sender<Option<String>>,
-    own: Lock<Map<String, Value>>,
-    kept: Lock<ChangeFeed>,
+    shutdown: watch::Sender<Option<String>>,
+    local_state: Lock<Map<String, Value>>,
+    feed: Lock<ChangeFeed>,
 }
 
 impl SubscriberHub {
     /// Creates a hub without subscribers.
     pub(super) fn new() -> Self {
         Self {
-            number: watch::Sender::new(0),
-            first: Notify::new(),
-            farewell: watch::Sender::new(None),
-            own: Lock::default(),
-            kept: Lock::default(),
+            notifications: watch::Sender::new(0),
+            subscribed: Notify::new(),
+            shutdown: watch::Sender::new(None),
+            local_state: Lock::default(),
+            feed: Lock::default(),
         }
     }
 
@@ -48,8 +48,8 @@ impl SubscriberHub {
 
     /// Records these changes.
     pub(super) fn record<'n>(&self, notices: impl Iterator<Item = &'n ChangeNotice>) {
-        let mut kept = self.lock_feed();
-        notices.for_each(|notice| kept.record(notice));
+        let mut feed = self.lock_feed();
+        notices.for_each(|notice| feed.record(notice));
     }
 
     /// Returns the changes that a subscriber lacks; see [`ChangeFeed::unsent`].
@@ -64,64 +64,70 @@ impl SubscriberHub {
 
     fn lock_feed(&self) -> std::sync::MutexGuard<'_, ChangeFeed> {
         // A panic cannot leave a partial change behind.
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.feed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns this node's most recently polled quorum, lease and network paths.
     pub(super) fn local_state(&self) -> Map<String, Value> {
-        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
-        own.clone()
+        let state = self
+            .local_state
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        state.clone()
     }
 
     /// Returns the number of notifications so far.
     pub(super) fn notification_count(&self) -> u64 {
-        *self.number.borrow()
+        *self.notifications.borrow()
     }
 
     /// Tells all subscribers that this process is exiting and where to reconnect, then waits for
     /// them to disconnect.
-    pub(super) async fn announce_shutdown(&self, word: String) {
-        self.farewell.send_replace(Some(word));
-        let end = tokio::time::Instant::now() + SHUTDOWN_GRACE;
-        while self.number.receiver_count() > 0 && tokio::time::Instant::now() < end {
+    pub(super) async fn announce_shutdown(&self, message: String) {
+        self.shutdown.send_replace(Some(message));
+        let deadline = tokio::time::Instant::now() + SHUTDOWN_GRACE;
+        while self.notifications.receiver_count() > 0 && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(SHUTDOWN_GRACE / 20).await;
         }
     }
 
     /// Returns a receiver for the final message.
     pub(super) fn shutdown_receiver(&self) -> watch::Receiver<Option<String>> {
-        self.farewell.subscribe()
+        self.shutdown.subscribe()
     }
 
     /// Notifies subscribers of a change.
     pub(super) fn notify(&self) {
-        self.number.send_modify(|number| *number += 1);
+        self.notifications.send_modify(|number| *number += 1);
     }
 
     /// Subscribes to notifications. Returns `None` if there are too many subscribers.
     pub(super) fn subscribe(&self) -> Option<watch::Receiver<u64>> {
-        if self.number.receiver_count() >= MAX_SUBSCRIBERS {
+        if self.notifications.receiver_count() >= MAX_SUBSCRIBERS {
             return None;
         }
-        let listener = self.number.subscribe();
-        self.first.notify_one();
-        Some(listener)
+        let receiver = self.notifications.subscribe();
+        self.subscribed.notify_one();
+        Some(receiver)
     }
 
     /// While there are subscribers, polls for changes in the daemon's availability, quorum and
     /// network paths.
     pub(super) async fn poll_local_state(&self, metrics: Arc<Mutex<Metrics>>) {
-        let mut known = String::new();
+        let mut last_fingerprint = String::new();
         loop {
-            if self.number.receiver_count() == 0 {
-                self.first.notified().await;
+            if self.notifications.receiver_count() == 0 {
+                self.subscribed.notified().await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            let seen = metrics.lock().await.snapshot().await;
-            *self.own.lock().unwrap_or_else(PoisonError::into_inner) = extract_local_state(&seen);
-            let now = state_fingerprint(&seen);
-            if now != known {
-                known = now;
+            let snapshot = metrics.lock().await.snapshot().await;
+            *self
+                .local_state
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = extract_local_state(&snapshot);
+            let fingerprint = state_fingerprint(&snapshot);
+            if fingerprint != last_fingerprint {
+                last_fingerprint = fingerprint;
                 self.notify();
             }
         }
@@ -129,8 +135,8 @@ impl SubscriberHub {
 }
 
 /// Returns the node's local state; empty if the daemon is down.
-fn extract_local_state(seen: &Result<DaemonSnapshot, String>) -> Map<String, Value> {
-    let Ok(DaemonSnapshot { status, .. }) = seen else {
+fn extract_local_state(snapshot: &Result<DaemonSnapshot, String>) -> Map<String, Value> {
+    let Ok(DaemonSnapshot { status, .. }) = snapshot else {
         return Map::new();
     };
     let fields = [
@@ -149,8 +155,8 @@ fn extract_local_state(seen: &Result<DaemonSnapshot, String>) -> Map<String, Val
 }
 
 /// Returns a fingerprint of the displayed state that is not in the CIB.
-fn state_fingerprint(seen: &Result<DaemonSnapshot, String>) -> String {
-    let Ok(DaemonSnapshot { status, .. }) = seen else {
+fn state_fingerprint(snapshot: &Result<DaemonSnapshot, String>) -> String {
+    let Ok(DaemonSnapshot { status, .. }) = snapshot else {
         return "gone".to_owned();
     };
     let trial = status.trial.as_ref().map(|trial| trial.number);

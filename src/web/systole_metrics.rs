@@ -42,8 +42,8 @@ pub(super) fn cib_metrics(cib: &Cib) -> Vec<MetricFamily> {
         "systole_fence_device_ok",
         "Whether a fence device is monitored and its last monitor succeeded.",
     );
-    for (device, well) in show::fence_device_states(&facts) {
-        devices.add(&[("device", &device)], bool_value(well));
+    for (device, is_ok) in show::fence_device_states(&facts) {
+        devices.add(&[("device", &device)], bool_value(is_ok));
     }
     let moves = Move::all(cib.root(), clock::wall_s());
     let limited = moves.iter().filter(|it| it.until_s.is_some()).count();
@@ -73,7 +73,7 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
     ];
     let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
     let lease = &more["lease"];
-    let in_vain = more["coordinator"]["in_vain"]
+    let repeating = more["coordinator"]["in_vain"]
         .as_array()
         .map_or(0, Vec::len);
     let mut families = vec![
@@ -121,7 +121,7 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
         gauge(
             "systole_in_vain_actions",
             "Number of completed actions that keep being rescheduled. Leader only.",
-            in_vain as f64,
+            repeating as f64,
         ),
         gauge(
             "systole_trial_ends_timestamp_seconds",
@@ -190,29 +190,29 @@ pub(super) fn align_with_configuration(
             let mut labels = sample.labels.iter();
             let named = labels.find(|(name, _)| name == "resource");
             // A bundle's implicit resources have its id as their prefix.
-            let made = |id: &str| {
+            let is_implicit = |id: &str| {
                 ids.iter()
                     .any(|bundle| id.starts_with(&format!("{bundle}-")))
             };
-            named.is_none_or(|(_, id)| ids.contains(id.as_str()) || made(id))
+            named.is_none_or(|(_, id)| ids.contains(id.as_str()) || is_implicit(id))
         });
-        let Some((_, own, other, words)) = ZERO_INITIALIZED_COUNTERS
+        let Some((_, owner_label, second_label, values)) = ZERO_INITIALIZED_COUNTERS
             .iter()
             .find(|it| it.0 == family.name)
         else {
             continue;
         };
-        let owners: Vec<&str> = match *own {
+        let owners: Vec<&str> = match *owner_label {
             "" => vec![""],
             "resource" => ids.iter().copied().collect(),
             "peer" => nodes.iter().copied().filter(|node| *node != me).collect(),
             _ => nodes.clone(),
         };
         for owner in owners {
-            for word in *words {
-                let mut labels = vec![(*own, owner), (*other, *word)];
+            for value in *values {
+                let mut labels = vec![(*owner_label, owner), (*second_label, *value)];
                 labels.retain(|(name, _)| !name.is_empty());
-                if *own == "resource" {
+                if *owner_label == "resource" {
                     labels.extend([("action", "monitor"), ("reason", "exit")]);
                 }
                 family.add(&labels, 0.0);
@@ -306,11 +306,11 @@ fn certificate_metrics(status: &ClusterStatus) -> MetricFamily {
 }
 
 /// Returns the watchdog metrics; empty if there is no watchdog.
-fn watchdog_metrics(dog: &Value) -> Vec<MetricFamily> {
-    if dog.is_null() {
+fn watchdog_metrics(watchdog: &Value) -> Vec<MetricFamily> {
+    if watchdog.is_null() {
         return Vec::new();
     }
-    let timeout_s = ms_to_seconds(number(&dog["timeout_ms"]));
+    let timeout_s = ms_to_seconds(number(&watchdog["timeout_ms"]));
     let gauge = |name, help, value| MetricFamily::gauge(name, help).with(&[], value);
     vec![
         gauge(
@@ -329,11 +329,11 @@ fn watchdog_metrics(dog: &Value) -> Vec<MetricFamily> {
             "Number of watchdog keepalives sent after more than half of the timeout.",
             MetricKind::Counter,
         )
-        .with(&[], number(&dog["near_misses"])),
+        .with(&[], number(&watchdog["near_misses"])),
         gauge(
             "systole_watchdog_longest_gap_seconds",
             "Longest interval between two watchdog keepalives.",
-            ms_to_seconds(number(&dog["longest_gap_ms"])),
+            ms_to_seconds(number(&watchdog["longest_gap_ms"])),
         ),
     ]
 }

@@ -27,16 +27,16 @@ const MAX_CHANGES_PER_PASS: usize = 256;
 pub(super) async fn follow_forever(
     metrics: Arc<Mutex<Metrics>>,
     socket: &Path,
-    pages: &SubscriberHub,
+    hub: &SubscriberHub,
 ) {
     loop {
-        follow(&metrics, socket, pages).await;
+        follow(&metrics, socket, hub).await;
         tokio::time::sleep(RECONNECT_DELAY).await;
     }
 }
 
 /// Follows changes until the daemon disconnects.
-async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &SubscriberHub) {
+async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, hub: &SubscriberHub) {
     let Ok(mut client) = Client::connect(socket).await else {
         return;
     };
@@ -45,35 +45,35 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Subscriber
     };
     // Changes before this response may be delivered again; none after it are missed.
     if let Ok(AdminResponse::Status(status)) = client.call(&AdminRequest::Status).await {
-        pages.start_at(status.index);
+        hub.start_at(status.index);
     }
-    let (arrived, mut arriving) = mpsc::unbounded_channel();
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     // Timestamp each change on arrival, not when it is processed.
     let reading = tokio::spawn(async move {
         let mut notices = std::pin::pin!(notices);
         while let Some(Ok(notice)) = notices.next().await {
-            if arrived.send((Mono::now(), notice)).is_err() {
+            if sender.send((Mono::now(), notice)).is_err() {
                 return;
             }
         }
     });
-    let mut news = Vec::new();
+    let mut batch = Vec::new();
     loop {
-        let began = Mono::now();
-        if let Some((cib, status)) = metrics.lock().await.process_changes(&news).await {
+        let started = Mono::now();
+        if let Some((cib, status)) = metrics.lock().await.process_changes(&batch).await {
             let metrics = Arc::clone(metrics);
             tokio::spawn(async move {
                 let found = tokio::task::spawn_blocking(move || worst_cases(&cib, &status));
                 if let Ok(Ok(found)) = found.await {
-                    metrics.lock().await.foresight.store_result(found);
+                    metrics.lock().await.forecast.store_result(found);
                 }
             });
         }
-        pages.record(news.iter().map(|(_, notice)| notice));
-        pages.notify();
-        tokio::time::sleep(Duration::from_millis(Mono::now().since(began)) * PAUSE_FACTOR).await;
-        news.clear();
-        let next = arriving.recv_many(&mut news, MAX_CHANGES_PER_PASS);
+        hub.record(batch.iter().map(|(_, notice)| notice));
+        hub.notify();
+        tokio::time::sleep(Duration::from_millis(Mono::now().since(started)) * PAUSE_FACTOR).await;
+        batch.clear();
+        let next = receiver.recv_many(&mut batch, MAX_CHANGES_PER_PASS);
         if tokio::time::timeout(IDLE_POLL_INTERVAL, next).await == Ok(0) {
             break;
         }

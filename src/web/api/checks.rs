@@ -44,28 +44,28 @@ pub(super) struct Moves {
     moves: Vec<Move>,
 }
 
-pub(super) fn run_drill(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let sent: DrillRequest = ask.json_body()?;
-    let scenario = match (sent.node, sent.site) {
+pub(super) fn run_drill(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let body: DrillRequest = request.json_body()?;
+    let scenario = match (body.node, body.site) {
         (Some(node), _) => Scenario::Node(node),
         (None, Some(name)) => Scenario::Site {
-            by: sent.by.unwrap_or_else(|| "site".to_owned()),
+            by: body.by.unwrap_or_else(|| "site".to_owned()),
             name,
         },
         (None, None) => Scenario::EachNode,
     };
-    let cib = ask.seen.deciding()?;
-    let verdicts = simulate(&mut ask.seen, &cib, &scenario)?;
+    let cib = request.access.deciding()?;
+    let verdicts = simulate(&mut request.access, &cib, &scenario)?;
     let drills = verdicts.iter().map(DrillReport::from).collect();
     ApiResponse::json(Drills { drills })
 }
 
-pub(super) fn list_findings(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let findings = run_checks(&mut ask.seen)?;
+pub(super) fn list_findings(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let findings = run_checks(&mut request.access)?;
     ApiResponse::json(Findings { findings })
 }
 
-pub(super) fn list_moves(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let moves = full_status(ask)?.moves;
+pub(super) fn list_moves(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let moves = full_status(request)?.moves;
     ApiResponse::json(Moves { moves })
 }

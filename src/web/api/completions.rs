@@ -28,10 +28,10 @@ pub(super) struct Completions {
     words: Vec<Candidate>,
 }
 
-pub(super) fn list_completions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let CompletionRequest { text, at } = ask.json_body()?;
+pub(super) fn list_completions(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let CompletionRequest { text, at } = request.json_body()?;
     let at = at.map_or(text.len(), |at| utf16_to_byte_offset(&text, at));
-    let Offer { from, words } = in_text(&ask.seen.cib()?, &text, at);
+    let Offer { from, words } = in_text(&request.access.cib()?, &text, at);
     let from = text[..from].encode_utf16().count();
     ApiResponse::json(Completions { from, words })
 }
@@ -39,10 +39,10 @@ pub(super) fn list_completions(ask: &mut ApiRequest) -> Result<ApiResponse, Prob
 /// Converts a UTF-16 offset to a byte offset, clamped to the end of the text.
 fn utf16_to_byte_offset(text: &str, at: usize) -> usize {
     let mut units = 0;
-    let mut letters = text.char_indices();
-    let found = letters.find(|(_, letter)| {
+    let mut characters = text.char_indices();
+    let found = characters.find(|(_, character)| {
         let here = units;
-        units += letter.len_utf16();
+        units += character.len_utf16();
         here >= at
     });
     found.map_or(text.len(), |(at, _)| at)

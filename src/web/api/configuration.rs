@@ -9,12 +9,12 @@ use systole_admin::access::Access as _;
 use systole_admin::show::changes::text_of;
 
 /// Returns the configuration in crm shell syntax, or as XML with `?as=xml`.
-pub(super) fn get(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let cib = ask.seen.cib()?;
+pub(super) fn get(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let cib = request.access.cib()?;
     let Some(configuration) = cib.configuration() else {
         return Ok(ApiResponse::Text("text/x-crm", String::new()));
     };
-    Ok(match ask.optional_param("as") {
+    Ok(match request.optional_param("as") {
         Some("xml") => {
             let masked = SecretMasker::default().masked(configuration);
             ApiResponse::Text("application/xml", write::pretty(&masked))

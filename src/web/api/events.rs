@@ -39,98 +39,98 @@ const MAX_STREAM_DURATION: Duration = Duration::from_secs(300);
 /// Why the stream woke up.
 enum WakeReason {
     /// The state changed.
-    News,
+    Changed,
     /// A heartbeat is due.
-    Beat,
+    Heartbeat,
     /// The process is exiting, with this final message.
-    End(String),
+    Shutdown(String),
 }
 
 /// One subscriber of the event stream.
 pub(super) struct EventSubscriber {
-    board: Arc<StatusCache>,
-    pages: Arc<SubscriberHub>,
-    news: watch::Receiver<u64>,
-    farewell: watch::Receiver<Option<String>>,
-    beat: Interval,
+    status_cache: Arc<StatusCache>,
+    hub: Arc<SubscriberHub>,
+    notifications: watch::Receiver<u64>,
+    shutdown: watch::Receiver<Option<String>>,
+    heartbeat: Interval,
     caller: Caller,
     /// The log index up to which events were sent.
-    heard: u64,
+    sent_index: u64,
     /// The feed's last change at that time; more with the same index may follow.
     serial: Option<u64>,
     /// Whether the client gave an index and wants all events since then.
     resumes: bool,
     /// The last state sent to the client.
-    known: Option<Arc<CachedStatus>>,
+    last_state: Option<Arc<CachedStatus>>,
     /// Whether the client was told that the daemon is unavailable.
-    silent: bool,
+    reported_unavailable: bool,
     /// The transitions last reported to the client.
     transitions: BTreeSet<i64>,
-    waiting: VecDeque<Event>,
-    ends: bool,
-    until: Instant,
+    queue: VecDeque<Event>,
+    is_closing: bool,
+    deadline: Instant,
 }
 
 impl EventSubscriber {
     /// Creates a subscriber that resumes after `heard`, or starts from now.
     pub(super) fn new(
-        (board, pages): (Arc<StatusCache>, Arc<SubscriberHub>),
-        mut news: watch::Receiver<u64>,
+        (status_cache, hub): (Arc<StatusCache>, Arc<SubscriberHub>),
+        mut notifications: watch::Receiver<u64>,
         caller: Caller,
-        heard: Option<u64>,
+        sent_index: Option<u64>,
     ) -> Self {
         // Send the current state immediately.
-        news.mark_changed();
+        notifications.mark_changed();
         Self {
-            heard: heard.unwrap_or_else(|| pages.latest_index()),
+            sent_index: sent_index.unwrap_or_else(|| hub.latest_index()),
             serial: None,
-            resumes: heard.is_some(),
-            farewell: pages.shutdown_receiver(),
-            beat: interval(HEARTBEAT_INTERVAL),
-            known: None,
-            silent: false,
+            resumes: sent_index.is_some(),
+            shutdown: hub.shutdown_receiver(),
+            heartbeat: interval(HEARTBEAT_INTERVAL),
+            last_state: None,
+            reported_unavailable: false,
             transitions: BTreeSet::new(),
-            waiting: VecDeque::new(),
-            ends: false,
-            until: Instant::now() + MAX_STREAM_DURATION,
-            board,
-            pages,
-            news,
+            queue: VecDeque::new(),
+            is_closing: false,
+            deadline: Instant::now() + MAX_STREAM_DURATION,
+            status_cache,
+            hub,
+            notifications,
             caller,
         }
     }
 
     /// Returns the event stream as an HTTP response.
     pub(super) fn stream(self) -> Response {
-        let events = unfold(self, |mut listener| async move {
-            let event = listener.next().await?;
-            Some((Ok::<_, Infallible>(event), listener))
+        let events = unfold(self, |mut subscriber| async move {
+            let event = subscriber.next().await?;
+            Some((Ok::<_, Infallible>(event), subscriber))
         });
         ([(header::CACHE_CONTROL, "no-store")], Sse::new(events)).into_response()
     }
 
     async fn next(&mut self) -> Option<Event> {
         loop {
-            if let Some(event) = self.waiting.pop_front() {
+            if let Some(event) = self.queue.pop_front() {
                 return Some(event);
             }
-            if self.ends {
+            if self.is_closing {
                 return None;
             }
             match self.wait_for_wakeup().await? {
-                WakeReason::News => self.queue_new_events().await,
-                WakeReason::Beat if Instant::now() >= self.until => {
+                WakeReason::Changed => self.queue_new_events().await,
+                WakeReason::Heartbeat if Instant::now() >= self.deadline => {
                     // Without this, browsers wait 3 to 5 s to reconnect, and their pages are marked
                     // stale.
                     let last = self.heartbeat_event().retry(HEARTBEAT_INTERVAL);
-                    self.waiting.push_back(last);
-                    self.ends = true;
+                    self.queue.push_back(last);
+                    self.is_closing = true;
                 }
-                WakeReason::Beat => return Some(self.heartbeat_event()),
-                WakeReason::End(word) => {
-                    self.waiting
-                        .push_back(Event::default().event("bye").data(word));
-                    self.ends = true;
+                WakeReason::Heartbeat => return Some(self.heartbeat_event()),
+                WakeReason::Shutdown(message) => {
+                    self.queue
+                        .push_back(Event::default().event("bye").data(message));
+                    self.is_closing = true;
                 }
             }
         }
@@ -139,118 +139,126 @@ impl EventSubscriber {
     async fn wait_for_wakeup(&mut self) -> Option<WakeReason> {
         tokio::select! {
             biased;
-            word = self.farewell.wait_for(Option::is_some) => {
-                Some(WakeReason::End(word.ok()?.clone()?))
+            message = self.shutdown.wait_for(Option::is_some) => {
+                Some(WakeReason::Shutdown(message.ok()?.clone()?))
             }
-            changed = self.news.changed() => changed.ok().map(|()| WakeReason::News),
-            _ = self.beat.tick() => Some(WakeReason::Beat),
+            changed = self.notifications.changed() => changed.ok().map(|()| WakeReason::Changed),
+            _ = self.heartbeat.tick() => Some(WakeReason::Heartbeat),
         }
     }
 
     /// Returns the heartbeat event, with this node's local state, which is not in the log.
     fn heartbeat_event(&self) -> Event {
-        let mut told = Map::new();
-        if let Some(state) = self.known.as_ref().filter(|_| !self.silent) {
-            let view = state.whole.get("view");
-            told.insert(
+        let mut data = Map::new();
+        if let Some(state) = self
+            .last_state
+            .as_ref()
+            .filter(|_| !self.reported_unavailable)
+        {
+            let view = state.status.get("view");
+            data.insert(
                 "node".into(),
                 view.map_or(Value::Null, |it| it["node"].clone()),
             );
-            for (name, value) in self.pages.local_state() {
-                told.insert(name, value);
+            for (name, value) in self.hub.local_state() {
+                data.insert(name, value);
             }
         }
-        sse_event("node", &told.into())
+        sse_event("node", &data.into())
     }
 
     /// Queues the events since the last check.
     async fn queue_new_events(&mut self) {
-        let number = *self.news.borrow_and_update();
-        let state = match self.board.state_after(number).await {
+        let number = *self.notifications.borrow_and_update();
+        let state = match self.status_cache.state_after(number).await {
             Ok(state) => state,
             Err(why) => {
                 // Report this only once. When the daemon returns, the full state is sent again.
-                if !std::mem::replace(&mut self.silent, true) {
-                    let silent = json!({ "silent": why });
-                    self.waiting.push_back(sse_event("status", &silent));
+                if !std::mem::replace(&mut self.reported_unavailable, true) {
+                    let unavailable = json!({ "silent": why });
+                    self.queue.push_back(sse_event("status", &unavailable));
                 }
                 return;
             }
         };
         if !state.is_readable_by(&self.caller) {
-            self.ends = true;
+            self.is_closing = true;
             return;
         }
-        let happened = self.pages.unsent(self.heard, self.serial, state.index);
-        let missed = happened.is_none() && (self.resumes || self.known.is_some());
-        let before = self.known.replace(Arc::clone(&state));
-        self.serial = happened.as_ref().and_then(|it| it.serial);
-        for one in happened.into_iter().flat_map(|it| it.entries) {
-            self.queue_change_events(&one, &state);
+        let unsent = self.hub.unsent(self.sent_index, self.serial, state.index);
+        let missed = unsent.is_none() && (self.resumes || self.last_state.is_some());
+        let before = self.last_state.replace(Arc::clone(&state));
+        self.serial = unsent.as_ref().and_then(|it| it.serial);
+        for entry in unsent.into_iter().flat_map(|it| it.entries) {
+            self.queue_change_events(&entry, &state);
         }
-        let silent = std::mem::take(&mut self.silent);
-        let told = match &before {
-            Some(before) if !missed && !silent => {
-                for record in new_fencing_records(&before.whole, &state.whole) {
-                    self.waiting.push_back(sse_event("fencing", record));
+        let unavailable = std::mem::take(&mut self.reported_unavailable);
+        let data = match &before {
+            Some(before) if !missed && !unavailable => {
+                for record in new_fencing_records(&before.status, &state.status) {
+                    self.queue.push_back(sse_event("fencing", record));
                 }
-                if before.whole.get("trial") != state.whole.get("trial") {
-                    let trial = json!({ "trial": state.whole.get("trial") });
-                    self.waiting.push_back(sse_event("trial", &trial));
+                if before.status.get("trial") != state.status.get("trial") {
+                    let trial = json!({ "trial": state.status.get("trial") });
+                    self.queue.push_back(sse_event("trial", &trial));
                 }
-                let told = diff_states(&before.whole, &state.whole);
+                let data = diff_states(&before.status, &state.status);
                 // A batch always ends with a status event.
-                told.or_else(|| {
-                    let more = state.whole.get_key_value("more").into_iter();
+                data.or_else(|| {
+                    let more = state.status.get_key_value("more").into_iter();
                     let more = more.map(|(name, value)| (name.clone(), value.clone()));
-                    (!self.waiting.is_empty()).then(|| more.collect())
+                    (!self.queue.is_empty()).then(|| more.collect())
                 })
             }
-            _ if missed || silent => Some(state.whole.clone()),
-            _ => Some(full_state(&state.whole)),
+            _ if missed || unavailable => Some(state.status.clone()),
+            _ => Some(full_state(&state.status)),
         };
-        self.heard = state.index;
-        if let Some(told) = told {
-            let name = if missed || silent { "reset" } else { "status" };
-            let last = sse_event(name, &told.into()).id(state.index.to_string());
-            self.waiting.push_back(last);
+        self.sent_index = state.index;
+        if let Some(data) = data {
+            let name = if missed || unavailable {
+                "reset"
+            } else {
+                "status"
+            };
+            let last = sse_event(name, &data.into()).id(state.index.to_string());
+            self.queue.push_back(last);
         } else {
             // Forecasts and other clusters appear in the web UI but not in the status.
-            self.waiting.push_back(sse_event("page", &json!({})));
+            self.queue.push_back(sse_event("page", &json!({})));
         }
     }
 
     /// Queues the events for one CIB change.
-    fn queue_change_events(&mut self, one: &FeedEntry, state: &CachedStatus) {
-        if one.configuration {
+    fn queue_change_events(&mut self, entry: &FeedEntry, state: &CachedStatus) {
+        if entry.configuration {
             let mut change = json!({
-                "index": one.index,
-                "version": one.version,
-                "objects": one.objects,
+                "index": entry.index,
+                "version": entry.version,
+                "objects": entry.objects,
             });
-            let made = state.changes.get(&one.version).and_then(Value::as_object);
-            for (name, value) in made.into_iter().flatten() {
+            let summary = state.changes.get(&entry.version).and_then(Value::as_object);
+            for (name, value) in summary.into_iter().flatten() {
                 change[name] = value.clone();
             }
-            self.waiting.push_back(sse_event("change", &change));
+            self.queue.push_back(sse_event("change", &change));
         }
-        if !one.transitions.is_empty() {
-            for number in one.transitions.difference(&self.transitions) {
-                let begun = json!({ "index": one.index, "transition": number });
-                self.waiting.push_back(sse_event("transition", &begun));
+        if !entry.transitions.is_empty() {
+            for number in entry.transitions.difference(&self.transitions) {
+                let data = json!({ "index": entry.index, "transition": number });
+                self.queue.push_back(sse_event("transition", &data));
             }
-            self.transitions.clone_from(&one.transitions);
+            self.transitions.clone_from(&entry.transitions);
         }
-        for done in &one.operations {
+        for record in &entry.operations {
             let operation = json!({
-                "index": one.index,
-                "time": moment(done.time_s.saturating_mul(1000)),
-                "text": done.text,
-                "about": done.about,
-                "failed": done.failed,
-                "took_ms": done.took_ms,
+                "index": entry.index,
+                "time": moment(record.time_s.saturating_mul(1000)),
+                "text": record.text,
+                "about": record.about,
+                "failed": record.failed,
+                "took_ms": record.took_ms,
             });
-            self.waiting.push_back(sse_event("operation", &operation));
+            self.queue.push_back(sse_event("operation", &operation));
         }
     }
 }

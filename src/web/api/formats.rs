@@ -36,10 +36,10 @@ impl Time {
     /// # Errors
     /// Shows the expected format.
     pub(super) fn parse_unix_seconds(text: &str) -> Result<i64, String> {
-        let read: Result<jiff::Timestamp, _> = text.parse();
-        let wrong =
+        let parsed: Result<jiff::Timestamp, _> = text.parse();
+        let invalid =
             |_| format!("{text:?} is not a valid time: use the format 2026-12-24T12:29:03Z");
-        read.map(jiff::Timestamp::as_second).map_err(wrong)
+        parsed.map(jiff::Timestamp::as_second).map_err(invalid)
     }
 }
 
@@ -64,10 +64,10 @@ impl From<Value> for DaemonDetails {
     }
 }
 
-fn for_each_object(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
+fn for_each_object(list: &mut Value, mut visit: impl FnMut(&mut Map<String, Value>)) {
     for one in list.as_array_mut().into_iter().flatten() {
         if let Value::Object(one) = one {
-            work(one);
+            visit(one);
         }
     }
 }
@@ -77,16 +77,16 @@ fn for_each_object(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value
 fn normalize_enum_field(object: &mut Map<String, Value>, name: &str) {
     // `crm` has the plain word in an extra field, because it must keep the legacy form.
     object.remove(&format!("{name}_word"));
-    let word = match object.remove(name) {
-        Some(Value::String(word)) => word,
+    let variant = match object.remove(name) {
+        Some(Value::String(variant)) => variant,
         Some(Value::Object(tagged)) => {
-            let Some((word, details)) = tagged.into_iter().next() else {
+            let Some((variant, details)) = tagged.into_iter().next() else {
                 return;
             };
             if let Value::Object(details) = details {
                 object.extend(details);
             }
-            word
+            variant
         }
         Some(other) => {
             object.insert(name.to_owned(), other);
@@ -94,7 +94,7 @@ fn normalize_enum_field(object: &mut Map<String, Value>, name: &str) {
         }
         None => return,
     };
-    object.insert(name.to_owned(), word.to_lowercase().into());
+    object.insert(name.to_owned(), variant.to_lowercase().into());
 }
 
 fn convert_time_field(object: &mut Map<String, Value>, from: &str, to: &str) {

@@ -171,34 +171,43 @@ pub(super) struct ConfigurationDiff {
     diff: String,
 }
 
-fn entry_limit(ask: &ApiRequest) -> Result<usize, Problem> {
-    let last = ask
+fn entry_limit(request: &ApiRequest) -> Result<usize, Problem> {
+    let last = request
         .numeric_param("last")?
         .unwrap_or(DEFAULT_ENTRIES)
         .min(MAX_ENTRIES);
     Ok(usize::try_from(last).unwrap_or(usize::MAX))
 }
 
-pub(super) fn list_history(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+pub(super) fn list_history(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let usage = |detail: String| Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, "");
-    let since_s = ask
+    let since_s = request
         .optional_param("since")
         .map(Time::parse_unix_seconds)
         .transpose();
-    let (since_s, last) = (since_s.map_err(usage)?, entry_limit(ask)?);
-    let about = ask.optional_param("about").unwrap_or_default().split(',');
+    let (since_s, last) = (since_s.map_err(usage)?, entry_limit(request)?);
+    let about = request
+        .optional_param("about")
+        .unwrap_or_default()
+        .split(',');
     let about: Vec<String> = about
         .filter(|it| !it.is_empty())
         .map(str::to_owned)
         .collect();
-    let found = events::list(&mut ask.seen, &ask.data, &about, since_s, last)?;
+    let found = events::list(
+        &mut request.access,
+        &request.data_dir,
+        &about,
+        since_s,
+        last,
+    )?;
     let events = convert_all(found);
     ApiResponse::json(History { events })
 }
 
-pub(super) fn list_transitions(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let last = entry_limit(ask)?;
-    let (found, missing) = transitions::list(&mut ask.seen, &ask.data, last)?;
+pub(super) fn list_transitions(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let last = entry_limit(request)?;
+    let (found, missing) = transitions::list(&mut request.access, &request.data_dir, last)?;
     let missing = missing.into_iter().map(|it| MissingNode {
         node: it.node,
         why: it.why,
@@ -209,39 +218,42 @@ pub(super) fn list_transitions(ask: &mut ApiRequest) -> Result<ApiResponse, Prob
     })
 }
 
-pub(super) fn get_transition(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (kept, node) = (fetch_scheduler_input(ask)?, ask.path_param("node"));
-    ApiResponse::json(Transition::from(TransitionReport::from_node(node, &kept)))
+pub(super) fn get_transition(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (input, node) = (fetch_scheduler_input(request)?, request.path_param("node"));
+    ApiResponse::json(Transition::from(TransitionReport::from_node(node, &input)))
 }
 
 /// Fetches the requested scheduler input from the node that stores it.
-fn fetch_scheduler_input(ask: &mut ApiRequest) -> Result<SavedInput, Problem> {
-    let (node, number) = (ask.path_param("node").to_owned(), ask.path_param("number"));
+fn fetch_scheduler_input(request: &mut ApiRequest) -> Result<SavedInput, Problem> {
+    let (node, number) = (
+        request.path_param("node").to_owned(),
+        request.path_param("number"),
+    );
     let name = InputName::parse(number).ok_or_else(|| {
         Failure::usage(format!("{number:?} is not a transition"))
             .cure("use its number, or its `input` as listed by GET /api/v1/transitions")
     })?;
-    Ok(transition_archive::fetch(&mut ask.seen, &node, name)?)
+    Ok(transition_archive::fetch(&mut request.access, &node, name)?)
 }
 
-pub(super) fn transition(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+pub(super) fn get_explanation(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     ApiResponse::json(explain_transition(
-        fetch_scheduler_input(ask)?,
+        fetch_scheduler_input(request)?,
         TimeFormat::Rfc3339,
     ))
 }
 
-pub(super) fn get_graph(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+pub(super) fn get_graph(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     Ok(ApiResponse::Text(
         "image/svg+xml",
-        transitions::render_svg(&fetch_scheduler_input(ask)?),
+        transitions::render_svg(&fetch_scheduler_input(request)?),
     ))
 }
 
-pub(super) fn list_changes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (last, before) = (entry_limit(ask)?, ask.numeric_param("before")?);
+pub(super) fn list_changes(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (last, before) = (entry_limit(request)?, request.numeric_param("before")?);
     let wanted = if before.is_some() { usize::MAX } else { last };
-    let mut found = fetch_entries(&mut ask.seen, AdminRequest::Log { last: wanted })?;
+    let mut found = fetch_entries(&mut request.access, AdminRequest::Log { last: wanted })?;
     found.retain(|one| before.is_none_or(|before| one.number < before));
     let newest = found.len().saturating_sub(last);
     let reports = found[newest..].iter().map(ChangeReport::from);
@@ -250,21 +262,21 @@ pub(super) fn list_changes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem>
 }
 
 /// Returns one change (`7`), or the diff between two (`5..7`).
-pub(super) fn get_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let word = ask.path_param("number").to_owned();
+pub(super) fn get_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let param = request.path_param("number").to_owned();
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| {
             Failure::usage(format!("{text:?} is not a change number"))
                 .cure("GET /api/v1/changes lists the changes; use 5..7 for the diff between two")
         })
     };
-    let Some((from, to)) = word.split_once("..") else {
-        let found = fetch_entry(&mut ask.seen, number(&word)?)?;
+    let Some((from, to)) = param.split_once("..") else {
+        let found = fetch_entry(&mut request.access, number(&param)?)?;
         return ApiResponse::json(ConfigurationChange::from(ChangeReport::from(&found)));
     };
     let (from, to) = (number(from)?, number(to)?);
-    let old = configuration_after(&fetch_entry(&mut ask.seen, from)?)?;
-    let new = configuration_after(&fetch_entry(&mut ask.seen, to)?)?;
+    let old = configuration_after(&fetch_entry(&mut request.access, from)?)?;
+    let new = configuration_after(&fetch_entry(&mut request.access, to)?)?;
     let diff = lines_changed(&old, &new);
     ApiResponse::json(ConfigurationDiff { from, to, diff })
 }

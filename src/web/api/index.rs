@@ -21,12 +21,12 @@ fn curl_example(route: &Route) -> String {
         .fold(route.path.to_owned(), |path, (from, to)| {
             path.replace(from, to)
         });
-    let how = match route.method {
+    let options = match route.method {
         Method::Get => String::new(),
         Method::Post => format!(" -d '{}'", route.example),
         Method::Delete => " -X DELETE".to_owned(),
     };
-    format!("curl{how} http://localhost:9664/api/v1{path}")
+    format!("curl{options} http://localhost:9664/api/v1{path}")
 }
 
 /// Renders the index as a plain HTML page.
@@ -45,9 +45,9 @@ pub(super) fn render_index() -> String {
                 }
                 @for route in ROUTES {
                     h2 { (route.method.as_str()) " " (route.path) }
-                    p { (route.what) ". Equivalent command: " code { (route.like) } }
+                    p { (route.summary) ". Equivalent command: " code { (route.command) } }
                     pre { (curl_example(route)) }
-                    @if !route.gives.is_empty() { p { "Returns " code { (route.gives) } "." } }
+                    @if !route.response_schema.is_empty() { p { "Returns " code { (route.response_schema) } "." } }
                 }
             }
         }

@@ -52,7 +52,7 @@ use systole_admin::change::config_version;
 use systole_admin::failure::Failure;
 
 /// Request timeout. A change that takes longer continues in the background.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a request body, except for a configuration.
 const MAX_BODY_BYTES: usize = 64 << 10;
 /// Stack size of request threads, since configuration parsing is recursive. Only touched pages use
@@ -66,45 +66,45 @@ const MAX_CONCURRENT_CHANGES: usize = 8;
 /// State shared by all handlers.
 struct ApiState {
     metrics: Arc<Mutex<Metrics>>,
-    pages: Arc<SubscriberHub>,
-    board: Arc<StatusCache>,
+    hub: Arc<SubscriberHub>,
+    status_cache: Arc<StatusCache>,
     paths: Paths,
-    looks: Arc<Semaphore>,
-    forecasts: Arc<Semaphore>,
-    changes: Arc<Semaphore>,
+    read_slots: Arc<Semaphore>,
+    forecast_slots: Arc<Semaphore>,
+    change_slots: Arc<Semaphore>,
 }
 
 /// Builds the router for all API endpoints.
 pub(super) fn routes(
     metrics: &Arc<Mutex<Metrics>>,
-    pages: &Arc<SubscriberHub>,
+    hub: &Arc<SubscriberHub>,
     paths: &Paths,
 ) -> Router {
-    let site = Arc::new(ApiState {
+    let shared = Arc::new(ApiState {
         metrics: Arc::clone(metrics),
-        pages: Arc::clone(pages),
-        board: Arc::new(StatusCache::new(
+        hub: Arc::clone(hub),
+        status_cache: Arc::new(StatusCache::new(
             Arc::clone(metrics),
-            Arc::clone(pages),
+            Arc::clone(hub),
             paths.socket.clone(),
         )),
         paths: paths.clone(),
-        looks: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
-        forecasts: Arc::new(Semaphore::new(MAX_CONCURRENT_FORECASTS)),
-        changes: Arc::new(Semaphore::new(MAX_CONCURRENT_CHANGES)),
+        read_slots: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
+        forecast_slots: Arc::new(Semaphore::new(MAX_CONCURRENT_FORECASTS)),
+        change_slots: Arc::new(Semaphore::new(MAX_CONCURRENT_CHANGES)),
     });
-    let mut all: BTreeMap<&str, MethodRouter<Arc<ApiState>>> = BTreeMap::new();
+    let mut by_path: BTreeMap<&str, MethodRouter<Arc<ApiState>>> = BTreeMap::new();
     for route in ROUTES {
-        let handler = move |state, visit, words, query, request| {
-            handle_route(route, state, visit, words, query, request)
+        let handler = move |state, web_request, params, query, request| {
+            handle_route(route, state, web_request, params, query, request)
         };
-        let known = all.remove(route.path).unwrap_or_default();
-        let known = known.merge(match route.method {
+        let methods = by_path.remove(route.path).unwrap_or_default();
+        let methods = methods.merge(match route.method {
             Method::Get => get(handler),
             Method::Post => post(handler),
             Method::Delete => delete(handler),
         });
-        all.insert(route.path, known);
+        by_path.insert(route.path, methods);
     }
     let mut router = Router::new()
         .route("/api/v1/", get(async || Html(index::render_index())))
@@ -117,10 +117,10 @@ pub(super) fn routes(
                 .post(unknown_endpoint)
                 .delete(unknown_endpoint),
         );
-    for (path, methods) in all {
+    for (path, methods) in by_path {
         router = router.route(&format!("/api/v1{path}"), methods);
     }
-    router.with_state(site)
+    router.with_state(shared)
 }
 
 async fn openapi() -> Response {
@@ -130,72 +130,73 @@ async fn openapi() -> Response {
 
 async fn unknown_endpoint() -> Problem {
     let detail = "no such endpoint";
-    let cure = "GET /api/v1/ lists all endpoints";
-    Problem::new(StatusCode::NOT_FOUND, "no-such", detail, cure)
+    let hint = "GET /api/v1/ lists all endpoints";
+    Problem::new(StatusCode::NOT_FOUND, "no-such", detail, hint)
 }
 
 /// Health check for load balancers: no body and no authentication.
-async fn health(State(site): State<Arc<ApiState>>) -> StatusCode {
-    let seen = site.metrics.lock().await.snapshot().await;
-    status::health(seen.is_ok_and(|seen| seen.status.quorate))
+async fn health(State(state): State<Arc<ApiState>>) -> StatusCode {
+    let snapshot = state.metrics.lock().await.snapshot().await;
+    status::health(snapshot.is_ok_and(|snapshot| snapshot.status.quorate))
 }
 
 fn rejection_problem((status, text): (StatusCode, String)) -> Problem {
     let (first, rest) = text.split_once('\n').unwrap_or((&text, ""));
-    let word = match status {
+    let problem_type = match status {
         StatusCode::UNAUTHORIZED => "no-proof",
         StatusCode::MISDIRECTED_REQUEST => "other-host",
         _ => "no-right",
     };
-    Problem::new(status, word, first, rest)
+    Problem::new(status, problem_type, first, rest)
 }
 
 fn daemon_unavailable(why: &str) -> Problem {
-    let cure = "run systemctl start systole, or send the request to another cluster node";
-    Failure::new(CrmExit::DISCONNECTED, why).cure(cure).into()
+    let hint = "run systemctl start systole, or send the request to another cluster node";
+    Failure::new(CrmExit::DISCONNECTED, why).cure(hint).into()
 }
 
 fn busy_problem(detail: &str) -> Problem {
-    let cure = "retry in a moment, or use crm in a shell";
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail, cure)
+    let hint = "retry in a moment, or use crm in a shell";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail, hint)
 }
 
 /// Serves the event stream to callers who may see the changes.
 async fn serve_events(
-    State(site): State<Arc<ApiState>>,
-    visit: WebRequest,
+    State(state): State<Arc<ApiState>>,
+    web_request: WebRequest,
     headers: HeaderMap,
 ) -> Response {
-    if let Err(refusal) = visit.require_local() {
-        return rejection_problem(refusal).into_response();
+    if let Err(rejection) = web_request.require_local() {
+        return rejection_problem(rejection).into_response();
     }
     // Without the daemon, permissions cannot be checked, so reject the request.
-    let seen = match site.metrics.lock().await.snapshot().await {
-        Ok(seen) => seen,
+    let snapshot = match state.metrics.lock().await.snapshot().await {
+        Ok(snapshot) => snapshot,
         Err(why) => return daemon_unavailable(&why).into_response(),
     };
-    let known = tokio::task::spawn_blocking(move || visit.authenticate_partial_reader(&seen));
-    let visitor = match known.await.unwrap_or_else(|e| Err(e.to_string())) {
-        Ok(visitor) => visitor,
+    let authenticated =
+        tokio::task::spawn_blocking(move || web_request.authenticate_partial_reader(&snapshot));
+    let user = match authenticated.await.unwrap_or_else(|e| Err(e.to_string())) {
+        Ok(user) => user,
         Err(why) => return rejection_problem((StatusCode::FORBIDDEN, why)).into_response(),
     };
     // The names of changed objects would reveal objects that this caller may not see.
-    if visitor.part.is_some() {
-        return serve_notifications(&site.pages);
+    if user.readable_cib.is_some() {
+        return serve_notifications(&state.hub);
     }
-    let Some(news) = site.pages.subscribe() else {
+    let Some(notifications) = state.hub.subscribe() else {
         return busy_problem("too many event streams are open on this node").into_response();
     };
-    let heard = headers.get("last-event-id");
-    let heard = heard.and_then(|id| id.to_str().ok()?.parse().ok());
-    let told = (Arc::clone(&site.board), Arc::clone(&site.pages));
-    EventSubscriber::new(told, news, visitor.caller, heard).stream()
+    let last_event_id = headers.get("last-event-id");
+    let last_event_id = last_event_id.and_then(|id| id.to_str().ok()?.parse().ok());
+    let shared = (Arc::clone(&state.status_cache), Arc::clone(&state.hub));
+    EventSubscriber::new(shared, notifications, user.caller, last_event_id).stream()
 }
 
 /// Serves content-free change notifications to an authenticated caller.
-pub(super) fn serve_notifications(pages: &Arc<SubscriberHub>) -> Response {
-    match pages.subscribe() {
-        Some(news) => notifications::stream(Arc::clone(pages), news),
+pub(super) fn serve_notifications(hub: &Arc<SubscriberHub>) -> Response {
+    match hub.subscribe() {
+        Some(notifications) => notifications::stream(Arc::clone(hub), notifications),
         None => busy_problem("too many event streams are open on this node").into_response(),
     }
 }
@@ -203,17 +204,17 @@ pub(super) fn serve_notifications(pages: &Arc<SubscriberHub>) -> Response {
 /// Handles a route from the route table, or returns a problem.
 async fn handle_route(
     route: &'static Route,
-    State(site): State<Arc<ApiState>>,
-    visit: WebRequest,
-    Path(words): Path<BTreeMap<String, String>>,
+    State(state): State<Arc<ApiState>>,
+    web_request: WebRequest,
+    Path(params): Path<BTreeMap<String, String>>,
     RawQuery(query): RawQuery,
     request: Request,
 ) -> Response {
     let object = ["id", "name"]
         .iter()
-        .find_map(|name| words.get(*name))
+        .find_map(|name| params.get(*name))
         .cloned();
-    match try_handle_route(route, &site, visit, words, query, request).await {
+    match try_handle_route(route, &state, web_request, params, query, request).await {
         Ok(response) => response,
         Err(problem) => problem.with_object(object).into_response(),
     }
@@ -221,64 +222,67 @@ async fn handle_route(
 
 async fn try_handle_route(
     route: &'static Route,
-    site: &Arc<ApiState>,
-    visit: WebRequest,
-    mut words: BTreeMap<String, String>,
+    state: &Arc<ApiState>,
+    web_request: WebRequest,
+    mut params: BTreeMap<String, String>,
     query: Option<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    visit.require_local().map_err(rejection_problem)?;
+    web_request.require_local().map_err(rejection_problem)?;
     if route.method != Method::Get {
-        visit.check_csrf().map_err(rejection_problem)?;
+        web_request.check_csrf().map_err(rejection_problem)?;
     }
     let expected = request.headers().get(header::IF_MATCH).cloned();
     let body = read_body(route, request.into_body()).await?;
     for (name, value) in parse_query(query.as_deref().unwrap_or_default()) {
-        words.entry(name).or_insert(value);
+        params.entry(name).or_insert(value);
     }
-    let seen = site.metrics.lock().await.snapshot().await;
-    let seen = seen.map_err(|why| daemon_unavailable(&why))?;
-    let (paths, call) = (site.paths.clone(), route.call);
+    let snapshot = state.metrics.lock().await.snapshot().await;
+    let snapshot = snapshot.map_err(|why| daemon_unavailable(&why))?;
+    let (paths, handler) = (state.paths.clone(), route.handler);
     let work = move || {
-        let visitor = visit.authenticate_full_reader(&seen);
-        let visitor = visitor.map_err(|why| rejection_problem((StatusCode::FORBIDDEN, why)))?;
-        let mut ask = ApiRequest {
-            seen: SnapshotAccess::new(seen, visitor.access(&paths.socket)),
-            words,
+        let user = web_request.authenticate_full_reader(&snapshot);
+        let user = user.map_err(|why| rejection_problem((StatusCode::FORBIDDEN, why)))?;
+        let mut api_request = ApiRequest {
+            access: SnapshotAccess::new(snapshot, user.access(&paths.socket)),
+            params,
             body,
-            data: paths.data,
+            data_dir: paths.data,
         };
-        let (view, version) = (ask.seen.view(), format!("\"{}\"", ask.seen.version()));
+        let (view, version) = (
+            api_request.access.view(),
+            format!("\"{}\"", api_request.access.version()),
+        );
         // The snapshot was taken before this request got its slot, so read the version again.
-        let now = match &expected {
-            Some(_) if route.work == RequestClass::Changes => {
-                format!("\"{}\"", config_version(&ask.cluster().cib()?))
+        let current_version = match &expected {
+            Some(_) if route.class == RequestClass::Change => {
+                format!("\"{}\"", config_version(&api_request.cluster().cib()?))
             }
             _ => version.clone(),
         };
-        if expected.is_some_and(|wanted| wanted != "*" && wanted != now.as_str()) {
-            let detail = format!("the configuration has changed to version {now}");
-            let cure = "read the configuration again and retry";
+        if expected.is_some_and(|wanted| wanted != "*" && wanted != current_version.as_str()) {
+            let detail = format!("the configuration has changed to version {current_version}");
+            let hint = "read the configuration again and retry";
             let status = StatusCode::PRECONDITION_FAILED;
-            return Err(Problem::new(status, "old-version", &detail, cure));
+            return Err(Problem::new(status, "old-version", &detail, hint));
         }
-        let mut response = build_response(call(&mut ask)?, &view, &version);
-        if route.work == RequestClass::Changes {
+        let mut response = build_response(handler(&mut api_request)?, &view, &version);
+        if route.class == RequestClass::Change {
             // The change has made this version obsolete.
             response.headers_mut().remove(header::ETAG);
         }
         Ok(response)
     };
-    run_on_thread(route, site, work).await
+    run_on_thread(route, state, work).await
 }
 
 /// Reads the request body, enforcing the size and time limits.
 async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
-    let most = match route.takes {
+    let limit = match route.request_schema {
         "DesiredConfiguration" | "CompletionRequest" => Limits::CIB.bytes,
         _ => MAX_BODY_BYTES,
     };
-    let body = tokio::time::timeout(PATIENCE, to_bytes(body, most)).await;
+    let body = tokio::time::timeout(REQUEST_TIMEOUT, to_bytes(body, limit)).await;
     let body = body.map_err(|_| {
         let detail = "the request body did not arrive within 30 s";
         Problem::new(
@@ -289,7 +293,7 @@ async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
         )
     })?;
     let body = body.map_err(|_| {
-        let detail = format!("the request body exceeds {most} bytes or is incomplete");
+        let detail = format!("the request body exceeds {limit} bytes or is incomplete");
         Problem::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too-large",
@@ -303,44 +307,44 @@ async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
 /// Runs a handler on its own thread, so that waiting for a restart does not block other requests.
 async fn run_on_thread(
     route: &'static Route,
-    site: &ApiState,
+    state: &ApiState,
     work: impl FnOnce() -> Result<Response, Problem> + Send + 'static,
 ) -> Result<Response, Problem> {
-    let places = match route.work {
-        RequestClass::Looks => &site.looks,
-        RequestClass::Foresees => &site.forecasts,
-        RequestClass::Changes => &site.changes,
+    let slots = match route.class {
+        RequestClass::Read => &state.read_slots,
+        RequestClass::Forecast => &state.forecast_slots,
+        RequestClass::Change => &state.change_slots,
     };
-    let late = || busy_problem("the request did not complete within 30 s");
-    let end = tokio::time::Instant::now() + PATIENCE;
-    let place = tokio::time::timeout_at(end, Arc::clone(places).acquire_owned()).await;
-    let place =
-        place.map_err(|_| busy_problem("request not executed: too many requests in progress"))?;
-    let all = async {
-        let (done, waits) = oneshot::channel();
+    let timed_out = || busy_problem("the request did not complete within 30 s");
+    let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
+    let permit = tokio::time::timeout_at(deadline, Arc::clone(slots).acquire_owned()).await;
+    let permit =
+        permit.map_err(|_| busy_problem("request not executed: too many requests in progress"))?;
+    let result = async {
+        let (sender, receiver) = oneshot::channel();
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-        let began = thread.spawn(move || {
+        let spawned = thread.spawn(move || {
             // After a timeout, the receiver is gone.
-            let _ = done.send(work());
-            drop(place);
+            let _ = sender.send(work());
+            drop(permit);
         });
-        began.map_err(|e| busy_problem(&e.to_string()))?;
-        waits.await.map_err(|_| late())?
+        spawned.map_err(|e| busy_problem(&e.to_string()))?;
+        receiver.await.map_err(|_| timed_out())?
     };
-    match tokio::time::timeout_at(end, all).await {
-        Ok(answer) => answer,
-        Err(_) if route.work == RequestClass::Changes => {
-            let said = r#"{"under_way": true, "notes": ["still in progress after 30 s: see GET /api/v1/status"]}"#;
+    match tokio::time::timeout_at(deadline, result).await {
+        Ok(response) => response,
+        Err(_) if route.class == RequestClass::Change => {
+            let body = r#"{"under_way": true, "notes": ["still in progress after 30 s: see GET /api/v1/status"]}"#;
             let kind = [(header::CONTENT_TYPE, "application/json")];
-            Ok((StatusCode::ACCEPTED, kind, said).into_response())
+            Ok((StatusCode::ACCEPTED, kind, body).into_response())
         }
-        Err(_) => Err(late()),
+        Err(_) => Err(timed_out()),
     }
 }
 
 /// Builds the HTTP response, adding the `view` metadata.
-fn build_response(answer: ApiResponse, view: &request::View, version: &str) -> Response {
-    let (kind, text) = match answer {
+fn build_response(body: ApiResponse, view: &request::View, version: &str) -> Response {
+    let (kind, text) = match body {
         ApiResponse::Json(mut value) => {
             if let Some(object) = value.as_object_mut() {
                 let view = serde_json::to_value(view).unwrap_or_default();

@@ -15,29 +15,35 @@ use super::events::HEARTBEAT_INTERVAL;
 use crate::subscribers::SubscriberHub;
 
 /// Streams notifications until the process exits. A new client receives one immediately.
-pub(super) fn stream(pages: Arc<SubscriberHub>, mut news: watch::Receiver<u64>) -> Response {
-    news.mark_changed();
-    let farewell = pages.shutdown_receiver();
-    let listener = (pages, news, farewell, interval(HEARTBEAT_INTERVAL), false);
-    let events = unfold(listener, |mut listener| async move {
-        let (pages, news, farewell, beat, ends) = &mut listener;
-        if *ends {
+pub(super) fn stream(hub: Arc<SubscriberHub>, mut notifications: watch::Receiver<u64>) -> Response {
+    notifications.mark_changed();
+    let shutdown = hub.shutdown_receiver();
+    let subscriber = (
+        hub,
+        notifications,
+        shutdown,
+        interval(HEARTBEAT_INTERVAL),
+        false,
+    );
+    let events = unfold(subscriber, |mut subscriber| async move {
+        let (hub, notifications, shutdown, heartbeat, is_closing) = &mut subscriber;
+        if *is_closing {
             return None;
         }
         let event = tokio::select! {
             biased;
-            word = farewell.wait_for(Option::is_some) => {
-                *ends = true;
-                Event::default().event("bye").data(word.ok()?.clone()?)
+            message = shutdown.wait_for(Option::is_some) => {
+                *is_closing = true;
+                Event::default().event("bye").data(message.ok()?.clone()?)
             }
-            changed = news.changed() => {
+            changed = notifications.changed() => {
                 changed.ok()?;
-                news.borrow_and_update();
-                Event::default().event("status").id(pages.latest_index().to_string()).data("{}")
+                notifications.borrow_and_update();
+                Event::default().event("status").id(hub.latest_index().to_string()).data("{}")
             }
-            _ = beat.tick() => Event::default().event("node").data("{}"),
+            _ = heartbeat.tick() => Event::default().event("node").data("{}"),
         };
-        Some((Ok::<_, Infallible>(event), listener))
+        Some((Ok::<_, Infallible>(event), subscriber))
     });
     ([(header::CACHE_CONTROL, "no-store")], Sse::new(events)).into_response()
 }

@@ -117,8 +117,8 @@ pub(super) struct PlanPreview {
 
 impl From<Plan> for PlanPreview {
     fn from(plan: Plan) -> Self {
-        let away = |it: &Interrupted| it.expected_ms;
-        let all: Option<Vec<u64>> = plan.interrupted.iter().map(away).collect();
+        let downtime = |it: &Interrupted| it.expected_ms;
+        let all: Option<Vec<u64>> = plan.interrupted.iter().map(downtime).collect();
         Self {
             nothing: plan.is_noop(),
             away_ms: all.map(|all| all.into_iter().max().unwrap_or(0)),
@@ -176,18 +176,18 @@ impl DesiredConfiguration {
 /// Splits the request body into the change and its commit options. Unknown fields are rejected,
 /// since they may have been meant to restrict the change.
 fn parse_change_body<T: DeserializeOwned>(
-    ask: &ApiRequest,
+    request: &ApiRequest,
 ) -> Result<(T, CommitParameters), Problem> {
-    let mut wanted: Map<String, Value> = ask.json_body()?;
-    let terms = COMMIT_OPTION_FIELDS
+    let mut change: Map<String, Value> = request.json_body()?;
+    let options = COMMIT_OPTION_FIELDS
         .iter()
-        .filter_map(|name| wanted.remove_entry(*name));
-    let terms = Value::Object(terms.collect());
-    let (wanted, terms) = (
-        deserialize_body(Value::Object(wanted))?,
-        deserialize_body(terms)?,
+        .filter_map(|name| change.remove_entry(*name));
+    let options = Value::Object(options.collect());
+    let (change, options) = (
+        deserialize_body(Value::Object(change))?,
+        deserialize_body(options)?,
     );
-    Ok((wanted, terms))
+    Ok((change, options))
 }
 
 /// Computes the plan for a change. Plans are CPU-bound, so only one is computed at a time.
@@ -199,19 +199,19 @@ fn compute_plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<ApiRe
 
 /// Commits the change, or returns its plan for a dry run.
 fn commit_or_plan(
-    ask: &mut ApiRequest,
+    request: &mut ApiRequest,
     change: &ChangeRequest,
-    terms: CommitParameters,
+    options: CommitParameters,
 ) -> Result<ApiResponse, Problem> {
-    if terms.dry_run {
-        return compute_plan(&mut ask.seen, change);
+    if options.dry_run {
+        return compute_plan(&mut request.access, change);
     }
-    let terms = CommitOptions {
-        shown: terms.shown,
-        comment: terms.comment,
-        confirm_within_s: terms.confirm_within_s.filter(|seconds| *seconds > 0),
+    let options = CommitOptions {
+        shown: options.shown,
+        comment: options.comment,
+        confirm_within_s: options.confirm_within_s.filter(|seconds| *seconds > 0),
     };
-    let CommitOutcome { changed, notes } = commit(ask.cluster(), change, &terms)?;
+    let CommitOutcome { changed, notes } = commit(request.cluster(), change, &options)?;
     ApiResponse::json(ChangeResult {
         command: change.command_line(),
         changed,
@@ -219,47 +219,47 @@ fn commit_or_plan(
     })
 }
 
-pub(super) fn preview_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (wanted, _): (DesiredConfiguration, _) = parse_change_body(ask)?;
+pub(super) fn preview_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (desired, _): (DesiredConfiguration, _) = parse_change_body(request)?;
     // A preview changes nothing, so it works without quorum.
-    compute_plan(&mut ask.seen, &wanted.change())
+    compute_plan(&mut request.access, &desired.change())
 }
 
-pub(super) fn submit_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (wanted, terms): (DesiredConfiguration, _) = parse_change_body(ask)?;
-    commit_or_plan(ask, &wanted.change(), terms)
+pub(super) fn submit_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (desired, options): (DesiredConfiguration, _) = parse_change_body(request)?;
+    commit_or_plan(request, &desired.change(), options)
 }
 
-pub(super) fn roll_back(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let word = ask.path_param("number").to_owned();
-    let number = word.parse().map_err(|_| {
-        Failure::usage(format!("{word:?} is not a change number"))
+pub(super) fn roll_back(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let param = request.path_param("number").to_owned();
+    let number = param.parse().map_err(|_| {
+        Failure::usage(format!("{param:?} is not a change number"))
             .cure("GET /api/v1/changes lists them")
     })?;
-    let mut terms: CommitParameters = ask.json_body()?;
-    let usual = || format!("rolled back to change {number}");
-    terms.comment.get_or_insert_with(usual);
+    let mut options: CommitParameters = request.json_body()?;
+    let default_comment = || format!("rolled back to change {number}");
+    options.comment.get_or_insert_with(default_comment);
     // Report a nonexistent change before any other error.
-    fetch_entry(&mut ask.seen, number)?;
-    commit_or_plan(ask, &ChangeRequest::Rollback { number }, terms)
+    fetch_entry(&mut request.access, number)?;
+    commit_or_plan(request, &ChangeRequest::Rollback { number }, options)
 }
 
-pub(super) fn get_unconfirmed_change(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let trial = full_status(ask)?.trial;
+pub(super) fn get_unconfirmed_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let trial = full_status(request)?.trial;
     ApiResponse::json(TrialStatus { trial })
 }
 
-pub(super) fn confirm(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    end(ask, true)
+pub(super) fn confirm(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    end_trial(request, true)
 }
 
-pub(super) fn revert(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    end(ask, false)
+pub(super) fn revert(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    end_trial(request, false)
 }
 
-fn end(ask: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Problem> {
-    let word: EndTrialRequest = ask.json_body()?;
-    resolve_unconfirmed_change(ask.cluster(), keep, &word.comment)?;
+fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Problem> {
+    let body: EndTrialRequest = request.json_body()?;
+    resolve_unconfirmed_change(request.cluster(), keep, &body.comment)?;
     let command = if keep { "confirm" } else { "revert" };
     ApiResponse::json(ChangeResult {
         command: format!("crm configure {command}"),
@@ -273,25 +273,25 @@ impl ActionParameters {
     fn check_parameters(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
         let for_one_node = matches!(action, "cleanup" | "refresh");
         let for_maintenance = of_resource && action == "maintenance";
-        let wrong = [
+        let misplaced = [
             ("node", self.node.is_some() && !for_one_node),
             ("on", self.on.is_some() && !for_maintenance),
             ("until_reboot", self.until_reboot && action != "standby"),
         ];
-        let Some((name, _)) = wrong.into_iter().find(|it| it.1) else {
+        let Some((name, _)) = misplaced.into_iter().find(|it| it.1) else {
             return Ok(());
         };
         let text = format!("nothing was done: {action} does not accept {name:?}");
-        let cure = "omit the field; use \"dry_run\": true to preview the action";
-        Err(Failure::usage(text).cure(cure).into())
+        let hint = "omit the field; use \"dry_run\": true to preview the action";
+        Err(Failure::usage(text).cure(hint).into())
     }
 }
 
-pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (ActionParameters, _) = parse_change_body(ask)?;
-    sent.check_parameters(ask.path_param("action"), true)?;
-    let (id, node) = (ask.path_param("id").to_owned(), sent.node);
-    let deed = match ask.path_param("action") {
+pub(super) fn resource_action(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (params, options): (ActionParameters, _) = parse_change_body(request)?;
+    params.check_parameters(request.path_param("action"), true)?;
+    let (id, node) = (request.path_param("id").to_owned(), params.node);
+    let operation = match request.path_param("action") {
         "start" => ResourceOperation::Start,
         "stop" => ResourceOperation::Stop,
         "restart" => ResourceOperation::Restart,
@@ -302,7 +302,7 @@ pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Probl
         "manage" => ResourceOperation::Manage,
         "unmanage" => ResourceOperation::Unmanage,
         "maintenance" => ResourceOperation::Maintenance {
-            on: sent.on.unwrap_or(true),
+            on: params.on.unwrap_or(true),
         },
         other => {
             return Err(unknown_action(
@@ -311,16 +311,23 @@ pub(super) fn resource_action(ask: &mut ApiRequest) -> Result<ApiResponse, Probl
             ));
         }
     };
-    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
+    commit_or_plan(
+        request,
+        &ChangeRequest::Resource {
+            id,
+            deed: operation,
+        },
+        options,
+    )
 }
 
-pub(super) fn node_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (ActionParameters, _) = parse_change_body(ask)?;
-    sent.check_parameters(ask.path_param("action"), false)?;
-    let name = ask.path_param("name").to_owned();
-    let deed = match ask.path_param("action") {
+pub(super) fn node_action(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (params, options): (ActionParameters, _) = parse_change_body(request)?;
+    params.check_parameters(request.path_param("action"), false)?;
+    let name = request.path_param("name").to_owned();
+    let operation = match request.path_param("action") {
         "standby" => NodeOperation::Standby {
-            until_reboot: sent.until_reboot,
+            until_reboot: params.until_reboot,
         },
         "online" => NodeOperation::Online,
         "maintenance" => NodeOperation::Maintenance,
@@ -328,44 +335,73 @@ pub(super) fn node_action(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> 
         "fence" => NodeOperation::Fence,
         "confirm" => NodeOperation::Confirm,
         other => {
-            let known = "standby, online, maintenance, ready, fence, confirm";
-            return Err(unknown_action(other, known));
+            let valid_actions = "standby, online, maintenance, ready, fence, confirm";
+            return Err(unknown_action(other, valid_actions));
         }
     };
-    commit_or_plan(ask, &ChangeRequest::Node { name, deed }, terms)
+    commit_or_plan(
+        request,
+        &ChangeRequest::Node {
+            name,
+            deed: operation,
+        },
+        options,
+    )
 }
 
-fn unknown_action(word: &str, known: &str) -> Problem {
-    let text = format!("unknown action {word:?}");
+fn unknown_action(action: &str, valid_actions: &str) -> Problem {
+    let text = format!("unknown action {action:?}");
     let failure = Failure::new(crate::terms::CrmExit::NO_SUCH, text);
-    failure.cure(format!("valid actions: {known}")).into()
+    failure
+        .cure(format!("valid actions: {valid_actions}"))
+        .into()
 }
 
-pub(super) fn create_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (sent, terms): (MoveRequest, _) = parse_change_body(ask)?;
-    let (id, node) = (sent.resource, sent.node);
-    let lasting = match sent.r#for.as_deref() {
+pub(super) fn create_move(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let (params, options): (MoveRequest, _) = parse_change_body(request)?;
+    let (id, node) = (params.resource, params.node);
+    let lifetime = match params.r#for.as_deref() {
         None => MoveLifetime::Usual,
         Some("forever") => MoveLifetime::Forever,
         Some(time) => MoveLifetime::Seconds(parse_seconds(time).map_err(Failure::usage)?),
     };
-    let deed = match sent.ban {
-        true => ResourceOperation::Ban { node, lasting },
-        false => ResourceOperation::Move { node, lasting },
+    let operation = match params.ban {
+        true => ResourceOperation::Ban {
+            node,
+            lasting: lifetime,
+        },
+        false => ResourceOperation::Move {
+            node,
+            lasting: lifetime,
+        },
     };
-    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
+    commit_or_plan(
+        request,
+        &ChangeRequest::Resource {
+            id,
+            deed: operation,
+        },
+        options,
+    )
 }
 
 /// Clears a move or ban constraint, and any equivalent ones for the same resource and node.
-pub(super) fn clear_move(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let terms: CommitParameters = ask.json_body()?;
-    let wanted = ask.path_param("id").to_owned();
-    let mut moves = full_status(ask)?.moves.into_iter();
-    let found = moves.find(|it| it.id == wanted).ok_or_else(|| {
-        let text = format!("no move or ban has the id {wanted:?}");
+pub(super) fn clear_move(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let options: CommitParameters = request.json_body()?;
+    let move_id = request.path_param("id").to_owned();
+    let mut moves = full_status(request)?.moves.into_iter();
+    let found = moves.find(|it| it.id == move_id).ok_or_else(|| {
+        let text = format!("no move or ban has the id {move_id:?}");
         Failure::new(crate::terms::CrmExit::NO_SUCH, text).cure("GET /api/v1/moves lists them")
     })?;
-    let deed = ResourceOperation::Clear { node: found.node };
+    let operation = ResourceOperation::Clear { node: found.node };
     let id = found.resource;
-    commit_or_plan(ask, &ChangeRequest::Resource { id, deed }, terms)
+    commit_or_plan(
+        request,
+        &ChangeRequest::Resource {
+            id,
+            deed: operation,
+        },
+        options,
+    )
 }

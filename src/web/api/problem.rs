@@ -53,7 +53,12 @@ struct TextPosition {
 
 impl Problem {
     /// Creates a problem that does not originate from a command.
-    pub(super) fn new(status: StatusCode, word: &'static str, detail: &str, cure: &str) -> Self {
+    pub(super) fn new(
+        status: StatusCode,
+        problem_type: &'static str,
+        detail: &str,
+        hint: &str,
+    ) -> Self {
         let exit = match status {
             StatusCode::FORBIDDEN => CrmExit::INSUFFICIENT_PRIV,
             StatusCode::NOT_FOUND => CrmExit::NO_SUCH,
@@ -61,13 +66,13 @@ impl Problem {
             _ => CrmExit::USAGE,
         };
         Self(Box::new(ProblemDetails {
-            r#type: format!("urn:systole:problem:{word}"),
+            r#type: format!("urn:systole:problem:{problem_type}"),
             title: status.canonical_reason().unwrap_or("Problem"),
             status: status.as_u16(),
             detail: detail.trim().to_owned(),
             exit: exit.0,
             object: None,
-            cure: lines(cure),
+            cure: lines(hint),
             r#where: None,
             plan: None,
         }))
@@ -135,7 +140,7 @@ fn classify_exit(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
         let (status, word, title) = classify_exit(failure.exit);
-        let place = failure.source.as_ref().map(|(text, span)| {
+        let position = failure.source.as_ref().map(|(text, span)| {
             let before = text.get(..span.start).unwrap_or(text);
             let line = before.rsplit('\n').next().unwrap_or_default();
             TextPosition {
@@ -150,14 +155,14 @@ impl From<Failure> for Problem {
         let mut problem = Self::new(status, word, &failure.message, &help);
         problem.0.title = title;
         problem.0.exit = failure.exit.0;
-        problem.0.r#where = place;
+        problem.0.r#where = position;
         problem
     }
 }
 
 impl From<CommitRejection> for Problem {
-    fn from(refusal: CommitRejection) -> Self {
-        match refusal {
+    fn from(rejection: CommitRejection) -> Self {
+        match rejection {
             CommitRejection::Failed(failure) => failure.into(),
             CommitRejection::Otherwise(plan) => {
                 let mut problem = Self::new(
@@ -216,11 +221,11 @@ mod tests {
         ] {
             let problem = Problem::from(Failure::new(CrmExit(exit), "it \"x\""));
             assert_eq!((problem.0.status, problem.0.exit), (status, exit));
-            let again = problem
+            let has_retry_after = problem
                 .into_response()
                 .headers()
                 .contains_key(header::RETRY_AFTER);
-            assert_eq!(again, status == 503, "{exit}");
+            assert_eq!(has_retry_after, status == 503, "{exit}");
         }
     }
 
@@ -233,8 +238,8 @@ mod tests {
             ..Failure::new(CrmExit::CONFIG, "no").cure("one\ntwo")
         };
         let problem = Problem::from(failure);
-        let place = problem.0.r#where.expect("a place");
-        assert_eq!((place.line, place.column, place.length), (2, 4, 5));
+        let position = problem.0.r#where.expect("a place");
+        assert_eq!((position.line, position.column, position.length), (2, 4, 5));
         assert_eq!(problem.0.cure, ["one", "two"]);
     }
 }

@@ -23,29 +23,32 @@ use systole_admin::failure::Failure;
 /// An API request with its context.
 pub(super) struct ApiRequest {
     /// Read-only snapshot of the cluster, available even without quorum.
-    pub(super) seen: SnapshotAccess,
+    pub(super) access: SnapshotAccess,
     /// Path and query parameters.
-    pub(super) words: BTreeMap<String, String>,
+    pub(super) params: BTreeMap<String, String>,
     /// The request body.
     pub(super) body: Vec<u8>,
     /// The daemon's data directory, for the files that it stores there.
-    pub(super) data: PathBuf,
+    pub(super) data_dir: PathBuf,
 }
 
 impl ApiRequest {
     /// Returns a path parameter, as declared in the route table.
     pub(super) fn path_param(&self, name: &str) -> &str {
-        self.words.get(name).map(String::as_str).unwrap_or_default()
+        self.params
+            .get(name)
+            .map(String::as_str)
+            .unwrap_or_default()
     }
 
     /// Returns a path or query parameter, if present.
     pub(super) fn optional_param(&self, name: &str) -> Option<&str> {
-        self.words.get(name).map(String::as_str)
+        self.params.get(name).map(String::as_str)
     }
 
     /// Parses an optional numeric parameter.
     pub(super) fn numeric_param(&self, name: &str) -> Result<Option<u64>, Problem> {
-        let read = |text: &str| {
+        let parse = |text: &str| {
             text.parse().map_err(|_| {
                 let detail = format!("{name}={text:?} is not a number");
                 Problem::new(
@@ -56,7 +59,7 @@ impl ApiRequest {
                 )
             })
         };
-        self.optional_param(name).map(read).transpose()
+        self.optional_param(name).map(parse).transpose()
     }
 
     /// Parses the JSON body. An empty body is treated as `{}`.
@@ -70,7 +73,7 @@ impl ApiRequest {
 
     /// Returns live access to the cluster, with the caller's permissions.
     pub(super) fn cluster(&mut self) -> &mut dyn Access {
-        &mut *self.seen.behind
+        &mut *self.access.daemon
     }
 }
 
@@ -79,16 +82,16 @@ impl ApiRequest {
 pub(super) struct SnapshotAccess {
     cib: Cib,
     status: ClusterStatus,
-    behind: Box<dyn Access>,
+    daemon: Box<dyn Access>,
 }
 
 impl SnapshotAccess {
     /// Combines this process's snapshot with the caller's connection to the daemon.
-    pub(super) fn new(seen: DaemonSnapshot, behind: Box<dyn Access>) -> Self {
+    pub(super) fn new(snapshot: DaemonSnapshot, daemon: Box<dyn Access>) -> Self {
         Self {
-            cib: seen.cib,
-            status: seen.status,
-            behind,
+            cib: snapshot.cib,
+            status: snapshot.status,
+            daemon,
         }
     }
 
@@ -116,13 +119,13 @@ impl Access for SnapshotAccess {
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
-        self.behind.write(command)
+        self.daemon.write(command)
     }
 
     fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {
         match request {
             AdminRequest::Status => Ok(AdminResponse::Status(Box::new(self.status.clone()))),
-            request => self.behind.ask(request),
+            request => self.daemon.ask(request),
         }
     }
 
@@ -152,8 +155,8 @@ pub(super) fn deserialize_body<T: DeserializeOwned>(value: Value) -> Result<T, P
 
 fn invalid_body(e: serde_json::Error) -> Problem {
     let detail = format!("failed to parse the JSON request body: {e}");
-    let cure = "GET /api/v1/ shows an example of each request";
-    Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, cure)
+    let hint = "GET /api/v1/ shows an example of each request";
+    Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, hint)
 }
 
 /// A response body.
@@ -167,8 +170,8 @@ pub(super) enum ApiResponse {
 
 impl ApiResponse {
     /// Serializes a JSON response.
-    pub(super) fn json(answer: impl Serialize) -> Result<Self, Problem> {
-        serde_json::to_value(answer)
+    pub(super) fn json(response: impl Serialize) -> Result<Self, Problem> {
+        serde_json::to_value(response)
             .map(Self::Json)
             .map_err(schema_mismatch)
     }
@@ -178,6 +181,6 @@ impl ApiResponse {
 fn schema_mismatch(e: serde_json::Error) -> Problem {
     tracing::error!("failed to convert an API response: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;
-    let cure = "use crm with --json instead, and please report this bug";
-    Problem::new(status, "failed", &e.to_string(), cure)
+    let hint = "use crm with --json instead, and please report this bug";
+    Problem::new(status, "failed", &e.to_string(), hint)
 }

@@ -27,11 +27,11 @@ impl Method {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RequestClass {
     /// Reads existing state.
-    Looks,
+    Read,
     /// Runs the policy engine on a copy of the CIB.
-    Foresees,
+    Forecast,
     /// Modifies the cluster.
-    Changes,
+    Change,
 }
 
 /// One API endpoint.
@@ -40,61 +40,61 @@ pub(super) struct Route {
     /// Path relative to `/api/v1`.
     pub(super) path: &'static str,
     /// Summary of the endpoint.
-    pub(super) what: &'static str,
+    pub(super) summary: &'static str,
     /// The equivalent shell command.
-    pub(super) like: &'static str,
+    pub(super) command: &'static str,
     /// Example request body.
     pub(super) example: &'static str,
     /// Schema names of the request and the response.
-    pub(super) takes: &'static str,
-    pub(super) gives: &'static str,
-    pub(super) work: RequestClass,
-    pub(super) call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
+    pub(super) request_schema: &'static str,
+    pub(super) response_schema: &'static str,
+    pub(super) class: RequestClass,
+    pub(super) handler: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
 }
 
 const fn get(
     path: &'static str,
-    gives: &'static str,
-    call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
-    like: &'static str,
-    what: &'static str,
+    response_schema: &'static str,
+    handler: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
+    command: &'static str,
+    summary: &'static str,
 ) -> Route {
     Route {
         method: Method::Get,
         path,
-        what,
-        like,
+        summary,
+        command,
         example: "",
-        takes: "",
-        gives,
-        work: RequestClass::Looks,
-        call,
+        request_schema: "",
+        response_schema,
+        class: RequestClass::Read,
+        handler,
     }
 }
 
 const fn post(
     path: &'static str,
-    (takes, gives): (&'static str, &'static str),
-    call: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
-    like: &'static str,
-    (what, example): (&'static str, &'static str),
+    (request_schema, response_schema): (&'static str, &'static str),
+    handler: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
+    command: &'static str,
+    (summary, example): (&'static str, &'static str),
 ) -> Route {
     Route {
         method: Method::Post,
         path,
-        what,
-        like,
+        summary,
+        command,
         example,
-        takes,
-        gives,
-        work: RequestClass::Changes,
-        call,
+        request_schema,
+        response_schema,
+        class: RequestClass::Change,
+        handler,
     }
 }
 
 const fn mark_as_forecast(route: Route) -> Route {
     Route {
-        work: RequestClass::Foresees,
+        class: RequestClass::Forecast,
         ..route
     }
 }
@@ -181,7 +181,7 @@ pub(super) const ROUTES: &[Route] = &[
     mark_as_forecast(get(
         "/transitions/{node}/{number}/explain",
         "",
-        history::transition,
+        history::get_explanation,
         "crm explain --transition NODE:N --json",
         "Explain each action of a transition",
     )),
@@ -214,7 +214,7 @@ pub(super) const ROUTES: &[Route] = &[
         "The configuration; ?as=xml",
     ),
     Route {
-        work: RequestClass::Looks,
+        class: RequestClass::Read,
         ..post(
             "/completions",
             ("CompletionRequest", "Completions"),

@@ -139,7 +139,7 @@ pub(super) struct Resource {
     maintenance: bool,
     target_role: Option<String>,
     #[serde(flatten)]
-    is: ResourceContent,
+    content: ResourceContent,
 }
 
 impl From<ResourceStatus> for Resource {
@@ -152,7 +152,7 @@ impl From<ResourceStatus> for Resource {
             blocked: resource.blocked,
             maintenance: resource.maintenance,
             target_role: resource.target_role,
-            is: resource.details.into(),
+            content: resource.details.into(),
         }
     }
 }
@@ -388,57 +388,57 @@ pub(super) struct Explanations {
     explanations: Vec<ResourceExplanation>,
 }
 
-pub(super) fn full_status(ask: &mut ApiRequest) -> Result<Status, Problem> {
-    snapshot_status(&mut ask.seen)
+pub(super) fn full_status(request: &mut ApiRequest) -> Result<Status, Problem> {
+    snapshot_status(&mut request.access)
 }
 
 /// Returns the status of this snapshot.
-pub(super) fn snapshot_status(seen: &mut SnapshotAccess) -> Result<Status, Problem> {
-    Ok(status::build(seen)?.into())
+pub(super) fn snapshot_status(snapshot: &mut SnapshotAccess) -> Result<Status, Problem> {
+    Ok(status::build(snapshot)?.into())
 }
 
-pub(super) fn get(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    ApiResponse::json(full_status(ask)?)
+pub(super) fn get(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    ApiResponse::json(full_status(request)?)
 }
 
-pub(super) fn cluster(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    ApiResponse::json(Cluster::from(cluster_status(&mut ask.seen)?))
+pub(super) fn cluster(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    ApiResponse::json(Cluster::from(cluster_status(&mut request.access)?))
 }
 
-pub(super) fn nodes(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let nodes = full_status(ask)?.nodes;
+pub(super) fn nodes(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let nodes = full_status(request)?.nodes;
     ApiResponse::json(Nodes { nodes })
 }
 
-pub(super) fn node(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let name = ask.path_param("name").to_owned();
-    let mut nodes = full_status(ask)?.nodes.into_iter();
+pub(super) fn node(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let name = request.path_param("name").to_owned();
+    let mut nodes = full_status(request)?.nodes.into_iter();
     let found = nodes.find(|node| node.name.eq_ignore_ascii_case(&name) || node.id == name);
-    let cib = ask.seen.cib()?;
+    let cib = request.access.cib()?;
     ApiResponse::json(found.ok_or_else(|| unknown_node_error(cib.root(), &name))?)
 }
 
-pub(super) fn explain_node(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let name = ask.path_param("name").to_owned();
-    ApiResponse::json(explain::explain_node(&mut ask.seen, &name)?)
+pub(super) fn explain_node(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let name = request.path_param("name").to_owned();
+    ApiResponse::json(explain::explain_node(&mut request.access, &name)?)
 }
 
-pub(super) fn resources(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let resources = full_status(ask)?.resources;
+pub(super) fn resources(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let resources = full_status(request)?.resources;
     ApiResponse::json(Resources { resources })
 }
 
-pub(super) fn resource(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let id = ask.path_param("id").to_owned();
-    let found = find_resource(full_status(ask)?.resources, &id);
-    let cib = ask.seen.cib()?;
+pub(super) fn resource(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let id = request.path_param("id").to_owned();
+    let found = find_resource(full_status(request)?.resources, &id);
+    let cib = request.access.cib()?;
     ApiResponse::json(found.ok_or_else(|| unknown_resource_error(cib.root(), &id))?)
 }
 
 /// Finds a resource by id. The id of a cloned resource returns the clone with all its instances.
 fn find_resource(all: Vec<Resource>, id: &str) -> Option<Resource> {
     let instance = format!("{id}:");
-    let is_meant = |one: &Resource| match &one.is {
+    let matches_id = |one: &Resource| match &one.content {
         _ if one.id == id => true,
         ResourceContent::Collective { members } => {
             members.iter().any(|it| it.id.starts_with(&instance))
@@ -446,21 +446,25 @@ fn find_resource(all: Vec<Resource>, id: &str) -> Option<Resource> {
         ResourceContent::Primitive { .. } => false,
     };
     all.into_iter().find_map(|one| {
-        if is_meant(&one) {
+        if matches_id(&one) {
             return Some(one);
         }
-        match one.is {
+        match one.content {
             ResourceContent::Collective { members } => find_resource(members, id),
             ResourceContent::Primitive { .. } => None,
         }
     })
 }
 
-pub(super) fn explain_resource(ask: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let id = ask.path_param("id").to_owned();
-    let only = ask.optional_param("node").map(str::to_owned);
-    let explanations =
-        explain::explain_resource(&mut ask.seen, &id, only.as_deref(), TimeFormat::Rfc3339)?;
+pub(super) fn explain_resource(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
+    let id = request.path_param("id").to_owned();
+    let only = request.optional_param("node").map(str::to_owned);
+    let explanations = explain::explain_resource(
+        &mut request.access,
+        &id,
+        only.as_deref(),
+        TimeFormat::Rfc3339,
+    )?;
     ApiResponse::json(Explanations { explanations })
 }
 

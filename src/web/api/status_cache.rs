@@ -43,10 +43,10 @@ pub(super) struct CachedStatus {
     /// The log index up to which all changes are included.
     pub(super) index: u64,
     /// The status as returned by `GET /status`.
-    pub(super) whole: Map<String, Value>,
+    pub(super) status: Map<String, Value>,
     /// Configuration changes, by the resulting CIB version.
     pub(super) changes: BTreeMap<String, Value>,
-    number: u64,
+    notification: u64,
     admin_group: String,
     cib: Cib,
 }
@@ -63,23 +63,23 @@ impl CachedStatus {
 /// Cache of the latest status.
 pub(super) struct StatusCache {
     metrics: Arc<Mutex<Metrics>>,
-    pages: Arc<SubscriberHub>,
+    hub: Arc<SubscriberHub>,
     socket: PathBuf,
-    newest: Mutex<Option<Arc<CachedStatus>>>,
+    latest: Mutex<Option<Arc<CachedStatus>>>,
 }
 
 impl StatusCache {
     /// Creates an empty cache.
     pub(super) fn new(
         metrics: Arc<Mutex<Metrics>>,
-        pages: Arc<SubscriberHub>,
+        hub: Arc<SubscriberHub>,
         socket: PathBuf,
     ) -> Self {
         Self {
             metrics,
-            pages,
+            hub,
             socket,
-            newest: Mutex::default(),
+            latest: Mutex::default(),
         }
     }
 
@@ -88,49 +88,49 @@ impl StatusCache {
     /// # Errors
     /// Why the daemon did not provide the status.
     pub(super) async fn state_after(&self, number: u64) -> Result<Arc<CachedStatus>, String> {
-        let mut newest = self.newest.lock().await;
-        if let Some(known) = newest.as_ref().filter(|it| it.number >= number) {
-            return Ok(Arc::clone(known));
+        let mut latest = self.latest.lock().await;
+        if let Some(cached) = latest.as_ref().filter(|it| it.notification >= number) {
+            return Ok(Arc::clone(cached));
         }
         tokio::time::sleep(DEBOUNCE_DELAY).await;
         // A change between here and the daemon's response is included in the state, and is reported
         // again later.
-        let (number, index) = (self.pages.notification_count(), self.pages.latest_index());
-        let seen = self.metrics.lock().await.snapshot().await?;
+        let (number, index) = (self.hub.notification_count(), self.hub.latest_index());
+        let snapshot = self.metrics.lock().await.snapshot().await?;
         let (socket, group, cib) = (
             self.socket.clone(),
-            seen.measured.admin_group.clone(),
-            seen.cib.clone(),
+            snapshot.metrics.admin_group.clone(),
+            snapshot.cib.clone(),
         );
-        let told = tokio::task::spawn_blocking(move || {
-            let mut looking = SnapshotAccess::new(seen, access::connect_to_socket(socket));
-            let status = status::snapshot_status(&mut looking).ok()?;
-            let Ok(Value::Object(mut whole)) = serde_json::to_value(status) else {
+        let computed = tokio::task::spawn_blocking(move || {
+            let mut access = SnapshotAccess::new(snapshot, access::connect_to_socket(socket));
+            let status = status::snapshot_status(&mut access).ok()?;
+            let Ok(Value::Object(mut json)) = serde_json::to_value(status) else {
                 return None;
             };
-            let view = serde_json::to_value(looking.view()).unwrap_or_default();
-            whole.insert("view".to_owned(), view);
+            let view = serde_json::to_value(access.view()).unwrap_or_default();
+            json.insert("view".to_owned(), view);
             let changes = fetch_entries(
-                &mut looking,
+                &mut access,
                 AdminRequest::Log {
                     last: RECENT_CHANGES,
                 },
             );
             let changes = changes.unwrap_or_default().into_iter();
             let changes = changes.map(|entry| (entry.version.clone(), change_summary(&entry)));
-            Some((whole, changes.collect()))
+            Some((json, changes.collect()))
         });
-        let told = told.await.map_err(|e| e.to_string())?;
-        let (whole, changes) = told.ok_or("failed to compute the status")?;
+        let computed = computed.await.map_err(|e| e.to_string())?;
+        let (json, changes) = computed.ok_or("failed to compute the status")?;
         let state = Arc::new(CachedStatus {
             index,
-            whole,
+            status: json,
             changes,
-            number,
+            notification: number,
             admin_group: group,
             cib,
         });
-        *newest = Some(Arc::clone(&state));
+        *latest = Some(Arc::clone(&state));
         Ok(state)
     }
 }
@@ -155,9 +155,9 @@ pub(super) fn full_state(state: &Map<String, Value>) -> Map<String, Value> {
         all.flatten().map(|one| one["id"].clone()).collect()
     };
     let order = LIST_FIELDS.map(|name| (name.to_owned(), ids(name)));
-    let mut told = state.clone();
-    told.insert("order".to_owned(), Value::Object(Map::from_iter(order)));
-    told
+    let mut event = state.clone();
+    event.insert("order".to_owned(), Value::Object(Map::from_iter(order)));
+    event
 }
 
 /// Returns the diff from `old` to `new`: the changed fields and, for object lists, the changed
@@ -170,9 +170,9 @@ pub(super) fn diff_states(
     let differs = |name: &str| {
         new.get(name).map(strip_volatile_fields) != old.get(name).map(strip_volatile_fields)
     };
-    let news = |name: &&String| !VOLATILE_FIELDS.contains(&name.as_str()) && differs(name);
-    new.keys().find(news)?;
-    let mut told = Map::new();
+    let has_changed = |name: &&String| !VOLATILE_FIELDS.contains(&name.as_str()) && differs(name);
+    new.keys().find(has_changed)?;
+    let mut diff = Map::new();
     let mut order = Map::new();
     for (name, value) in new
         .iter()
@@ -183,20 +183,20 @@ pub(super) fn diff_states(
             (before.map_or(&[][..], Vec::as_slice), value.as_array())
         });
         let Some((before, Some(now))) = lists else {
-            told.insert(name.clone(), value.clone());
+            diff.insert(name.clone(), value.clone());
             continue;
         };
         let changed = now.iter().filter(|one| !before.contains(one));
-        told.insert(name.clone(), changed.cloned().collect());
+        diff.insert(name.clone(), changed.cloned().collect());
         let ids = |all: &[Value]| all.iter().map(|one| one["id"].clone()).collect::<Vec<_>>();
         if ids(before) != ids(now) {
             order.insert(name.clone(), ids(now).into());
         }
     }
     if !order.is_empty() {
-        told.insert("order".to_owned(), order.into());
+        diff.insert("order".to_owned(), order.into());
     }
-    Some(told)
+    Some(diff)
 }
 
 /// Returns the value without its volatile fields.
@@ -204,11 +204,11 @@ fn strip_volatile_fields(value: &Value) -> Value {
     match value {
         Value::Array(all) => all.iter().map(strip_volatile_fields).collect(),
         Value::Object(object) => {
-            let lasting = object
+            let stable = object
                 .iter()
                 .filter(|(name, _)| !VOLATILE_FIELDS.contains(&name.as_str()));
-            let lasting = lasting.map(|(name, value)| (name.clone(), strip_volatile_fields(value)));
-            Value::Object(lasting.collect())
+            let stable = stable.map(|(name, value)| (name.clone(), strip_volatile_fields(value)));
+            Value::Object(stable.collect())
         }
         value => value.clone(),
     }
@@ -248,7 +248,7 @@ mod tests {
             };
             for one in value.as_array().into_iter().flatten() {
                 match all.iter_mut().find(|it| it["id"] == one["id"]) {
-                    Some(known) => *known = one.clone(),
+                    Some(existing) => *existing = one.clone(),
                     None => all.push(one.clone()),
                 }
             }
@@ -284,12 +284,12 @@ mod tests {
             "resources".into(),
             json!([{"id": "b", "on": 2}, {"id": "c", "on": 1}]),
         );
-        let told = diff_states(&old, &new).expect("something is");
-        assert!(!told.contains_key("nodes") && !told.contains_key("quorate"));
-        assert_eq!(told["order"], json!({"resources": ["b", "c"]}));
-        for told in [told, full_state(&new)] {
+        let event = diff_states(&old, &new).expect("something is");
+        assert!(!event.contains_key("nodes") && !event.contains_key("quorate"));
+        assert_eq!(event["order"], json!({"resources": ["b", "c"]}));
+        for event in [event, full_state(&new)] {
             let mut folded = old.clone();
-            fold(&mut folded, told);
+            fold(&mut folded, event);
             assert_eq!(folded, new);
         }
     }

@@ -128,11 +128,11 @@ fn reference(name: &str) -> Value {
 
 /// Returns a route's response schema. Every JSON object also has a `view`.
 fn content(route: &Route) -> Value {
-    let schema = match route.gives {
+    let schema = match route.response_schema {
         kind if kind.contains('/') => return json!({ kind: { "schema": { "type": "string" } } }),
         "" => json!({ "type": "object" }),
         // A dry run returns the plan instead.
-        "ChangeResult" if route.takes != "EndTrialRequest" => {
+        "ChangeResult" if route.request_schema != "EndTrialRequest" => {
             json!({ "oneOf": [reference("ChangeResult"), reference("PlanPreview")] })
         }
         "ConfigurationChange" => {
@@ -178,7 +178,7 @@ fn events_operation(problem: &Value) -> Value {
     })
 }
 
-fn described() -> Value {
+fn openapi_document() -> Value {
     let problem = json!({
         "description": "The request failed",
         "content": { "application/problem+json": { "schema": reference("Problem") } },
@@ -201,17 +201,17 @@ fn described() -> Value {
             })
             .collect();
         let mut one = json!({
-            "summary": route.what,
-            "description": format!("Equivalent command: `{}`", route.like),
+            "summary": route.summary,
+            "description": format!("Equivalent command: `{}`", route.command),
             "parameters": names,
             "responses": {
                 "200": { "description": "Success", "content": content(route) },
                 "default": problem,
             },
         });
-        if !route.takes.is_empty() {
-            let both = json!({ "allOf": [reference(route.takes), reference("CommitParameters")] });
-            let schema = match route.takes {
+        if !route.request_schema.is_empty() {
+            let both = json!({ "allOf": [reference(route.request_schema), reference("CommitParameters")] });
+            let schema = match route.request_schema {
                 "DesiredConfiguration" | "ActionParameters" | "MoveRequest" => {
                     json!({ "schema": both })
                 }
@@ -233,7 +233,7 @@ fn described() -> Value {
 
 #[test]
 fn openapi_document_matches_the_types() {
-    let text = format!("{:#}\n", described());
+    let text = format!("{:#}\n", openapi_document());
     if text != index::OPENAPI {
         std::fs::write(FILE, text).expect("the checkout can be written");
         panic!("openapi.json did not match the types and was regenerated: review and commit it");
@@ -242,16 +242,16 @@ fn openapi_document_matches_the_types() {
 
 #[test]
 fn every_schema_reference_resolves() {
-    let all = described();
-    let mut open = vec![&all];
-    while let Some(value) = open.pop() {
+    let all = openapi_document();
+    let mut pending = vec![&all];
+    while let Some(value) = pending.pop() {
         if let Some(name) = value["$ref"].as_str() {
             let path = name.trim_start_matches('#');
             assert!(all.pointer(path).is_some(), "{name} is not described");
         }
         match value {
-            Value::Object(object) => open.extend(object.values()),
-            Value::Array(array) => open.extend(array),
+            Value::Object(object) => pending.extend(object.values()),
+            Value::Array(array) => pending.extend(array),
             _ => {}
         }
     }
@@ -259,9 +259,9 @@ fn every_schema_reference_resolves() {
 
 #[test]
 fn no_reference_uses_a_deprecated_schema_name() {
-    let mut document = described();
+    let mut document = openapi_document();
     rename_references(&mut document);
-    assert_eq!(document, described());
+    assert_eq!(document, openapi_document());
 }
 
 #[test]
@@ -276,12 +276,12 @@ fn status_of_a_failed_operation_is_an_integer() {
 #[test]
 fn only_non_get_routes_take_a_body_or_modify_the_cluster() {
     for route in ROUTES {
-        let changes = route.work == RequestClass::Changes;
+        let changes = route.class == RequestClass::Change;
         assert!(!changes || route.method != Method::Get, "{}", route.path);
-        let sends = !route.takes.is_empty();
-        assert_eq!(sends, route.method != Method::Get, "{}", route.path);
+        let has_body = !route.request_schema.is_empty();
+        assert_eq!(has_body, route.method != Method::Get, "{}", route.path);
         let example: Result<Value, _> = serde_json::from_str(route.example);
-        assert_eq!(example.is_ok(), sends, "{}", route.path);
+        assert_eq!(example.is_ok(), has_body, "{}", route.path);
     }
     let page = index::render_index();
     assert!(

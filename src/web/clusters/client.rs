@@ -55,9 +55,11 @@ fn split_host_port(address: &str) -> (&str, u16) {
 ///
 /// # Errors
 /// Why no address responded.
-pub(super) async fn fetch_summary(at: &LinkedCluster) -> Result<(String, ClusterSummary), String> {
-    let file = at.token_file.display();
-    let text = tokio::fs::read_to_string(&at.token_file).await;
+pub(super) async fn fetch_summary(
+    cluster: &LinkedCluster,
+) -> Result<(String, ClusterSummary), String> {
+    let file = cluster.token_file.display();
+    let text = tokio::fs::read_to_string(&cluster.token_file).await;
     let text = text.map_err(|e| format!("failed to read the token from {file}: {e}"))?;
     let token = text.lines().find(|line| line.starts_with(TOKEN_PREFIX));
     let token = token.ok_or_else(|| {
@@ -66,23 +68,24 @@ pub(super) async fn fetch_summary(at: &LinkedCluster) -> Result<(String, Cluster
              read`"
         )
     })?;
-    let trusts = Arc::new(build_tls_config(&text)?);
-    let (mut cut_off, mut why) = (None, "no address is configured for this cluster".to_owned());
-    for address in &at.addresses {
-        let told = timeout(
+    let tls_config = Arc::new(build_tls_config(&text)?);
+    let (mut without_quorum, mut why) =
+        (None, "no address is configured for this cluster".to_owned());
+    for address in &cluster.addresses {
+        let summary = timeout(
             REQUEST_TIMEOUT,
-            fetch_from_address(address, token.trim(), &trusts),
+            fetch_from_address(address, token.trim(), &tls_config),
         )
         .await;
-        match told
+        match summary
             .unwrap_or_else(|_| Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())))
         {
-            Ok(told) if told.quorate => return Ok((web_ui_url(address), told)),
-            Ok(told) => cut_off = Some((web_ui_url(address), told)),
+            Ok(summary) if summary.quorate => return Ok((web_ui_url(address), summary)),
+            Ok(summary) => without_quorum = Some((web_ui_url(address), summary)),
             Err(e) => why = format!("{address}: {e}"),
         }
     }
-    cut_off.ok_or(why)
+    without_quorum.ok_or(why)
 }
 
 /// Builds a TLS configuration that trusts the CAs in the token file, or the system CAs if it has
@@ -92,15 +95,15 @@ fn build_tls_config(text: &str) -> Result<ClientConfig, String> {
         let all = CertificateDer::pem_slice_iter(text.as_bytes());
         all.filter_map(Result::ok).collect()
     };
-    let mut known = read(text);
-    if known.is_empty() {
+    let mut certificates = read(text);
+    if certificates.is_empty() {
         let mut all = SYSTEM_CA_BUNDLES
             .iter()
             .filter_map(|file| std::fs::read_to_string(file).ok());
-        known = all.next().as_deref().map(read).unwrap_or_default();
+        certificates = all.next().as_deref().map(read).unwrap_or_default();
     }
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(known);
+    roots.add_parsable_certificates(certificates);
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -111,15 +114,15 @@ fn build_tls_config(text: &str) -> Result<ClientConfig, String> {
 async fn fetch_from_address(
     address: &str,
     token: &str,
-    trusts: &Arc<ClientConfig>,
+    tls_config: &Arc<ClientConfig>,
 ) -> Result<ClusterSummary, String> {
     let (host, port) = split_host_port(address);
     let name = host.trim_matches(['[', ']']);
     let stream = TcpStream::connect((name, port)).await;
     let stream = stream.map_err(|e| e.to_string())?;
-    let known = ServerName::try_from(name.to_owned()).map_err(|e| e.to_string())?;
-    let stream = TlsConnector::from(Arc::clone(trusts))
-        .connect(known, stream)
+    let server_name = ServerName::try_from(name.to_owned()).map_err(|e| e.to_string())?;
+    let stream = TlsConnector::from(Arc::clone(tls_config))
+        .connect(server_name, stream)
         .await;
     let stream = stream.map_err(|e| {
         format!(
@@ -127,28 +130,28 @@ async fn fetch_from_address(
              token file"
         )
     })?;
-    let question = Request::get("/answer")
+    let request = Request::get("/answer")
         .header(HOST, format!("{host}:{port}"))
         .header(AUTHORIZATION, format!("Bearer {token}"))
         .header(ACCEPT, "application/json")
         .body(Body::empty());
-    let question = question.map_err(|e| e.to_string())?;
+    let request = request.map_err(|e| e.to_string())?;
     let (mut sender, connection) = handshake(TokioIo::new(stream))
         .await
         .map_err(|e| e.to_string())?;
-    let talk = async {
-        let answer = sender.send_request(question).await;
-        let answer = answer.map_err(|e| e.to_string())?;
-        let status = answer.status();
-        let body = to_bytes(Body::new(answer.into_body()), MAX_RESPONSE_BYTES).await;
+    let exchange = async {
+        let response = sender.send_request(request).await;
+        let response = response.map_err(|e| e.to_string())?;
+        let status = response.status();
+        let body = to_bytes(Body::new(response.into_body()), MAX_RESPONSE_BYTES).await;
         let body = body.map_err(|e| format!("failed to read the response: {e}"))?;
         parse_summary(status, &String::from_utf8_lossy(&body))
     };
-    tokio::pin!(talk, connection);
+    tokio::pin!(exchange, connection);
     tokio::select! {
-        told = &mut talk => told,
+        result = &mut exchange => result,
         // The connection may close before the response has been fully read.
-        _ = &mut connection => talk.await,
+        _ = &mut connection => exchange.await,
     }
 }
 
@@ -198,9 +201,9 @@ mod tests {
 
     #[test]
     fn error_includes_the_remote_message() {
-        let told = r#"{"cluster":"bank","state":"ok","quorate":true,"answer":{"en":"All 2 services run."}}"#;
-        let told = parse_summary(StatusCode::OK, told).expect("it is whole");
-        assert_eq!(told.answer["en"], "All 2 services run.");
+        let parsed = r#"{"cluster":"bank","state":"ok","quorate":true,"answer":{"en":"All 2 services run."}}"#;
+        let parsed = parse_summary(StatusCode::OK, parsed).expect("it is whole");
+        assert_eq!(parsed.answer["en"], "All 2 services run.");
         for (status, body, why) in [
             (
                 401,
@@ -212,8 +215,8 @@ mod tests {
             (200, r#"{"clus"#, "failed to parse"),
         ] {
             let status = StatusCode::from_u16(status).expect("a status");
-            let told = parse_summary(status, body).expect_err(body);
-            assert!(told.contains(why), "{body}: {told}");
+            let parsed = parse_summary(status, body).expect_err(body);
+            assert!(parsed.contains(why), "{body}: {parsed}");
         }
     }
 }

@@ -46,37 +46,41 @@ pub(super) struct MonitoredCluster {
     /// URL of the cluster's own web UI, where users log in separately.
     pub(super) link: String,
     /// The time and content of the last response.
-    pub(super) heard: Option<(i64, ClusterSummary)>,
+    pub(super) last_response: Option<(i64, ClusterSummary)>,
     /// Since when the cluster has been unreachable, and why.
-    pub(super) silent: Option<(i64, String)>,
+    pub(super) unreachable: Option<(i64, String)>,
 }
 
 impl MonitoredCluster {
-    fn new(at: &LinkedCluster) -> Self {
-        let first = at.addresses.first().map_or("", String::as_str);
+    fn new(cluster: &LinkedCluster) -> Self {
+        let first = cluster.addresses.first().map_or("", String::as_str);
         Self {
-            name: at.name.clone(),
+            name: cluster.name.clone(),
             link: client::web_ui_url(first),
-            heard: None,
-            silent: None,
+            last_response: None,
+            unreachable: None,
         }
     }
 
     /// Updates the state with the result of a poll.
     fn with_poll_result(
         mut self,
-        answer: Result<(String, ClusterSummary), String>,
+        result: Result<(String, ClusterSummary), String>,
         now_s: i64,
     ) -> Self {
-        match answer {
-            Ok((link, told)) => {
+        match result {
+            Ok((link, summary)) => {
                 self.link = link;
-                (self.heard, self.silent) = (Some((now_s, told)), None);
+                (self.last_response, self.unreachable) = (Some((now_s, summary)), None);
             }
             Err(why) => {
-                let heard_s = self.heard.as_ref().map(|heard| heard.0);
-                let since_s = self.silent.as_ref().map(|silent| silent.0).or(heard_s);
-                self.silent = Some((since_s.unwrap_or(now_s), why));
+                let heard_s = self.last_response.as_ref().map(|response| response.0);
+                let since_s = self
+                    .unreachable
+                    .as_ref()
+                    .map(|unreachable| unreachable.0)
+                    .or(heard_s);
+                self.unreachable = Some((since_s.unwrap_or(now_s), why));
             }
         }
         self
@@ -85,8 +89,8 @@ impl MonitoredCluster {
     /// Returns the displayed fields, for change detection.
     fn displayed_fields(&self) -> (Option<&ClusterSummary>, Option<&(i64, String)>) {
         (
-            self.heard.as_ref().map(|heard| &heard.1),
-            self.silent.as_ref(),
+            self.last_response.as_ref().map(|response| &response.1),
+            self.unreachable.as_ref(),
         )
     }
 }
@@ -107,19 +111,19 @@ impl ClusterMonitor {
     /// Polls the clusters forever. The settings are reread each round, so changes need no restart.
     pub(super) async fn poll_forever(
         self: Arc<Self>,
-        pages: Arc<SubscriberHub>,
+        hub: Arc<SubscriberHub>,
         settings: impl Fn() -> Result<WebSettings, String>,
     ) {
-        let mut said = String::new();
+        let mut last_error = String::new();
         loop {
             match settings() {
                 Ok(settings) => {
-                    said.clear();
+                    last_error.clear();
                     if self.poll_all(&settings.clusters).await {
-                        pages.notify();
+                        hub.notify();
                     }
                 }
-                Err(why) if why != said => {
+                Err(why) if why != last_error => {
                     tracing::warn!("cannot poll other clusters: {why}");
                     {
                         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -128,8 +132,8 @@ impl ClusterMonitor {
                             *it = it.clone().with_poll_result(Err(why.to_owned()), wall_s());
                         }
                     }
-                    pages.notify();
-                    said = why;
+                    hub.notify();
+                    last_error = why;
                 }
                 Err(_) => {}
             }
@@ -138,17 +142,18 @@ impl ClusterMonitor {
     }
 
     /// Polls all clusters concurrently. Returns whether any displayed state changed.
-    async fn poll_all(&self, wanted: &[LinkedCluster]) -> bool {
+    async fn poll_all(&self, configured: &[LinkedCluster]) -> bool {
         let before = self.all();
-        let known = |at: &LinkedCluster| before.iter().find(|it| it.name == at.name).cloned();
-        let mut asked = Vec::new();
-        for at in wanted {
-            let known = known(at).unwrap_or_else(|| MonitoredCluster::new(at));
-            asked.push(
-                async move { known.with_poll_result(client::fetch_summary(at).await, wall_s()) },
-            );
+        let previous =
+            |cluster: &LinkedCluster| before.iter().find(|it| it.name == cluster.name).cloned();
+        let mut polls = Vec::new();
+        for cluster in configured {
+            let previous = previous(cluster).unwrap_or_else(|| MonitoredCluster::new(cluster));
+            polls.push(async move {
+                previous.with_poll_result(client::fetch_summary(cluster).await, wall_s())
+            });
         }
-        let now = join_all(asked).await;
+        let now = join_all(polls).await;
         let shown = |all: &[MonitoredCluster]| {
             format!(
                 "{:?}",
@@ -169,35 +174,36 @@ mod tests {
 
     #[test]
     fn unreachable_since_is_the_time_of_the_last_response() {
-        let at = LinkedCluster {
+        let cluster = LinkedCluster {
             name: "bank".into(),
             addresses: vec!["bank1".into()],
             token_file: "/etc/systole/bank".into(),
         };
-        let told = ClusterSummary {
+        let summary = ClusterSummary {
             cluster: "bank".into(),
             state: "ok".into(),
             quorate: true,
             answer: BTreeMap::new(),
         };
-        let silent = |it: &MonitoredCluster| it.silent.as_ref().map(|silent| silent.0);
-        let never = MonitoredCluster::new(&at).with_poll_result(Err("refused".into()), 5);
+        let unreachable =
+            |it: &MonitoredCluster| it.unreachable.as_ref().map(|unreachable| unreachable.0);
+        let never = MonitoredCluster::new(&cluster).with_poll_result(Err("refused".into()), 5);
         assert_eq!(
-            silent(&never.with_poll_result(Err("refused".into()), 9)),
+            unreachable(&never.with_poll_result(Err("refused".into()), 9)),
             Some(5)
         );
-        let heard = MonitoredCluster::new(&at)
-            .with_poll_result(Ok(("https://bank2:7630".into(), told.clone())), 10);
+        let response = MonitoredCluster::new(&cluster)
+            .with_poll_result(Ok(("https://bank2:7630".into(), summary.clone())), 10);
         assert_eq!(
-            (heard.link.as_str(), silent(&heard)),
+            (response.link.as_str(), unreachable(&response)),
             ("https://bank2:7630", None)
         );
-        let gone = heard.with_poll_result(Err("timed out".into()), 15);
-        assert_eq!(silent(&gone), Some(10));
-        let gone = gone.with_poll_result(Err("timed out".into()), 20);
-        assert_eq!(silent(&gone), Some(10));
+        let lost = response.with_poll_result(Err("timed out".into()), 15);
+        assert_eq!(unreachable(&lost), Some(10));
+        let lost = lost.with_poll_result(Err("timed out".into()), 20);
+        assert_eq!(unreachable(&lost), Some(10));
         assert_eq!(
-            silent(&gone.with_poll_result(Ok((String::new(), told)), 25)),
+            unreachable(&lost.with_poll_result(Ok((String::new(), summary)), 25)),
             None
         );
     }

@@ -19,7 +19,7 @@ use crate::{PORT, api, ui};
 
 struct StandaloneState {
     clusters: Arc<ClusterMonitor>,
-    pages: Arc<SubscriberHub>,
+    hub: Arc<SubscriberHub>,
 }
 
 /// Serves requests until the process is terminated.
@@ -30,23 +30,23 @@ pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     let settings = move || WebSettings::alone(&paths).map_err(|e| e.to_string());
     settings()?;
     // Only local users are admitted, so listen on loopback by default.
-    let here = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
-    let listener = bind(Some(listen.unwrap_or(here))).await?;
+    let loopback = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
+    let listener = bind(Some(listen.unwrap_or(loopback))).await?;
     let at = listener.local_addr().map_err(|e| e.to_string())?;
     tracing::info!(
         "serving the cluster overview at http://localhost:{}",
         at.port()
     );
-    let site = Arc::new(StandaloneState {
+    let state = Arc::new(StandaloneState {
         clusters: Arc::default(),
-        pages: Arc::new(SubscriberHub::new()),
+        hub: Arc::new(SubscriberHub::new()),
     });
-    let (clusters, pages) = (Arc::clone(&site.clusters), Arc::clone(&site.pages));
-    tokio::spawn(clusters.poll_forever(pages, settings));
+    let (clusters, hub) = (Arc::clone(&state.clusters), Arc::clone(&state.hub));
+    tokio::spawn(clusters.poll_forever(hub, settings));
     let routes = Router::new()
         .route("/", get(serve_overview))
         .route("/api/v1/events", get(serve_notifications))
-        .with_state(site)
+        .with_state(state)
         .merge(ui::asset_routes());
     // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
@@ -57,30 +57,34 @@ pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
 }
 
 /// Rejects everyone but this host's administrators, who could read the tokens anyway.
-async fn reject_non_admin(visit: &WebRequest) -> Option<Response> {
-    if let Err(refusal) = visit.require_local() {
-        return Some(refusal.into_response());
+async fn reject_non_admin(request: &WebRequest) -> Option<Response> {
+    if let Err(rejection) = request.require_local() {
+        return Some(rejection.into_response());
     }
-    let visit = visit.clone();
-    let known = tokio::task::spawn_blocking(move || visit.require_local_admin(ADMIN_GROUP)).await;
-    let known = known.unwrap_or_else(|e| Err(e.to_string()));
-    let why = known.err()?;
+    let request = request.clone();
+    let authorized =
+        tokio::task::spawn_blocking(move || request.require_local_admin(ADMIN_GROUP)).await;
+    let authorized = authorized.unwrap_or_else(|e| Err(e.to_string()));
+    let why = authorized.err()?;
     Some((StatusCode::FORBIDDEN, why + "\n").into_response())
 }
 
-async fn serve_overview(State(site): State<Arc<StandaloneState>>, visit: WebRequest) -> Response {
-    match reject_non_admin(&visit).await {
-        Some(refusal) => refusal,
-        None => ui::standalone_clusters_page(&visit, &site.clusters.all()),
+async fn serve_overview(
+    State(state): State<Arc<StandaloneState>>,
+    request: WebRequest,
+) -> Response {
+    match reject_non_admin(&request).await {
+        Some(rejection) => rejection,
+        None => ui::standalone_clusters_page(&request, &state.clusters.all()),
     }
 }
 
 async fn serve_notifications(
-    State(site): State<Arc<StandaloneState>>,
-    visit: WebRequest,
+    State(state): State<Arc<StandaloneState>>,
+    request: WebRequest,
 ) -> Response {
-    match reject_non_admin(&visit).await {
-        Some(refusal) => refusal,
-        None => api::serve_notifications(&site.pages),
+    match reject_non_admin(&request).await {
+        Some(rejection) => rejection,
+        None => api::serve_notifications(&state.hub),
     }
 }

@@ -41,12 +41,12 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Rate limit for requests, per address.
 const REQUEST_RATE: RateLimit = RateLimit {
     burst: 60,
-    each_ms: 50,
+    refill_ms: 50,
 };
 /// Rate limit for invalid login codes and tokens, per address.
 const FAILED_LOGIN_RATE: RateLimit = RateLimit {
     burst: 10,
-    each_ms: 6_000,
+    refill_ms: 6_000,
 };
 /// Maximum number of open event streams per user.
 const MAX_STREAMS_PER_USER: usize = 8;
@@ -61,7 +61,7 @@ pub(super) enum AdmissionError {
     /// The credentials are invalid.
     Denied(String),
     /// The credentials could not be checked, because the daemon is unavailable or failed.
-    Trouble(String),
+    Unavailable(String),
 }
 
 /// State shared by all remote requests.
@@ -71,8 +71,8 @@ pub(super) struct AdmissionControl {
     routes: Router,
     /// The host names for which the certificate is valid.
     names: Mutex<Vec<String>>,
-    asked: Mutex<RateLimiter>,
-    wrong: Mutex<RateLimiter>,
+    request_limiter: Mutex<RateLimiter>,
+    login_limiter: Mutex<RateLimiter>,
     streams: StreamCounts,
 }
 
@@ -119,8 +119,8 @@ impl AdmissionControl {
             socket: paths.socket.clone(),
             routes,
             names: Mutex::default(),
-            asked: Mutex::new(RateLimiter::new(REQUEST_RATE)),
-            wrong: Mutex::new(RateLimiter::new(FAILED_LOGIN_RATE)),
+            request_limiter: Mutex::new(RateLimiter::new(REQUEST_RATE)),
+            login_limiter: Mutex::new(RateLimiter::new(FAILED_LOGIN_RATE)),
             streams: StreamCounts::default(),
         }
     }
@@ -131,10 +131,10 @@ impl AdmissionControl {
     }
 
     /// Handles a request, and adds security headers to every response.
-    pub(super) async fn handle(&self, ends: ConnectionAddrs, request: Request) -> Response {
-        let answer = self.admit(ends, request).await;
-        let mut answer = answer.unwrap_or_else(|refusal| refusal);
-        let headers = answer.headers_mut();
+    pub(super) async fn handle(&self, addrs: ConnectionAddrs, request: Request) -> Response {
+        let response = self.admit(addrs, request).await;
+        let mut response = response.unwrap_or_else(|rejection| rejection);
+        let headers = response.headers_mut();
         for (name, value) in [
             (header::CONTENT_SECURITY_POLICY, login::CSP_HEADER),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -146,16 +146,16 @@ impl AdmissionControl {
                 .entry(name)
                 .or_insert(HeaderValue::from_static(value));
         }
-        answer
+        response
     }
 
-    async fn admit(&self, ends: ConnectionAddrs, request: Request) -> Result<Response, Response> {
-        let who = ends.peer.ip().to_canonical();
-        self.check_address(who)?;
+    async fn admit(&self, addrs: ConnectionAddrs, request: Request) -> Result<Response, Response> {
+        let client_ip = addrs.peer.ip().to_canonical();
+        self.check_address(client_ip)?;
         let (mut head, body) = request.into_parts();
         self.check_host(&head)?;
         match head.uri.path() {
-            "/login" => return Ok(login::login(self, who, head, body).await),
+            "/login" => return Ok(login::login(self, client_ip, head, body).await),
             "/logout" => return Ok(login::logout(self, &head).await),
             "/login.css" => return Ok(login::serve_stylesheet()),
             _ => {}
@@ -163,25 +163,25 @@ impl AdmissionControl {
         let path = head.uri.path();
         // Public paths: static assets, the language switch, and the health check for load
         // balancers.
-        let is_for_all = path.starts_with("/assets/")
+        let is_public = path.starts_with("/assets/")
             || [i18n::LOCALE_SWITCH_PATH, "/api/v1/health"].contains(&path);
-        let (way, next) = match is_for_all {
-            true => (AuthMethod::Unknown, None),
-            false => self.authenticate(who, &head).await?,
+        let (auth, renewed_token) = match is_public {
+            true => (AuthMethod::Unverified, None),
+            false => self.authenticate(client_ip, &head).await?,
         };
-        let listener = match &way {
-            AuthMethod::Shown(shown) if head.uri.path() == "/api/v1/events" => {
-                let listener = StreamGuard::acquire(&self.streams, &shown.caller.user);
+        let stream_guard = match &auth {
+            AuthMethod::Token(client) if head.uri.path() == "/api/v1/events" => {
+                let stream_guard = StreamGuard::acquire(&self.streams, &client.caller.user);
                 let why = "the limit of 8 live pages per user is reached: close one";
-                Some(listener.ok_or_else(|| too_many_requests(why, 10))?)
+                Some(stream_guard.ok_or_else(|| too_many_requests(why, 10))?)
             }
             _ => None,
         };
-        head.extensions.insert(way);
-        head.extensions.insert(ConnectInfo(ends));
+        head.extensions.insert(auth);
+        head.extensions.insert(ConnectInfo(addrs));
         let request = read_bounded_body(head, body).await?;
-        let answer = self.routes.clone().oneshot(request);
-        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, answer)
+        let response = self.routes.clone().oneshot(request);
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, response)
             .await
             .map_err(|_| {
                 let why = format!(
@@ -190,53 +190,54 @@ impl AdmissionControl {
                 );
                 rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why)
             })?;
-        let mut answer = answer.into_response();
-        if let Some(listener) = listener {
-            answer = answer.map(|body| {
+        let mut response = response.into_response();
+        if let Some(stream_guard) = stream_guard {
+            response = response.map(|body| {
                 // The stream counts as open for as long as its body exists.
                 let held = move |part| {
-                    let _ = &listener;
+                    let _ = &stream_guard;
                     part
                 };
                 Body::from_stream(body.into_data_stream().map(held))
             });
         }
-        if let Some(ticket) = next {
-            let cookie = login::session_cookie(&ticket);
-            answer.headers_mut().append(header::SET_COOKIE, cookie);
+        if let Some(token) = renewed_token {
+            let cookie = login::session_cookie(&token);
+            response.headers_mut().append(header::SET_COOKIE, cookie);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Applies the rate limit and the address allowlist. As for metrics, the settings are reread on
     /// every request.
-    fn check_address(&self, who: IpAddr) -> Result<(), EarlyRejection> {
-        let asked = &self.asked;
-        let mut asked = asked.lock().unwrap_or_else(PoisonError::into_inner);
-        if !asked.try_acquire(who, Mono::now()) {
+    fn check_address(&self, client_ip: IpAddr) -> Result<(), EarlyRejection> {
+        let limiter = &self.request_limiter;
+        let mut limiter = limiter.lock().unwrap_or_else(PoisonError::into_inner);
+        if !limiter.try_acquire(client_ip, Mono::now()) {
             let why =
                 "rate limit exceeded (20 requests per second, bursts of 60): retry in a second";
             return Err(too_many_requests(why, 1));
         }
-        drop(asked);
+        drop(limiter);
         let file = MetricsSettings::file(&self.paths);
         let file = file.display();
-        let broken = |why: String| EarlyRejection::new(StatusCode::INTERNAL_SERVER_ERROR, why);
-        let settings = WebSettings::load(&self.paths).map_err(|e| broken(e.to_string()))?;
+        let internal_error =
+            |why: String| EarlyRejection::new(StatusCode::INTERNAL_SERVER_ERROR, why);
+        let settings = WebSettings::load(&self.paths).map_err(|e| internal_error(e.to_string()))?;
         let Some(mut from) = settings.from else {
             return Ok(());
         };
-        match allowlist::is_allowed(&from, who) {
+        match allowlist::is_allowed(&from, client_ip) {
             Ok(true) => Ok(()),
             Ok(false) => {
-                from.push(who.to_string());
+                from.push(client_ip.to_string());
                 let why = format!(
-                    "access from {who} is not allowed. To allow it, add this to \
+                    "access from {client_ip} is not allowed. To allow it, add this to \
                      {file}:\n\n[web]\nfrom = {from:?}"
                 );
                 Err(EarlyRejection::new(StatusCode::FORBIDDEN, why))
             }
-            Err(why) => Err(broken(format!("{file}: `from` in [web]: {why}"))),
+            Err(why) => Err(internal_error(format!("{file}: `from` in [web]: {why}"))),
         }
     }
 
@@ -259,53 +260,56 @@ impl AdmissionControl {
     /// Authenticates the request. Also returns a renewed token for the browser, if one was issued.
     async fn authenticate(
         &self,
-        who: IpAddr,
+        client_ip: IpAddr,
         head: &Parts,
     ) -> Result<(AuthMethod, Option<BearerSecret>), Response> {
-        let Some((ticket, by_browser)) = presented_token(&head.headers) else {
+        let Some((token, is_cookie)) = presented_token(&head.headers) else {
             return Err(unauthenticated_response(
                 head,
                 "no credentials were provided",
             ));
         };
-        self.check_login_rate(who)?;
-        let asked = WebAuthRequest::Whose {
-            ticket: ticket.clone(),
-            active: by_browser && is_user_activity(head),
+        self.check_login_rate(client_ip)?;
+        let request = WebAuthRequest::Whose {
+            ticket: token.clone(),
+            active: is_cookie && is_user_activity(head),
         };
-        let guest = match self.authenticate_client(asked).await {
-            Ok(guest) => guest,
+        let authenticated = match self.authenticate_client(request).await {
+            Ok(authenticated) => authenticated,
             Err(AdmissionError::Denied(why)) => {
                 // A browser keeps sending an expired cookie until it gets a new one, so do not
                 // count it.
-                if !by_browser {
-                    self.record_failed_login(who);
+                if !is_cookie {
+                    self.record_failed_login(client_ip);
                 }
                 return Err(unauthenticated_response(head, &why));
             }
-            Err(AdmissionError::Trouble(why)) => {
+            Err(AdmissionError::Unavailable(why)) => {
                 tracing::warn!("failed to verify an access token: {why}");
-                return Ok((AuthMethod::Unknown, None));
+                return Ok((AuthMethod::Unverified, None));
             }
         };
-        if guest.scope == Scope::Metrics && head.uri.path() != "/metrics" {
+        if authenticated.scope == Scope::Metrics && head.uri.path() != "/metrics" {
             let why = "this token is only valid for /metrics: create one for other paths with `systole \
                  token --web --name NAME --scope read`";
             return Err(rejection_response(StatusCode::FORBIDDEN, why));
         }
-        let shown = TokenClient {
-            caller: guest.caller,
-            scope: guest.scope,
-            ticket,
-            by_browser,
+        let client = TokenClient {
+            caller: authenticated.caller,
+            scope: authenticated.scope,
+            token,
+            is_cookie,
         };
-        Ok((AuthMethod::Shown(Arc::new(shown)), guest.ticket))
+        Ok((AuthMethod::Token(Arc::new(client)), authenticated.ticket))
     }
 
     /// Checks that this address has not exceeded the limit for failed logins.
-    pub(super) fn check_login_rate(&self, who: IpAddr) -> Result<(), EarlyRejection> {
-        let wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        match wrong.has_token(who, Mono::now()) {
+    pub(super) fn check_login_rate(&self, client_ip: IpAddr) -> Result<(), EarlyRejection> {
+        let limiter = self
+            .login_limiter
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        match limiter.has_token(client_ip, Mono::now()) {
             true => Ok(()),
             false => Err(too_many_requests(
                 "the limit of 10 wrong codes or tokens per minute is reached: wait a few seconds",
@@ -315,19 +319,22 @@ impl AdmissionControl {
     }
 
     /// Counts a failed login from this address.
-    pub(super) fn record_failed_login(&self, who: IpAddr) {
-        let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        wrong.try_acquire(who, Mono::now());
+    pub(super) fn record_failed_login(&self, client_ip: IpAddr) {
+        let mut limiter = self
+            .login_limiter
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        limiter.try_acquire(client_ip, Mono::now());
     }
 
     /// Asks the daemon to authenticate a web client.
     pub(super) async fn authenticate_client(
         &self,
-        ask: WebAuthRequest,
+        request: WebAuthRequest,
     ) -> Result<AuthenticatedClient, AdmissionError> {
-        match self.request_daemon(ask, DAEMON_TIMEOUT).await? {
-            WebAuthResponse::Guest(guest) => Ok(guest),
-            _ => Err(AdmissionError::Trouble(
+        match self.request_daemon(request, DAEMON_TIMEOUT).await? {
+            WebAuthResponse::Guest(authenticated) => Ok(authenticated),
+            _ => Err(AdmissionError::Unavailable(
                 "unexpected response from the daemon".into(),
             )),
         }
@@ -336,25 +343,26 @@ impl AdmissionControl {
     /// Sends a request to the daemon. A timeout cancels the request and any work started for it.
     pub(super) async fn request_daemon(
         &self,
-        ask: WebAuthRequest,
-        patience: Duration,
+        request: WebAuthRequest,
+        timeout: Duration,
     ) -> Result<WebAuthResponse, AdmissionError> {
-        let trouble = |why: String| AdmissionError::Trouble(why);
-        let asked = async {
+        let unavailable = |why: String| AdmissionError::Unavailable(why);
+        let call = async {
             let mut client = Client::connect(&self.socket).await?;
-            client.call(&AdminCall::Guests(ask).into()).await
+            client.call(&AdminCall::Guests(request).into()).await
         };
-        let answer = tokio::time::timeout(patience, asked).await;
-        let answer = answer.map_err(|_| trouble(format!("no answer within {patience:?}")))?;
-        match answer.map_err(|e| trouble(e.to_string()))? {
-            AdminResponse::Json(told) => {
-                serde_json::from_value(told).map_err(|e| trouble(e.to_string()))
+        let response = tokio::time::timeout(timeout, call).await;
+        let response =
+            response.map_err(|_| unavailable(format!("no answer within {timeout:?}")))?;
+        match response.map_err(|e| unavailable(e.to_string()))? {
+            AdminResponse::Json(json) => {
+                serde_json::from_value(json).map_err(|e| unavailable(e.to_string()))
             }
             AdminResponse::Failed { exit, message } if exit == CrmExit::INSUFFICIENT_PRIV => {
                 Err(AdmissionError::Denied(message))
             }
-            AdminResponse::Failed { message, .. } => Err(trouble(message)),
-            _ => Err(trouble("unexpected response from the daemon".into())),
+            AdminResponse::Failed { message, .. } => Err(unavailable(message)),
+            _ => Err(unavailable("unexpected response from the daemon".into())),
         }
     }
 }
@@ -375,8 +383,9 @@ pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, bool
 /// must not keep a session alive.
 fn is_user_activity(head: &Parts) -> bool {
     // Plan previews are not GET requests, and count as activity because the user is typing.
-    let by_itself = head.method == Method::GET && !header_text(&head.headers, "x-part").is_empty();
-    !by_itself && !head.uri.path().starts_with("/api/v1/events")
+    let is_automatic =
+        head.method == Method::GET && !header_text(&head.headers, "x-part").is_empty();
+    !is_automatic && !head.uri.path().starts_with("/api/v1/events")
 }
 
 /// Returns the requested host. HTTP/2 carries it in the URI.
@@ -396,19 +405,19 @@ async fn read_bounded_body(head: Parts, body: Body) -> Result<Request, Response>
         return Ok(Request::from_parts(head, body));
     }
     let path = head.uri.path();
-    let most = match path.starts_with("/configuration")
+    let limit = match path.starts_with("/configuration")
         || ["/api/v1/plans", "/api/v1/commits", "/api/v1/completions"].contains(&path)
     {
         true => MAX_CONFIGURATION_BYTES,
         false => MAX_BODY_BYTES,
     };
-    let read = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, most)).await;
+    let read = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
     match read {
         Ok(Ok(body)) => Ok(Request::from_parts(head, Body::from(body))),
         Ok(Err(_)) => {
             let why = format!(
                 "the request body exceeds {} KiB or is incomplete",
-                most >> 10
+                limit >> 10
             );
             Err(rejection_response(StatusCode::PAYLOAD_TOO_LARGE, &why))
         }
@@ -438,13 +447,13 @@ fn unauthenticated_response(head: &Parts, why: &str) -> Response {
         let to = format!("/login?to={to}");
         return (StatusCode::SEE_OTHER, [(header::LOCATION, to)]).into_response();
     }
-    let cure = "systole token --web --name NAME";
+    let command = "systole token --web --name NAME";
     let problem = serde_json::json!({
         "type": "urn:systole:problem:no-proof",
         "title": "Authentication required",
         "status": 401,
         "detail": why,
-        "cure": [format!("create a token with `{cure}` on a cluster node, and send it as: Authorization: \
+        "cure": [format!("create a token with `{command}` on a cluster node, and send it as: Authorization: \
              Bearer TOKEN")],
     });
     let headers = [
@@ -479,13 +488,13 @@ impl EarlyRejection {
 }
 
 impl From<EarlyRejection> for Response {
-    fn from(stop: EarlyRejection) -> Self {
-        let mut answer = rejection_response(stop.status, &stop.why);
-        if let Some(after_s) = stop.after_s {
+    fn from(rejection: EarlyRejection) -> Self {
+        let mut response = rejection_response(rejection.status, &rejection.why);
+        if let Some(after_s) = rejection.after_s {
             let after = HeaderValue::from(after_s);
-            answer.headers_mut().insert(header::RETRY_AFTER, after);
+            response.headers_mut().insert(header::RETRY_AFTER, after);
         }
-        answer
+        response
     }
 }
 

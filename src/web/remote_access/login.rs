@@ -39,13 +39,13 @@ const ICONS: &str = include_str!("../assets/icons.svg");
 const MAX_FORM_BYTES: usize = 4096;
 
 /// Returns the session cookie for a token.
-pub(super) fn session_cookie(ticket: &BearerSecret) -> HeaderValue {
-    build_cookie(&ticket.0, SESSION_COOKIE_MAX_AGE_S)
+pub(super) fn session_cookie(token: &BearerSecret) -> HeaderValue {
+    build_cookie(&token.0, SESSION_COOKIE_MAX_AGE_S)
 }
 
-fn build_cookie(value: &str, lasts_s: u32) -> HeaderValue {
+fn build_cookie(value: &str, max_age_s: u32) -> HeaderValue {
     let cookie = format!(
-        "{SESSION_COOKIE}={value}; Path=/; Max-Age={lasts_s}; Secure; HttpOnly; SameSite=Strict"
+        "{SESSION_COOKIE}={value}; Path=/; Max-Age={max_age_s}; Secure; HttpOnly; SameSite=Strict"
     );
     // Tokens contain only letters, digits, dots and dashes.
     HeaderValue::try_from(cookie).unwrap_or_else(|_| HeaderValue::from_static(""))
@@ -53,14 +53,14 @@ fn build_cookie(value: &str, lasts_s: u32) -> HeaderValue {
 
 /// Shows the login form, or accepts a code from the form or from a link.
 pub(super) async fn login(
-    gate: &AdmissionControl,
-    who: IpAddr,
+    admission: &AdmissionControl,
+    client_ip: IpAddr,
     head: Parts,
     body: Body,
 ) -> Response {
-    let say = Locale::from_headers(&head.headers);
+    let locale = Locale::from_headers(&head.headers);
     let query = head.uri.query().unwrap_or_default().to_owned();
-    let sent = match head.method {
+    let form_data = match head.method {
         Method::GET => query,
         // Link checkers must not consume the code.
         Method::HEAD => String::new(),
@@ -83,39 +83,44 @@ pub(super) async fn login(
             );
         }
     };
-    let to = parse::field(&sent, "to").unwrap_or_default();
+    let to = parse::field(&form_data, "to").unwrap_or_default();
     let to = parse::own_place(&to).unwrap_or("/");
-    let code = parse::field(&sent, "code").filter(|code| !code.trim().is_empty());
+    let code = parse::field(&form_data, "code").filter(|code| !code.trim().is_empty());
     let Some(code) = code else {
-        return render_login_form(say, StatusCode::OK, to, None);
+        return render_login_form(locale, StatusCode::OK, to, None);
     };
-    if let Err(stop) = gate.check_login_rate(who) {
-        return stop.into();
+    if let Err(rejection) = admission.check_login_rate(client_ip) {
+        return rejection.into();
     }
     // Accept tokens only by POST: URLs end up in histories and logs, so they may carry only
     // one-time codes.
     if code.trim().len() > MAX_CODE_LEN && head.method == Method::POST {
-        return login_with_token(say, gate, who, code.trim(), to).await;
+        return login_with_token(locale, admission, client_ip, code.trim(), to).await;
     }
-    match gate
+    match admission
         .authenticate_client(WebAuthRequest::Enter(BearerSecret(code)))
         .await
     {
-        Ok(guest) => match guest.ticket {
-            Some(ticket) => redirect_after_login(say, session_cookie(&ticket), to),
+        Ok(client) => match client.ticket {
+            Some(token) => redirect_after_login(locale, session_cookie(&token), to),
             None => render_login_form(
-                say,
+                locale,
                 StatusCode::SERVICE_UNAVAILABLE,
                 to,
                 Some(&render_message("the daemon did not issue an access token")),
             ),
         },
         Err(AdmissionError::Denied(why)) => {
-            gate.record_failed_login(who);
-            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(&why)))
+            admission.record_failed_login(client_ip);
+            render_login_form(
+                locale,
+                StatusCode::FORBIDDEN,
+                to,
+                Some(&render_message(&why)),
+            )
         }
-        Err(AdmissionError::Trouble(why)) => render_login_form(
-            say,
+        Err(AdmissionError::Unavailable(why)) => render_login_form(
+            locale,
             StatusCode::SERVICE_UNAVAILABLE,
             to,
             Some(&render_message(&why)),
@@ -125,30 +130,40 @@ pub(super) async fn login(
 
 /// Logs in with an API token instead of a code, by storing it as the cookie.
 async fn login_with_token(
-    say: Locale,
-    gate: &AdmissionControl,
-    who: IpAddr,
+    locale: Locale,
+    admission: &AdmissionControl,
+    client_ip: IpAddr,
     token: &str,
     to: &str,
 ) -> Response {
-    let ticket = BearerSecret(token.to_owned());
-    let asked = WebAuthRequest::Whose {
-        ticket: ticket.clone(),
+    let secret = BearerSecret(token.to_owned());
+    let request = WebAuthRequest::Whose {
+        ticket: secret.clone(),
         active: false,
     };
-    match gate.authenticate_client(asked).await {
-        Ok(guest) if guest.scope == Scope::Metrics => {
+    match admission.authenticate_client(request).await {
+        Ok(client) if client.scope == Scope::Metrics => {
             let why = "this token is only valid for /metrics: create one for the web UI with `systole \
                  token --web --name NAME --scope read`";
-            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(why)))
+            render_login_form(
+                locale,
+                StatusCode::FORBIDDEN,
+                to,
+                Some(&render_message(why)),
+            )
         }
-        Ok(_) => redirect_after_login(say, build_cookie(&ticket.0, TOKEN_COOKIE_MAX_AGE_S), to),
+        Ok(_) => redirect_after_login(locale, build_cookie(&secret.0, TOKEN_COOKIE_MAX_AGE_S), to),
         Err(AdmissionError::Denied(why)) => {
-            gate.record_failed_login(who);
-            render_login_form(say, StatusCode::FORBIDDEN, to, Some(&render_message(&why)))
+            admission.record_failed_login(client_ip);
+            render_login_form(
+                locale,
+                StatusCode::FORBIDDEN,
+                to,
+                Some(&render_message(&why)),
+            )
         }
-        Err(AdmissionError::Trouble(why)) => render_login_form(
-            say,
+        Err(AdmissionError::Unavailable(why)) => render_login_form(
+            locale,
             StatusCode::SERVICE_UNAVAILABLE,
             to,
             Some(&render_message(&why)),
@@ -158,46 +173,52 @@ async fn login_with_token(
 
 /// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
 /// one.
-pub(super) fn retry_from_own_origin(say: Locale, to: &str) -> Response {
+pub(super) fn retry_from_own_origin(locale: Locale, to: &str) -> Response {
     let to = parse::own_place(to).unwrap_or("/");
-    let body = html! { p { a href=(to) { (say.go_on()) } } };
+    let body = html! { p { a href=(to) { (locale.continue_label()) } } };
     let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
-    render_page(say, StatusCode::OK, say.go_on(), to, [&head, &body])
+    render_page(
+        locale,
+        StatusCode::OK,
+        locale.continue_label(),
+        to,
+        [&head, &body],
+    )
 }
 
 /// Ends the session on this node and on all members.
-pub(super) async fn logout(gate: &AdmissionControl, head: &Parts) -> Response {
-    let say = Locale::from_headers(&head.headers);
+pub(super) async fn logout(admission: &AdmissionControl, head: &Parts) -> Response {
+    let locale = Locale::from_headers(&head.headers);
     if head.method == Method::POST && !is_same_origin(head) {
         let why = "cross-site logout request rejected; you are still logged in";
         return rejection_response(StatusCode::FORBIDDEN, why);
     }
     if head.method != Method::POST {
         return render_simple_page(
-            say,
+            locale,
             StatusCode::OK,
-            say.log_out(),
+            locale.log_out(),
             "/logout",
-            &render_logout_form(say),
+            &render_logout_form(locale),
         );
     }
-    if let Some((ticket, _)) = presented_token(&head.headers)
-        && let Err(AdmissionError::Trouble(why)) = gate
-            .request_daemon(WebAuthRequest::Leave(ticket), DAEMON_TIMEOUT)
+    if let Some((token, _)) = presented_token(&head.headers)
+        && let Err(AdmissionError::Unavailable(why)) = admission
+            .request_daemon(WebAuthRequest::Leave(token), DAEMON_TIMEOUT)
             .await
     {
         tracing::warn!("failed to revoke a session; only its cookie was cleared: {why}");
     }
-    let mut answer = render_login_form(
-        say,
+    let mut response = render_login_form(
+        locale,
         StatusCode::OK,
         "/",
-        Some(&html! { (say.you_are_out()) }),
+        Some(&html! { (locale.you_are_logged_out()) }),
     );
-    answer
+    response
         .headers_mut()
         .insert(header::SET_COOKIE, build_cookie("", 0));
-    answer
+    response
 }
 
 /// Returns whether a form was submitted from the same origin.
@@ -213,68 +234,79 @@ fn is_same_origin(head: &Parts) -> bool {
 
 /// Serves the stylesheet at a path that needs no login.
 pub(super) fn serve_stylesheet() -> Response {
-    let kept = [
+    let headers = [
         (header::CONTENT_TYPE, "text/css; charset=utf-8"),
         (header::CACHE_CONTROL, "public, max-age=600"),
     ];
-    (kept, STYLE).into_response()
+    (headers, STYLE).into_response()
 }
 
 /// Returns a page that redirects by meta refresh. An HTTP redirect would count as part of the
 /// cross-site navigation, for example from an email, and the browser would not send the cookie.
-fn redirect_after_login(say: Locale, cookie: HeaderValue, to: &str) -> Response {
+fn redirect_after_login(locale: Locale, cookie: HeaderValue, to: &str) -> Response {
     let body = html! {
         section.answer.ok #answer {
             svg.sign aria-hidden="true" { use href="#i-ok" {} }
-            h1 { (say.you_are_in()) }
-            p { a href=(to) { (say.go_on()) } }
+            h1 { (locale.you_are_logged_in()) }
+            p { a href=(to) { (locale.continue_label()) } }
         }
     };
     let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
-    let mut answer = render_page(say, StatusCode::OK, say.logged_in(), to, [&head, &body]);
-    answer.headers_mut().insert(header::SET_COOKIE, cookie);
-    answer
+    let mut response = render_page(
+        locale,
+        StatusCode::OK,
+        locale.logged_in(),
+        to,
+        [&head, &body],
+    );
+    response.headers_mut().insert(header::SET_COOKIE, cookie);
+    response
 }
 
-fn render_login_form(say: Locale, status: StatusCode, to: &str, why: Option<&Markup>) -> Response {
+fn render_login_form(
+    locale: Locale,
+    status: StatusCode,
+    to: &str,
+    why: Option<&Markup>,
+) -> Response {
     let body = html! {
         section.answer.meant #answer aria-labelledby="said" {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
-            h1 #said { (say.with_a_code()) }
+            h1 #said { (locale.log_in_with_code()) }
             div.stack {
                 @if let Some(why) = why { p role="alert" { strong { (why) } } }
-                p { (say.no_passwords()) }
+                p { (locale.no_passwords()) }
             }
         }
         form.tile.stack.narrow method="post" action="/login" {
             input type="hidden" name="to" value=(to);
             ol.steps {
                 li.stack {
-                    p { (say.on_a_machine()) }
+                    p { (locale.run_on_a_node()) }
                     p { code.cmd { "systole token --web" } }
-                    p { (say.link_and_code(5)) }
+                    p { (locale.link_and_code(5)) }
                 }
                 li.stack {
-                    label.field for="code" { (say.or_type_the_code()) }
+                    label.field for="code" { (locale.or_type_the_code()) }
                     input #code name="code" autocomplete="one-time-code" autocapitalize="characters" spellcheck="false"
                         required size="22" aria-describedby="code-like";
-                    p.dim #code-like { (say.code_looks_like(&html! { code { "K7QP-2M9X-4DTW-8HRC" } })) }
-                    p.dim { (say.or_a_token()) }
-                    button.do { (say.log_in()) }
+                    p.dim #code-like { (locale.code_example(&html! { code { "K7QP-2M9X-4DTW-8HRC" } })) }
+                    p.dim { (locale.or_a_token()) }
+                    button.do { (locale.log_in()) }
                 }
             }
         }
     };
     let back = format!("/login?to={}", parse::as_field(to));
-    render_simple_page(say, status, say.log_in(), &back, &body)
+    render_simple_page(locale, status, locale.log_in(), &back, &body)
 }
 
-fn render_logout_form(say: Locale) -> Markup {
+fn render_logout_form(locale: Locale) -> Markup {
     html! {
         section.answer.meant #answer {
             svg.sign aria-hidden="true" { use href="#i-meant" {} }
-            h1 { (say.log_out_of_it()) }
-            form method="post" action="/logout" { button.do { (say.log_out()) } " " a href="/" { (say.stay()) } }
+            h1 { (locale.log_out_prompt()) }
+            form method="post" action="/logout" { button.do { (locale.log_out()) } " " a href="/" { (locale.stay_logged_in()) } }
         }
     }
 }
@@ -291,18 +323,18 @@ fn render_message(text: &str) -> Markup {
 }
 
 fn render_simple_page(
-    say: Locale,
+    locale: Locale,
     status: StatusCode,
     title: &str,
     back: &str,
     body: &Markup,
 ) -> Response {
-    render_page(say, status, title, back, [&html! {}, body])
+    render_page(locale, status, title, back, [&html! {}, body])
 }
 
 /// Renders a login page. A language change returns to `back`.
 fn render_page(
-    say: Locale,
+    locale: Locale,
     status: StatusCode,
     title: &str,
     back: &str,
@@ -310,7 +342,7 @@ fn render_page(
 ) -> Response {
     let page = html! {
         (DOCTYPE)
-        html lang=(say.lang()) {
+        html lang=(locale.lang()) {
             head {
                 meta charset="utf-8";
                 title { (title) " - Systole" }
@@ -322,7 +354,7 @@ fn render_page(
             body {
                 (PreEscaped(ICONS))
                 main #main tabindex="-1" { (body) }
-                footer.foot { (say.render_language_links(back)) }
+                footer.foot { (locale.render_language_links(back)) }
             }
         }
     };

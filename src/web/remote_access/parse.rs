@@ -37,9 +37,9 @@ pub fn cookie<'h>(header: &'h str, name: &str) -> Option<&'h str> {
 
 /// Returns the token of an `Authorization: Bearer ...` header.
 pub fn bearer(header: &str) -> Option<&str> {
-    let (kind, shown) = header.split_once(' ')?;
-    let shown = shown.trim();
-    (kind.eq_ignore_ascii_case("bearer") && !shown.is_empty()).then_some(shown)
+    let (kind, token) = header.split_once(' ')?;
+    let token = token.trim();
+    (kind.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
 }
 
 /// Returns a decoded field of a form or query string.
@@ -130,8 +130,8 @@ mod tests {
                 proptest::prop_assert!(!host.is_empty());
                 let _ = crate::rpc::is_named(&["*.example.org".to_owned()], host);
             }
-            let shown = cookie(&text, "a").or_else(|| bearer(&text)).unwrap_or(&text);
-            proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").open(shown).is_none());
+            let token = cookie(&text, "a").or_else(|| bearer(&text)).unwrap_or(&text);
+            proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").open(token).is_none());
             let written = format!("to={}", as_field(&text));
             proptest::prop_assert_eq!(field(&written, "to"), Some(text));
         }

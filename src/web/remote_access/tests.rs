@@ -25,35 +25,35 @@ use crate::rpc::{
 use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 
-const KEPT: &str = "what all members keep";
+const SHARED_SECRET: &str = "what all members keep";
 
 /// A mock daemon that only authenticates web clients.
-struct Daemon {
-    book: TokenRegistry,
-    notes: LoginCodeStore,
+struct MockDaemon {
+    tokens: TokenRegistry,
+    login_codes: LoginCodeStore,
 }
 
-impl Daemon {
-    fn told(&self, ask: WebAuthRequest) -> Result<WebAuthResponse, String> {
-        let guest = |ticket: &AccessTokenClaims, sealed| {
+impl MockDaemon {
+    fn authenticate(&self, request: WebAuthRequest) -> Result<WebAuthResponse, String> {
+        let authenticated = |claims: &AccessTokenClaims, sealed| {
             Ok(WebAuthResponse::Guest(AuthenticatedClient {
-                caller: ticket.caller("haclient"),
-                scope: ticket.scope,
+                caller: claims.caller("haclient"),
+                scope: claims.scope,
                 ticket: sealed,
             }))
         };
-        match ask {
+        match request {
             WebAuthRequest::Enter(BearerSecret(code)) => {
                 let digest = LoginCodeStore::digest(&code).ok_or("no code")?;
-                let RedeemResult::By(caller) = self.notes.take(&digest, Mono::now()) else {
+                let RedeemResult::By(caller) = self.login_codes.take(&digest, Mono::now()) else {
                     return Err("used: `systole token --web` makes another one".into());
                 };
-                let ticket = AccessTokenClaims::session(&caller, wall_ms());
-                let sealed = TokenSigner::new(KEPT).seal(&ticket)?;
-                guest(&ticket, Some(sealed))
+                let claims = AccessTokenClaims::session(&caller, wall_ms());
+                let sealed = TokenSigner::new(SHARED_SECRET).seal(&claims)?;
+                authenticated(&claims, Some(sealed))
             }
-            WebAuthRequest::Whose { ticket, .. } => {
-                guest(&self.book.check(&ticket.0, wall_s())?, None)
+            WebAuthRequest::Whose { ticket: claims, .. } => {
+                authenticated(&self.tokens.check(&claims.0, wall_s())?, None)
             }
             _ => Ok(WebAuthResponse::Text(String::new())),
         }
@@ -61,7 +61,7 @@ impl Daemon {
 }
 
 #[async_trait::async_trait]
-impl AdminService for Daemon {
+impl AdminService for MockDaemon {
     fn cib(&self) -> Cib {
         Cib::empty()
     }
@@ -70,11 +70,11 @@ impl AdminService for Daemon {
         let AdminRequest::Call(name, body) = request else {
             panic!("only guests are asked about");
         };
-        let Ok(AdminCall::Guests(ask)) = AdminCall::read(&name, body) else {
+        let Ok(AdminCall::Guests(auth_request)) = AdminCall::read(&name, body) else {
             panic!("only guests are asked about");
         };
-        match self.told(ask) {
-            Ok(told) => AdminResponse::Json(serde_json::to_value(told).expect("JSON")),
+        match self.authenticate(auth_request) {
+            Ok(response) => AdminResponse::Json(serde_json::to_value(response).expect("JSON")),
             Err(why) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, why),
         }
     }
@@ -84,53 +84,53 @@ impl AdminService for Daemon {
     }
 }
 
-struct House {
-    gate: Arc<AdmissionControl>,
-    daemon: Arc<Daemon>,
+struct Fixture {
+    admission: Arc<AdmissionControl>,
+    daemon: Arc<MockDaemon>,
     paths: Paths,
-    _door: ListenerHandle,
+    _listener: ListenerHandle,
     _dir: TempDir,
 }
 
 /// Test handler that reports whether the request passes the cross-site check.
-async fn who(visit: WebRequest) -> String {
-    assert!(visit.is_remote() && visit.require_local().is_ok());
-    format!("meant: {}", visit.check_csrf().is_ok())
+async fn csrf_probe(request: WebRequest) -> String {
+    assert!(request.is_remote() && request.require_local().is_ok());
+    format!("meant: {}", request.check_csrf().is_ok())
 }
 
-async fn house(settings: &str) -> House {
+async fn set_up(settings: &str) -> Fixture {
     let dir = TempDir::new().expect("a temporary directory");
     let paths = Paths::new(Some(dir.path().join("node")));
-    let founding = BootstrapParams {
+    let params = BootstrapParams {
         cluster_name: "shop".into(),
         name: "host1".into(),
         addresses: vec!["127.0.0.1:5405".parse().expect("an address")],
         lease_addresses: Vec::new(),
     };
-    crate::rpc::init(&paths, founding).expect("made");
+    crate::rpc::init(&paths, params).expect("made");
     let text = std::fs::read_to_string(paths.config()).expect("written") + settings;
     std::fs::write(paths.config(), text).expect("writable");
     let secrets = paths.data.join("secrets");
-    let kept = TokenRegistry::new_authority(KEPT.into(), wall_ms());
-    kept.write(&secrets).expect("writable");
-    let daemon = Arc::new(Daemon {
-        book: TokenRegistry::new(&secrets),
-        notes: LoginCodeStore::default(),
+    let authority = TokenRegistry::new_authority(SHARED_SECRET.into(), wall_ms());
+    authority.write(&secrets).expect("writable");
+    let daemon = Arc::new(MockDaemon {
+        tokens: TokenRegistry::new(&secrets),
+        login_codes: LoginCodeStore::default(),
     });
     let service = Arc::clone(&daemon) as Arc<dyn AdminService>;
-    let door = serve_tools(&paths.socket, "haclient", service).await;
+    let listener = serve_tools(&paths.socket, "haclient", service).await;
     let routes = Router::new()
-        .route("/", get(who).post(who))
-        .route("/metrics", get(who))
+        .route("/", get(csrf_probe).post(csrf_probe))
+        .route("/metrics", get(csrf_probe))
         .route("/api/v1/events", get(async || "so much"))
         .route("/assets/{name}", get(async || "for all"));
-    let gate = Arc::new(AdmissionControl::new(&paths, routes));
-    gate.set_host_names(vec!["host1".into(), "192.0.2.11".into()]);
-    House {
-        gate,
+    let admission = Arc::new(AdmissionControl::new(&paths, routes));
+    admission.set_host_names(vec!["host1".into(), "192.0.2.11".into()]);
+    Fixture {
+        admission,
         daemon,
         paths,
-        _door: door.expect("listens"),
+        _listener: listener.expect("listens"),
         _dir: dir,
     }
 }
@@ -146,20 +146,29 @@ fn anna() -> Caller {
 }
 
 fn token(scope: Scope) -> String {
-    let ticket = AccessTokenClaims::program(&anna(), "p", scope, wall_ms(), 60);
-    TokenSigner::new(KEPT).seal(&ticket).expect("short").0
+    let claims = AccessTokenClaims::program(&anna(), "p", scope, wall_ms(), 60);
+    TokenSigner::new(SHARED_SECRET)
+        .seal(&claims)
+        .expect("short")
+        .0
 }
 
 /// A response: status, relevant headers and body.
-struct Answer {
+struct TestResponse {
     status: StatusCode,
     cookie: String,
     location: String,
     text: String,
 }
 
-impl House {
-    async fn ask(&self, from: &str, line: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+impl Fixture {
+    async fn send(
+        &self,
+        from: &str,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> TestResponse {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let mut request = Request::builder().method(method).uri(path);
         if !headers.iter().any(|it| it.0 == "host") {
@@ -172,12 +181,12 @@ impl House {
             .body(Body::from(body.to_owned()))
             .expect("a request");
         let peer = SocketAddr::new(from.parse().expect("an address"), 40_000);
-        let answer = self
-            .gate
-            .handle(ConnectionAddrs { peer, own: None }, request)
+        let response = self
+            .admission
+            .handle(ConnectionAddrs { peer, local: None }, request)
             .await;
         let header = |name| {
-            let value = answer
+            let value = response
                 .headers()
                 .get(name)
                 .map(|it| it.to_str().expect("text"));
@@ -185,12 +194,14 @@ impl House {
         };
         assert!(header(header::CONTENT_SECURITY_POLICY).contains("frame-ancestors 'none'"));
         let (status, cookie, location) = (
-            answer.status(),
+            response.status(),
             header(header::SET_COOKIE),
             header(header::LOCATION),
         );
-        let bytes = to_bytes(answer.into_body(), 1 << 20).await.expect("short");
-        Answer {
+        let bytes = to_bytes(response.into_body(), 1 << 20)
+            .await
+            .expect("short");
+        TestResponse {
             status,
             cookie,
             location,
@@ -199,17 +210,17 @@ impl House {
     }
 }
 
-const HERE: &str = "192.0.2.7";
+const CLIENT_IP: &str = "192.0.2.7";
 
 #[tokio::test]
 async fn login_code_is_exchanged_for_a_cookie_once() {
-    let house = house("").await;
+    let fixture = set_up("").await;
     let page = [("accept", "text/html,*/*")];
-    let away = house.ask(HERE, "GET /nodes/h%201", &page, "").await;
-    assert_eq!(away.status, StatusCode::SEE_OTHER);
-    assert_eq!(away.location, "/login?to=/nodes/h%25201");
-    let form = house
-        .ask(HERE, "GET /login?to=/nodes/h%25201", &page, "")
+    let rejected = fixture.send(CLIENT_IP, "GET /nodes/h%201", &page, "").await;
+    assert_eq!(rejected.status, StatusCode::SEE_OTHER);
+    assert_eq!(rejected.location, "/login?to=/nodes/h%25201");
+    let form = fixture
+        .send(CLIENT_IP, "GET /login?to=/nodes/h%25201", &page, "")
         .await;
     assert!(
         form.text.contains(r#"value="/nodes/h%201""#),
@@ -217,13 +228,15 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
         form.text
     );
 
-    let code = house.daemon.notes.make(&anna(), Mono::now());
+    let code = fixture.daemon.login_codes.make(&anna(), Mono::now());
     let sent = format!("to=%2F%2Fevil.example&code={code}");
     let own = [("sec-fetch-site", "same-origin")];
     let foreign = [("sec-fetch-site", "cross-site")];
-    let forged = house.ask(HERE, "POST /login", &foreign, &sent).await;
+    let forged = fixture
+        .send(CLIENT_IP, "POST /login", &foreign, &sent)
+        .await;
     assert_eq!(forged.status, StatusCode::FORBIDDEN);
-    let done = house.ask(HERE, "POST /login", &own, &sent).await;
+    let done = fixture.send(CLIENT_IP, "POST /login", &own, &sent).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     assert!(!done.text.contains("evil"), "{}", done.text);
     for guard in [
@@ -235,24 +248,26 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
     ] {
         assert!(done.cookie.contains(guard), "{}", done.cookie);
     }
-    let again = house
-        .ask(HERE, &format!("GET /login?code={code}"), &page, "")
+    let again = fixture
+        .send(CLIENT_IP, &format!("GET /login?code={code}"), &page, "")
         .await;
     assert_eq!(again.status, StatusCode::FORBIDDEN);
     assert!(again.text.contains("systole token --web") && again.cookie.is_empty());
 
     let cookie = done.cookie.split(';').next().expect("a cookie");
-    let inside = house.ask(HERE, "GET /", &[("cookie", cookie)], "").await;
+    let inside = fixture
+        .send(CLIENT_IP, "GET /", &[("cookie", cookie)], "")
+        .await;
     assert_eq!(
         inside.text, "meant: false",
         "no browser says nothing of where it begins"
     );
-    let inside = house
-        .ask(HERE, "POST /", &[("cookie", cookie), own[0]], "")
+    let inside = fixture
+        .send(CLIENT_IP, "POST /", &[("cookie", cookie), own[0]], "")
         .await;
     assert_eq!(inside.text, "meant: true");
-    let out = house
-        .ask(HERE, "POST /logout", &[("cookie", cookie), own[0]], "")
+    let out = fixture
+        .send(CLIENT_IP, "POST /logout", &[("cookie", cookie), own[0]], "")
         .await;
     assert!(
         out.cookie.contains("systole=;") && out.cookie.contains("Max-Age=0"),
@@ -263,32 +278,36 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
 
 #[tokio::test]
 async fn api_tokens_are_limited_to_their_scope() {
-    let house = house("").await;
-    let away = house.ask(HERE, "GET /", &[], "").await;
-    assert_eq!(away.status, StatusCode::UNAUTHORIZED);
-    assert!(away.text.contains("Authorization: Bearer"), "{}", away.text);
+    let fixture = set_up("").await;
+    let rejected = fixture.send(CLIENT_IP, "GET /", &[], "").await;
+    assert_eq!(rejected.status, StatusCode::UNAUTHORIZED);
+    assert!(
+        rejected.text.contains("Authorization: Bearer"),
+        "{}",
+        rejected.text
+    );
     for (scope, path, status) in [
         (Scope::Read, "GET /", StatusCode::OK),
         (Scope::Metrics, "GET /metrics", StatusCode::OK),
         (Scope::Metrics, "GET /", StatusCode::FORBIDDEN),
     ] {
-        let shown = format!("Bearer {}", token(scope));
-        let answer = house
-            .ask(HERE, path, &[("authorization", &shown)], "")
+        let bearer = format!("Bearer {}", token(scope));
+        let response = fixture
+            .send(CLIENT_IP, path, &[("authorization", &bearer)], "")
             .await;
-        assert_eq!(answer.status, status, "{scope} {path}: {}", answer.text);
+        assert_eq!(response.status, status, "{scope} {path}: {}", response.text);
     }
-    let for_all = house.ask(HERE, "GET /assets/x", &[], "").await;
-    assert_eq!(for_all.text, "for all");
+    let asset = fixture.send(CLIENT_IP, "GET /assets/x", &[], "").await;
+    assert_eq!(asset.text, "for all");
 }
 
 #[tokio::test]
 async fn each_rejection_names_its_limit() {
-    let house = house("\n[web]\nfrom = ['192.0.2.0/24']\n").await;
+    let fixture = set_up("\n[web]\nfrom = ['192.0.2.0/24']\n").await;
     let other_name = [("host", "evil.example:7630")];
-    let shown = format!("Bearer {}", token(Scope::Write));
+    let bearer = format!("Bearer {}", token(Scope::Write));
     let large = "x".repeat((64 << 10) + 1);
-    for (from, headers, body, status, cure) in [
+    for (from, headers, body, status, hint) in [
         (
             "198.51.100.1",
             &[][..],
@@ -297,83 +316,96 @@ async fn each_rejection_names_its_limit() {
             "\"198.51.100.1\"",
         ),
         (
-            HERE,
+            CLIENT_IP,
             &other_name[..],
             "",
             StatusCode::MISDIRECTED_REQUEST,
             "names = ",
         ),
         (
-            HERE,
-            &[("authorization", shown.as_str())][..],
+            CLIENT_IP,
+            &[("authorization", bearer.as_str())][..],
             large.as_str(),
             StatusCode::PAYLOAD_TOO_LARGE,
             "64 KiB",
         ),
     ] {
-        let answer = house.ask(from, "POST /", headers, body).await;
-        assert_eq!(answer.status, status, "{}", answer.text);
-        assert!(answer.text.contains(cure), "{}", answer.text);
+        let response = fixture.send(from, "POST /", headers, body).await;
+        assert_eq!(response.status, status, "{}", response.text);
+        assert!(response.text.contains(hint), "{}", response.text);
     }
-    let fits = house
-        .ask(HERE, "POST /", &[("authorization", &shown)], &large[1..])
+    let fits = fixture
+        .send(
+            CLIENT_IP,
+            "POST /",
+            &[("authorization", &bearer)],
+            &large[1..],
+        )
         .await;
     assert_eq!(fits.status, StatusCode::OK, "{}", fits.text);
 
     // After ten failures of either kind, even a valid code is rejected; other addresses are
     // unaffected.
     for guess in 0..10 {
-        let answer = match guess % 2 {
+        let response = match guess % 2 {
             0 => {
-                house
-                    .ask(HERE, "GET /login?code=AAAA-AAAA-AAAA-AAAA", &[], "")
+                fixture
+                    .send(CLIENT_IP, "GET /login?code=AAAA-AAAA-AAAA-AAAA", &[], "")
                     .await
             }
             _ => {
-                house
-                    .ask(HERE, "GET /", &[("authorization", "Bearer x")], "")
+                fixture
+                    .send(CLIENT_IP, "GET /", &[("authorization", "Bearer x")], "")
                     .await
             }
         };
-        assert_ne!(answer.status, StatusCode::TOO_MANY_REQUESTS, "{guess}");
+        assert_ne!(response.status, StatusCode::TOO_MANY_REQUESTS, "{guess}");
     }
-    let code = house.daemon.notes.make(&anna(), Mono::now());
+    let code = fixture.daemon.login_codes.make(&anna(), Mono::now());
     let line = format!("GET /login?code={code}");
-    let late = house.ask(HERE, &line, &[], "").await;
+    let late = fixture.send(CLIENT_IP, &line, &[], "").await;
     assert_eq!(late.status, StatusCode::TOO_MANY_REQUESTS);
     assert!(late.text.contains("10 wrong codes"), "{}", late.text);
     assert_eq!(
-        house.ask("192.0.2.8", &line, &[], "").await.status,
+        fixture.send("192.0.2.8", &line, &[], "").await.status,
         StatusCode::OK
     );
     // Event streams are limited until one is closed.
     let mut open = Vec::new();
     let status = loop {
         let request = Request::get("/api/v1/events").header("host", "host1");
-        let request = request.header("authorization", &shown).body(Body::empty());
+        let request = request.header("authorization", &bearer).body(Body::empty());
         let peer = SocketAddr::new("192.0.2.10".parse().expect("an address"), 40_000);
-        let ends = ConnectionAddrs { peer, own: None };
-        let answer = house.gate.handle(ends, request.expect("a request")).await;
-        match answer.status() {
-            StatusCode::OK => open.push(answer),
+        let addrs = ConnectionAddrs { peer, local: None };
+        let response = fixture
+            .admission
+            .handle(addrs, request.expect("a request"))
+            .await;
+        match response.status() {
+            StatusCode::OK => open.push(response),
             status => break status,
         }
     };
     assert_eq!((open.len(), status), (8, StatusCode::TOO_MANY_REQUESTS));
     let read = to_bytes(open.remove(0).into_body(), 100).await;
     assert_eq!(read.expect("it is short"), "so much");
-    let again = house
-        .ask(
+    let again = fixture
+        .send(
             "192.0.2.10",
             "GET /api/v1/events",
-            &[("authorization", &shown)],
+            &[("authorization", &bearer)],
             "",
         )
         .await;
     assert_eq!(again.status, StatusCode::OK);
     // The burst limit for requests.
     let mut answered = 0;
-    while house.ask("192.0.2.9", "GET /login", &[], "").await.status == StatusCode::OK {
+    while fixture
+        .send("192.0.2.9", "GET /login", &[], "")
+        .await
+        .status
+        == StatusCode::OK
+    {
         answered += 1;
         assert!(answered < 1000, "there is a limit");
     }
@@ -382,26 +414,26 @@ async fn each_rejection_names_its_limit() {
 
 #[tokio::test]
 async fn token_is_unverified_without_a_daemon() {
-    let house = house("").await;
-    std::fs::remove_file(&house.paths.socket).expect("it was there");
-    let shown = format!("Bearer {}", token(Scope::Read));
-    let answer = house
-        .ask(HERE, "GET /", &[("authorization", &shown)], "")
+    let fixture = set_up("").await;
+    std::fs::remove_file(&fixture.paths.socket).expect("it was there");
+    let bearer = format!("Bearer {}", token(Scope::Read));
+    let response = fixture
+        .send(CLIENT_IP, "GET /", &[("authorization", &bearer)], "")
         .await;
-    assert_eq!(answer.text, "meant: false");
+    assert_eq!(response.text, "meant: false");
 }
 
 /// Connects over TLS like a browser that trusts the CA.
 async fn over_tls(
-    house: &House,
+    fixture: &Fixture,
     alpn: &[&[u8]],
     versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Result<(Option<Vec<u8>>, String), String> {
     let authority = WebCa::create("shop").expect("made");
     let names = ["localhost".to_owned()].into();
-    let site = authority.issue(&names, wall_s()).expect("signed");
-    let (config, named) = super::tls::build_server_config(&site)?;
-    house.gate.set_host_names(named);
+    let certificate = authority.issue(&names, wall_s()).expect("signed");
+    let (config, named) = super::tls::build_server_config(&certificate)?;
+    fixture.admission.set_host_names(named);
     let mut roots = rustls::RootCertStore::empty();
     let ca = crate::rpc::certificate_of(&authority.certificate_pem()).expect("a certificate");
     roots.add(ca).expect("an authority");
@@ -416,48 +448,51 @@ async fn over_tls(
         .await
         .expect("a port");
     let at = listener.local_addr().expect("it has one");
-    let asks = async {
+    let client_side = async {
         let stream = tokio::net::TcpStream::connect(at)
             .await
             .map_err(|e| e.to_string())?;
         let host = "localhost".try_into().expect("a name");
         let tls = tokio_rustls::TlsConnector::from(Arc::new(client));
         let mut tls = tls.connect(host, stream).await.map_err(|e| e.to_string())?;
-        let spoken = tls.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
+        let protocol = tls.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
         let mut text = Vec::new();
-        if spoken.as_deref() != Some(b"h2") {
-            let ask = b"GET /login HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-            tls.write_all(ask).await.map_err(|e| e.to_string())?;
+        if protocol.as_deref() != Some(b"h2") {
+            let request = b"GET /login HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+            tls.write_all(request).await.map_err(|e| e.to_string())?;
             tls.read_to_end(&mut text)
                 .await
                 .map_err(|e| e.to_string())?;
         }
-        Ok((spoken, String::from_utf8_lossy(&text).into_owned()))
+        Ok((protocol, String::from_utf8_lossy(&text).into_owned()))
     };
-    let serves = async {
+    let server_side = async {
         let (stream, peer) = listener.accept().await.expect("somebody comes");
-        let (ends, gate) = (ConnectionAddrs { peer, own: None }, Arc::clone(&house.gate));
-        super::tls::serve_connection(stream, ends, config, gate, false).await;
+        let (addrs, admission) = (
+            ConnectionAddrs { peer, local: None },
+            Arc::clone(&fixture.admission),
+        );
+        super::tls::serve_connection(stream, addrs, config, admission, false).await;
     };
-    tokio::join!(asks, serves).0
+    tokio::join!(client_side, server_side).0
 }
 
 #[tokio::test]
 async fn serves_http_1_and_2_over_tls_1_3_only() {
-    let house = house("").await;
+    let fixture = set_up("").await;
     let new = [&rustls::version::TLS13];
-    let (spoken, text) = over_tls(&house, &[b"http/1.1"], &new)
+    let (protocol, text) = over_tls(&fixture, &[b"http/1.1"], &new)
         .await
         .expect("answered");
-    assert_eq!(spoken.as_deref(), Some(&b"http/1.1"[..]));
+    assert_eq!(protocol.as_deref(), Some(&b"http/1.1"[..]));
     assert!(
         text.starts_with("HTTP/1.1 200") && text.contains("systole token --web"),
         "{text}"
     );
-    let (spoken, _) = over_tls(&house, &[b"h2", b"http/1.1"], &new)
+    let (protocol, _) = over_tls(&fixture, &[b"h2", b"http/1.1"], &new)
         .await
         .expect("answered");
-    assert_eq!(spoken.as_deref(), Some(&b"h2"[..]));
-    let old = over_tls(&house, &[], &[&rustls::version::TLS12]).await;
+    assert_eq!(protocol.as_deref(), Some(&b"h2"[..]));
+    let old = over_tls(&fixture, &[], &[&rustls::version::TLS12]).await;
     assert!(old.is_err(), "{old:?}");
 }

@@ -54,8 +54,8 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
         Ok(_) => return,
         Err(e) => return tracing::error!("remote access to the web UI is disabled: {e}"),
     };
-    let gate = Arc::new(AdmissionControl::new(&paths, routes));
-    let (mut site, mut config) = await_first_certificate(&gate).await;
+    let admission = Arc::new(AdmissionControl::new(&paths, routes));
+    let (mut certificate, mut config) = await_first_certificate(&admission).await;
     let (listener, at) = match bind(&settings).await {
         Ok(bound) => bound,
         Err(why) => return tracing::error!("remote access to the web UI is disabled: {why}"),
@@ -63,7 +63,7 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
     tracing::info!(
         "serving the web UI at https://{at}; create a login link with `systole token --web`"
     );
-    let (places, told) = (
+    let (slots, overflow_slots) = (
         Arc::new(Semaphore::new(MAX_CONNECTIONS)),
         Arc::new(Semaphore::new(MAX_OVERFLOW_CONNECTIONS)),
     );
@@ -81,8 +81,8 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
             },
             () = tokio::time::sleep_until(renewal) => {
                 renewal = Instant::now() + RENEWAL_INTERVAL;
-                match fetch_certificate(&gate, Some(&site)).await {
-                    Ok(Some(new)) => (site, config) = new,
+                match fetch_certificate(&admission, Some(&certificate)).await {
+                    Ok(Some(new)) => (certificate, config) = new,
                     Ok(None) => {}
                     Err(why) => tracing::debug!("failed to renew the web UI certificate; keeping the current one: {why}"),
                 }
@@ -92,18 +92,25 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
         let Some((stream, peer)) = stream else {
             continue;
         };
-        let (place, is_full) = match Arc::clone(&places).try_acquire_owned() {
-            Ok(place) => (place, false),
-            Err(_) => match Arc::clone(&told).try_acquire_owned() {
-                Ok(place) => (place, true),
+        let (permit, is_full) = match Arc::clone(&slots).try_acquire_owned() {
+            Ok(permit) => (permit, false),
+            Err(_) => match Arc::clone(&overflow_slots).try_acquire_owned() {
+                Ok(permit) => (permit, true),
                 Err(_) => continue,
             },
         };
-        let own = stream.local_addr().ok();
-        let (gate, config) = (Arc::clone(&gate), Arc::clone(&config));
+        let local = stream.local_addr().ok();
+        let (admission, config) = (Arc::clone(&admission), Arc::clone(&config));
         tokio::spawn(async move {
-            serve_connection(stream, ConnectionAddrs { peer, own }, config, gate, is_full).await;
-            drop(place);
+            serve_connection(
+                stream,
+                ConnectionAddrs { peer, local },
+                config,
+                admission,
+                is_full,
+            )
+            .await;
+            drop(permit);
         });
     }
 }
@@ -127,15 +134,17 @@ async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), Strin
 
 /// Waits for the first certificate; the daemon may be an older release or not yet running. Logs
 /// each distinct error once.
-async fn await_first_certificate(gate: &AdmissionControl) -> (WebCertificate, Arc<ServerConfig>) {
-    let mut said = String::new();
+async fn await_first_certificate(
+    admission: &AdmissionControl,
+) -> (WebCertificate, Arc<ServerConfig>) {
+    let mut last_error = String::new();
     loop {
-        match fetch_certificate(gate, None).await {
+        match fetch_certificate(admission, None).await {
             Ok(Some(found)) => return found,
             Ok(None) => {}
-            Err(why) if why != said => {
+            Err(why) if why != last_error => {
                 tracing::warn!("waiting for the web UI certificate: {why}");
-                said = why;
+                last_error = why;
             }
             Err(_) => {}
         }
@@ -145,32 +154,36 @@ async fn await_first_certificate(gate: &AdmissionControl) -> (WebCertificate, Ar
 
 /// Fetches the server certificate from the daemon. Returns `None` if it is unchanged.
 async fn fetch_certificate(
-    gate: &AdmissionControl,
-    known: Option<&WebCertificate>,
+    admission: &AdmissionControl,
+    current: Option<&WebCertificate>,
 ) -> Result<Option<(WebCertificate, Arc<ServerConfig>)>, String> {
-    let patience = if known.is_some() {
+    let timeout = if current.is_some() {
         RENEWAL_TIMEOUT
     } else {
         FIRST_CERTIFICATE_TIMEOUT
     };
-    let site = match gate.request_daemon(WebAuthRequest::Site, patience).await {
-        Ok(WebAuthResponse::Site(site)) => site,
+    let certificate = match admission
+        .request_daemon(WebAuthRequest::Site, timeout)
+        .await
+    {
+        Ok(WebAuthResponse::Site(certificate)) => certificate,
         Ok(_) => return Err("unexpected response from the daemon".into()),
-        Err(AdmissionError::Denied(why) | AdmissionError::Trouble(why)) => return Err(why),
+        Err(AdmissionError::Denied(why) | AdmissionError::Unavailable(why)) => return Err(why),
     };
-    if known == Some(&site) {
+    if current == Some(&certificate) {
         return Ok(None);
     }
-    let (config, names) = build_server_config(&site)?;
-    gate.set_host_names(names);
-    Ok(Some((site, config)))
+    let (config, names) = build_server_config(&certificate)?;
+    admission.set_host_names(names);
+    Ok(Some((certificate, config)))
 }
 
 /// Returns the TLS configuration, and the host names in the certificate.
 pub(super) fn build_server_config(
-    site: &WebCertificate,
+    certificate: &WebCertificate,
 ) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(site.chain.as_bytes()).collect();
+    let chain: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(certificate.chain.as_bytes()).collect();
     let chain = chain.map_err(|e| format!("failed to parse the web UI certificate: {e}"))?;
     let names = chain.first().map(|it| names_in(it)).unwrap_or_default();
     if names.is_empty() {
@@ -178,7 +191,7 @@ pub(super) fn build_server_config(
             "the web UI certificate contains no host names, so browsers would reject it".into(),
         );
     }
-    let key = PrivateKeyDer::from_pem_slice(site.key.0.as_bytes());
+    let key = PrivateKeyDer::from_pem_slice(certificate.key.0.as_bytes());
     let key = key.map_err(|e| format!("failed to parse the key of the web UI certificate: {e}"))?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
@@ -192,9 +205,9 @@ pub(super) fn build_server_config(
 /// Serves one connection until either side closes it.
 pub(super) async fn serve_connection(
     stream: TcpStream,
-    ends: ConnectionAddrs,
+    addrs: ConnectionAddrs,
     config: Arc<ServerConfig>,
-    gate: Arc<AdmissionControl>,
+    admission: Arc<AdmissionControl>,
     is_full: bool,
 ) {
     // Handshake failures of unauthenticated clients are not worth logging.
@@ -221,8 +234,8 @@ pub(super) async fn serve_connection(
     } else {
         http.http1_only()
     };
-    let answer = tower::service_fn(move |request: axum::http::Request<_>| {
-        let gate = Arc::clone(&gate);
+    let service = tower::service_fn(move |request: axum::http::Request<_>| {
+        let admission = Arc::clone(&admission);
         async move {
             if is_full {
                 let why = format!(
@@ -230,11 +243,11 @@ pub(super) async fn serve_connection(
                 );
                 return Ok(rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
-            Ok::<_, std::convert::Infallible>(gate.handle(ends, request.map(Body::new)).await)
+            Ok::<_, std::convert::Infallible>(admission.handle(addrs, request.map(Body::new)).await)
         }
     });
-    let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(answer));
+    let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
     if let Err(e) = served.await {
-        tracing::debug!("web UI connection from {} closed: {e}", ends.peer);
+        tracing::debug!("web UI connection from {} closed: {e}", addrs.peer);
     }
 }

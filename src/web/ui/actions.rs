@@ -53,7 +53,7 @@ pub(crate) enum UiActionKind {
     Restart,
     Cleanup,
     Maintenance,
-    Care,
+    EndMaintenance,
     Standby,
     Online,
     Fence,
@@ -70,7 +70,7 @@ impl UiActionKind {
         UiActionKind::Restart,
         UiActionKind::Cleanup,
         UiActionKind::Maintenance,
-        UiActionKind::Care,
+        UiActionKind::EndMaintenance,
         UiActionKind::Standby,
         UiActionKind::Online,
         UiActionKind::Fence,
@@ -88,7 +88,7 @@ impl UiActionKind {
             Self::Restart => "restart",
             Self::Cleanup => "cleanup",
             Self::Maintenance => "maintenance",
-            Self::Care => "care",
+            Self::EndMaintenance => "care",
             Self::Standby => "standby",
             Self::Online => "online",
             Self::Fence => "fence",
@@ -109,60 +109,66 @@ impl UiActionKind {
 /// An action and its target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct UiAction {
-    pub(super) whom: ActionTarget,
-    pub(super) verb: UiActionKind,
+    pub(super) target: ActionTarget,
+    pub(super) kind: UiActionKind,
 }
 
 impl UiAction {
     /// Parses an action from a URL. Returns `None` if it does not apply to the target.
-    pub(super) fn parse(whom: ActionTarget, word: &str) -> Option<Self> {
-        let verb = UiActionKind::ALL
+    pub(super) fn parse(target: ActionTarget, segment: &str) -> Option<Self> {
+        let kind = UiActionKind::ALL
             .into_iter()
-            .find(|verb| verb.path_segment() == word)?;
-        let act = Self { whom, verb };
-        act.change(&FormFields::default()).map(|_| act)
+            .find(|kind| kind.path_segment() == segment)?;
+        let action = Self { target, kind };
+        action.change(&FormFields::default()).map(|_| action)
     }
 
     /// Returns the change that the form requests.
-    fn change(&self, sent: &FormFields) -> Option<ChangeRequest> {
-        let to = sent.get("to").map(str::to_owned);
-        let lasting = match sent.get("for").unwrap_or(DEFAULT_LIFETIME) {
+    fn change(&self, form: &FormFields) -> Option<ChangeRequest> {
+        let to = form.get("to").map(str::to_owned);
+        let lifetime = match form.get("for").unwrap_or(DEFAULT_LIFETIME) {
             "forever" => MoveLifetime::Forever,
             time => match span::parse_ms(time) {
                 Ok(ms) => MoveLifetime::Seconds(ms / 1000),
                 Err(_) => MoveLifetime::Usual,
             },
         };
-        let change = match &self.whom {
+        let change = match &self.target {
             ActionTarget::Resource(id) => ChangeRequest::Resource {
                 id: id.clone(),
-                deed: match self.verb {
-                    UiActionKind::Move => ResourceOperation::Move { node: to, lasting },
-                    UiActionKind::Ban => ResourceOperation::Ban { node: to, lasting },
+                deed: match self.kind {
+                    UiActionKind::Move => ResourceOperation::Move {
+                        node: to,
+                        lasting: lifetime,
+                    },
+                    UiActionKind::Ban => ResourceOperation::Ban {
+                        node: to,
+                        lasting: lifetime,
+                    },
                     UiActionKind::Clear => ResourceOperation::Clear { node: None },
                     UiActionKind::Start => ResourceOperation::Start,
                     UiActionKind::Stop => ResourceOperation::Stop,
                     UiActionKind::Restart => ResourceOperation::Restart,
                     UiActionKind::Cleanup => ResourceOperation::Cleanup { node: None },
                     UiActionKind::Maintenance => ResourceOperation::Maintenance { on: true },
-                    UiActionKind::Care => ResourceOperation::Maintenance { on: false },
+                    UiActionKind::EndMaintenance => ResourceOperation::Maintenance { on: false },
                     _ => return None,
                 },
             },
             ActionTarget::Node(name) => ChangeRequest::Node {
                 name: name.clone(),
-                deed: match self.verb {
+                deed: match self.kind {
                     UiActionKind::Standby => NodeOperation::Standby {
                         until_reboot: false,
                     },
                     UiActionKind::Online => NodeOperation::Online,
                     UiActionKind::Maintenance => NodeOperation::Maintenance,
-                    UiActionKind::Care => NodeOperation::Ready,
+                    UiActionKind::EndMaintenance => NodeOperation::Ready,
                     UiActionKind::Fence => NodeOperation::Fence,
                     _ => return None,
                 },
             },
-            ActionTarget::Change(number) if self.verb == UiActionKind::Rollback => {
+            ActionTarget::Change(number) if self.kind == UiActionKind::Rollback => {
                 ChangeRequest::Rollback { number: *number }
             }
             ActionTarget::Change(_) => return None,
@@ -172,7 +178,7 @@ impl UiAction {
 
     /// Returns the path of the target's page.
     fn target_path(&self) -> String {
-        match &self.whom {
+        match &self.target {
             ActionTarget::Resource(id) => format!("/resources/{}", percent_encode(id)),
             ActionTarget::Node(name) => format!("/nodes/{}", percent_encode(name)),
             ActionTarget::Change(number) => format!("/configuration/changes/{number}"),
@@ -180,31 +186,32 @@ impl UiAction {
     }
 
     fn path(&self) -> String {
-        format!("{}/{}", self.target_path(), self.verb.path_segment())
+        format!("{}/{}", self.target_path(), self.kind.path_segment())
     }
 
-    fn breadcrumbs(&self, say: Locale) -> Markup {
-        let (list, title, one) = match &self.whom {
-            ActionTarget::Resource(id) => ("/resources", say.resources(), resource_link(id)),
-            ActionTarget::Node(name) => ("/nodes", say.nodes(), node_link(name)),
+    fn breadcrumbs(&self, locale: Locale) -> Markup {
+        let (list, title, one) = match &self.target {
+            ActionTarget::Resource(id) => ("/resources", locale.resources(), resource_link(id)),
+            ActionTarget::Node(name) => ("/nodes", locale.nodes(), node_link(name)),
             ActionTarget::Change(number) => {
-                let home = html! { a href=(self.target_path()) { (say.change_number(*number)) } };
-                ("/configuration", say.configuration(), home)
+                let home =
+                    html! { a href=(self.target_path()) { (locale.change_number(*number)) } };
+                ("/configuration", locale.configuration(), home)
             }
         };
         html! { p.crumbs { a href=(list) { (title) } " / " (one) } }
     }
 
     /// Returns the subject of the preview sentence, such as `Moving vip to host1`.
-    fn preview_subject(&self, say: Locale, sent: &FormFields) -> Markup {
-        let whom = match &self.whom {
+    fn preview_subject(&self, locale: Locale, form: &FormFields) -> Markup {
+        let target = match &self.target {
             ActionTarget::Resource(id) | ActionTarget::Node(id) => isolated_name(id),
             ActionTarget::Change(number) => html! { (number) },
         };
-        match (self.verb, sent.get("to")) {
-            (UiActionKind::Move, Some(to)) => say.moving_to(&whom, &isolated_name(to)),
-            (UiActionKind::Ban, Some(from)) => say.banning_from(&whom, &isolated_name(from)),
-            _ => say.doing(self.verb, &whom),
+        match (self.kind, form.get("to")) {
+            (UiActionKind::Move, Some(to)) => locale.moving_to(&target, &isolated_name(to)),
+            (UiActionKind::Ban, Some(from)) => locale.banning_from(&target, &isolated_name(from)),
+            _ => locale.action_subject(self.kind, &target),
         }
     }
 }
@@ -212,71 +219,71 @@ impl UiAction {
 /// Renders the action buttons. A button is disabled, with the reason, if the action is currently
 /// impossible, and omitted if the user lacks permission.
 pub(super) fn render_buttons(
-    now: &PageContext,
-    whom: &ActionTarget,
-    verbs: &[UiActionKind],
+    context: &PageContext,
+    target: &ActionTarget,
+    kinds: &[UiActionKind],
 ) -> Markup {
     let mut reasons: Vec<Markup> = Vec::new();
-    let mut each = Vec::new();
-    for verb in verbs {
-        if let Err(why) = now.check_permission(verb.required_permission()) {
+    let mut buttons = Vec::new();
+    for kind in kinds {
+        if let Err(why) = context.check_permission(kind.required_permission()) {
             if !reasons.iter().any(|known| known.0 == why.0) {
                 reasons.push(why);
             }
             continue;
         }
-        let act = UiAction {
-            whom: whom.clone(),
-            verb: *verb,
+        let action = UiAction {
+            target: target.clone(),
+            kind: *kind,
         };
-        let text = now.say.verb(*verb);
-        let bare = FormFields::new(vec![("for".to_owned(), "usual".to_owned())], false);
-        let line = act
-            .change(&bare)
+        let text = context.locale.action_label(*kind);
+        let default_fields = FormFields::new(vec![("for".to_owned(), "usual".to_owned())], false);
+        let command = action
+            .change(&default_fields)
             .map(|it| it.command_line())
             .unwrap_or_default();
-        each.push(match now.check_allowed(verb.required_permission()) {
-            Ok(()) => action_button(&text, &line, &act.path()),
+        buttons.push(match context.check_allowed(kind.required_permission()) {
+            Ok(()) => action_button(&text, &command, &action.path()),
             Err(why) => {
                 if !reasons.iter().any(|known| known.0 == why.0) {
                     reasons.push(why);
                 }
-                html! { button type="button" disabled { (text) code { (line) } } }
+                html! { button type="button" disabled { (text) code { (command) } } }
             }
         });
     }
     html! {
-        @if !each.is_empty() { div.row.acts { @for one in &each { (one) } } }
+        @if !buttons.is_empty() { div.row.acts { @for one in &buttons { (one) } } }
         @for why in &reasons { p { small { (why) } } }
     }
 }
 
 /// Renders the preview page, or executes the submitted action.
 pub(super) fn handle_request(
-    now: &mut PageContext,
-    act: &UiAction,
-    sent: &FormFields,
+    context: &mut PageContext,
+    action: &UiAction,
+    form: &FormFields,
 ) -> Result<PageResponse, Failure> {
-    let places = match act.verb {
-        UiActionKind::Move | UiActionKind::Ban => candidate_nodes(now, act)?,
+    let candidates = match action.kind {
+        UiActionKind::Move | UiActionKind::Ban => candidate_nodes(context, action)?,
         _ => Vec::new(),
     };
     // Preselect the most likely node when the page is first opened.
-    let sent = &match (sent.get("to"), places.iter().find(|it| it.likely)) {
-        (None, Some(place)) => sent.with_field("to", &place.node),
-        _ => sent.clone(),
+    let form = &match (form.get("to"), candidates.iter().find(|it| it.is_default)) {
+        (None, Some(candidate)) => form.with_field("to", &candidate.node),
+        _ => form.clone(),
     };
-    let say = now.say;
+    let locale = context.locale;
     let unknown = || {
         Failure::new(
             CrmExit::NO_SUCH,
             "this action does not apply to this object",
         )
     };
-    let change = act.change(sent).ok_or_else(unknown)?;
-    let look = |now: &PageContext| -> Result<Plan, Failure> {
-        let mut plan = plan(&mut *now.user_access(), &change)?;
-        if let (UiActionKind::Fence, ActionTarget::Node(name)) = (act.verb, &act.whom) {
+    let change = action.change(form).ok_or_else(unknown)?;
+    let compute_plan = |context: &PageContext| -> Result<Plan, Failure> {
+        let mut plan = plan(&mut *context.user_access(), &change)?;
+        if let (UiActionKind::Fence, ActionTarget::Node(name)) = (action.kind, &action.target) {
             // Typing the node name is confirmation enough, so drop this warning.
             let itself = format!("fences {name}:");
             plan.guard_rails
@@ -284,59 +291,60 @@ pub(super) fn handle_request(
         }
         Ok(plan)
     };
-    let page =
-        |now: &PageContext, planned: Result<&Plan, &Failure>, refused: Option<FormRejection>| {
-            let form = render_form(now, act, sent, &places, planned, refused);
-            PageContent::form(say.verb(act.verb), form)
-        };
-    if !sent.does {
-        let planned = look(now);
+    let page = |context: &PageContext,
+                planned: Result<&Plan, &Failure>,
+                rejection: Option<FormRejection>| {
+        let html = render_form(context, action, form, &candidates, planned, rejection);
+        PageContent::form(locale.action_label(action.kind), html)
+    };
+    if !form.is_submission {
+        let planned = compute_plan(context);
         // A nonexistent target gets no form.
         if let Err(failure) = &planned
             && failure.exit == CrmExit::NO_SUCH
-            && places.is_empty()
+            && candidates.is_empty()
         {
             return Err(failure.clone());
         }
-        return Ok(page(now, planned.as_ref(), None).into());
+        return Ok(page(context, planned.as_ref(), None).into());
     }
-    let is_sure = || match &act.whom {
+    let check_confirmation = || match &action.target {
         ActionTarget::Node(name)
-            if act.verb == UiActionKind::Fence && sent.get("sure") != Some(name) =>
+            if action.kind == UiActionKind::Fence && form.get("sure") != Some(name) =>
         {
             Err(FormRejection::new(
                 CrmExit::UNSAFE,
-                say.name_not_typed(name),
+                locale.name_not_typed(name),
             ))
         }
-        _ => reviewed_plan(say, sent),
+        _ => reviewed_plan(locale, form),
     };
-    let refused = match is_sure() {
-        Ok(mark) => match commit_change(now, change.clone(), commit_options(sent, mark)) {
-            Ok(_) => return Ok(PageResponse::See(act.target_path())),
+    let rejection = match check_confirmation() {
+        Ok(mark) => match commit_change(context, change.clone(), commit_options(form, mark)) {
+            Ok(_) => return Ok(PageResponse::Redirect(action.target_path())),
             Err(CommitRejection::Otherwise(plan)) => {
-                let refused = FormRejection::new(CrmExit::OLD, say.cluster_changed());
-                let content = page(now, Ok(&plan), Some(refused));
+                let rejection = FormRejection::new(CrmExit::OLD, locale.plan_changed());
+                let content = page(context, Ok(&plan), Some(rejection));
                 return Ok(PageResponse::Page(StatusCode::CONFLICT, content));
             }
             Err(CommitRejection::Failed(failure)) => FormRejection::from(&failure),
         },
-        Err(refused) => refused,
+        Err(rejection) => rejection,
     };
-    let (planned, status) = (look(now), refused.status);
-    let content = page(now, planned.as_ref(), Some(refused));
+    let (planned, status) = (compute_plan(context), rejection.status);
+    let content = page(context, planned.as_ref(), Some(rejection));
     Ok(PageResponse::Page(status, content))
 }
 
 /// Returns the commit options from the form.
 pub(super) fn commit_options(
-    sent: &FormFields,
+    form: &FormFields,
     mark: systole_admin::change::Mark,
 ) -> CommitOptions {
     CommitOptions {
         shown: Some(mark),
-        comment: sent.get("comment").map(str::to_owned),
-        confirm_within_s: sent.get("confirm").map(|_| CONFIRM_TIMEOUT_S),
+        comment: form.get("comment").map(str::to_owned),
+        confirm_within_s: form.get("confirm").map(|_| CONFIRM_TIMEOUT_S),
     }
 }
 
@@ -345,173 +353,183 @@ struct CandidateNode {
     node: String,
     /// Why the resource cannot run there, if it cannot.
     hindrance: Option<&'static str>,
-    is_there: bool,
+    is_current: bool,
     /// Whether this is the most likely choice for the action.
-    likely: bool,
+    is_default: bool,
 }
 
-fn candidate_nodes(now: &mut PageContext, act: &UiAction) -> Result<Vec<CandidateNode>, Failure> {
-    let ActionTarget::Resource(id) = &act.whom else {
+fn candidate_nodes(
+    context: &mut PageContext,
+    action: &UiAction,
+) -> Result<Vec<CandidateNode>, Failure> {
+    let ActionTarget::Resource(id) = &action.target else {
         return Ok(Vec::new());
     };
-    let asked = ExplainContext::load_current(&mut now.access)?;
-    let Some(found) = asked.find_resource(id) else {
-        return Err(unknown_resource_error(now.access.cib()?.root(), id));
+    let explain_context = ExplainContext::load_current(&mut context.access)?;
+    let Some(found) = explain_context.find_resource(id) else {
+        return Err(unknown_resource_error(context.access.cib()?.root(), id));
     };
-    let tables = score_tables(&asked, found);
-    let there = |node: &str| {
-        let row = now.board.find_row(id);
+    let tables = score_tables(&explain_context, found);
+    let runs_on = |node: &str| {
+        let row = context.dashboard.find_row(id);
         row.is_some_and(|row| row.on.iter().any(|(on, _)| on == node))
     };
-    let candidates = tables.first().map(|(_, all)| all.as_slice());
-    let mut places: Vec<CandidateNode> = candidates
+    let rows = tables.first().map(|(_, all)| all.as_slice());
+    let mut candidates: Vec<CandidateNode> = rows
         .unwrap_or_default()
         .iter()
         .map(|it| CandidateNode {
-            is_there: there(&it.node),
+            is_current: runs_on(&it.node),
             node: it.node.clone(),
             hindrance: it.hindrance,
-            likely: false,
+            is_default: false,
         })
         .collect();
     // A ban defaults to the current node, and a move to the first of the others.
-    let leaves = act.verb == UiActionKind::Ban;
-    if let Some(best) = places
+    let is_ban = action.kind == UiActionKind::Ban;
+    if let Some(best) = candidates
         .iter_mut()
-        .find(|it| it.is_there == leaves && it.hindrance.is_none())
+        .find(|it| it.is_current == is_ban && it.hindrance.is_none())
     {
-        best.likely = true;
+        best.is_default = true;
     }
-    Ok(places)
+    Ok(candidates)
 }
 
 fn render_form(
-    now: &PageContext,
-    act: &UiAction,
-    sent: &FormFields,
-    places: &[CandidateNode],
+    context: &PageContext,
+    action: &UiAction,
+    form: &FormFields,
+    candidates: &[CandidateNode],
     planned: Result<&Plan, &Failure>,
-    refused: Option<FormRejection>,
+    rejection: Option<FormRejection>,
 ) -> Markup {
-    let (say, path) = (now.say, act.path());
-    let (may, has_right) = (
-        now.check_allowed(act.verb.required_permission()),
-        now.check_permission(act.verb.required_permission()).is_ok(),
+    let (locale, path) = (context.locale, action.path());
+    let (allowed, has_permission) = (
+        context.check_allowed(action.kind.required_permission()),
+        context
+            .check_permission(action.kind.required_permission())
+            .is_ok(),
     );
-    let leads = match refused {
-        Some(refused) => Err(refused),
+    let preview = match rejection {
+        Some(rejection) => Err(rejection),
         None => planned.map_err(FormRejection::from),
     };
-    let (face, sentence, reason) = match leads {
+    let (style, sentence, reason) = match preview {
         Ok(plan) => {
-            let (mood, sentence) = describe_effect(say, &act.preview_subject(say, sent), plan);
-            let reason = action_help(say, act).map(|it| SourcedText::Own(it.to_owned()));
-            (mood.into(), sentence, reason)
+            let (health, sentence) =
+                describe_effect(locale, &action.preview_subject(locale, form), plan);
+            let reason =
+                action_help(locale, action).map(|it| SourcedText::Localized(it.to_owned()));
+            (health.into(), sentence, reason)
         }
         Err(it) => (StatusStyle::UNKNOWN, html! { (it.sentence) }, it.help),
     };
     html! {
-        section #asks class=(format!("answer {}", face.word)) aria-labelledby="plan-title" {
-            (act.breadcrumbs(say))
-            (render_icon(face.word))
+        section #asks class=(format!("answer {}", style.class)) aria-labelledby="plan-title" {
+            (action.breadcrumbs(locale))
+            (render_icon(style.class))
             h1 #plan-title tabindex="-1" aria-live="polite" { (sentence) }
             div.stack { @if let Some(line) = &reason { p { (line) } } }
         }
         form.tile #plan-form method="post" action=(path) data-plan=(format!("{path}/plan")) {
-            (render_fields(say, act, sent, places))
+            (render_fields(locale, action, form, candidates))
             div.stack #plan {
                 @if let Ok(plan) = planned {
-                    (render_plan(say, plan))
-                    @if act.verb == UiActionKind::Rollback { h2 { (say.what_changes()) } (render_diff(&plan.diff)) }
-                    @if act.verb == UiActionKind::Rollback { (render_commit_fields(now, sent)) }
+                    (render_plan(locale, plan))
+                    @if action.kind == UiActionKind::Rollback { h2 { (locale.configuration_diff()) } (render_diff(&plan.diff)) }
+                    @if action.kind == UiActionKind::Rollback { (render_commit_fields(context, form)) }
                     p { (shell_command(&plan.command)) }
                 }
-                @if let Err(why) = &may { p { small { (why) } } }
+                @if let Err(why) = &allowed { p { small { (why) } } }
             }
             p.row {
-                @if has_right { button.do disabled[may.is_err()] { (say.do_it(act.verb)) } }
-                " " button.no-script formaction=(format!("{path}/plan")) formnovalidate { (say.work_out_again()) }
-                " " a.button href=(act.target_path()) data-close { (say.leave_it()) }
+                @if has_permission { button.do disabled[allowed.is_err()] { (locale.submit_label(action.kind)) } }
+                " " button.no-script formaction=(format!("{path}/plan")) formnovalidate { (locale.update_preview()) }
+                " " a.button href=(action.target_path()) data-close { (locale.cancel()) }
             }
         }
     }
 }
 
 /// Returns a short explanation of the action for first-time users.
-fn action_help(say: Locale, act: &UiAction) -> Option<&'static str> {
-    Some(match (act.verb, &act.whom) {
-        (UiActionKind::Fence, _) => say.fencing_means(),
-        (UiActionKind::Standby, _) => say.standby_means(),
-        (UiActionKind::Maintenance, ActionTarget::Node(_)) => say.node_maintenance_means(),
-        (UiActionKind::Maintenance, _) => say.maintenance_means(),
-        (UiActionKind::Cleanup, _) => say.cleanup_means(),
+fn action_help(locale: Locale, action: &UiAction) -> Option<&'static str> {
+    Some(match (action.kind, &action.target) {
+        (UiActionKind::Fence, _) => locale.fencing_help(),
+        (UiActionKind::Standby, _) => locale.standby_help(),
+        (UiActionKind::Maintenance, ActionTarget::Node(_)) => locale.node_maintenance_help(),
+        (UiActionKind::Maintenance, _) => locale.maintenance_help(),
+        (UiActionKind::Cleanup, _) => locale.cleanup_help(),
         _ => return None,
     })
 }
 
 /// Formats a lifetime for display.
-fn format_lifetime(say: Locale, value: &str) -> String {
+fn format_lifetime(locale: Locale, value: &str) -> String {
     match value.split_at(value.len() - 1) {
-        (count, "m") if let Ok(count) = count.parse() => say.minutes(count),
-        (count, "h") if let Ok(count) = count.parse() => say.hours(count),
-        _ => say.for_good().to_owned(),
+        (count, "m") if let Ok(count) = count.parse() => locale.minutes(count),
+        (count, "h") if let Ok(count) = count.parse() => locale.hours(count),
+        _ => locale.lifetime_forever().to_owned(),
     }
 }
 
 fn render_fields(
-    say: Locale,
-    act: &UiAction,
-    sent: &FormFields,
-    places: &[CandidateNode],
+    locale: Locale,
+    action: &UiAction,
+    form: &FormFields,
+    candidates: &[CandidateNode],
 ) -> Markup {
-    let chosen = sent.get("for").unwrap_or(DEFAULT_LIFETIME);
+    let chosen = form.get("for").unwrap_or(DEFAULT_LIFETIME);
     html! {
-        @if !places.is_empty() {
+        @if !candidates.is_empty() {
             fieldset {
-                legend { @if act.verb == UiActionKind::Move { (say.move_it_to()) } @else { (say.keep_it_off()) } }
-                @for it in places {
-                    @let moves = act.verb == UiActionKind::Move;
-                    @let off = it.hindrance.is_some() && moves || it.is_there && moves;
+                legend { @if action.kind == UiActionKind::Move { (locale.move_to()) } @else { (locale.ban_from()) } }
+                @for it in candidates {
+                    @let moves = action.kind == UiActionKind::Move;
+                    @let is_disabled = it.hindrance.is_some() && moves || it.is_current && moves;
                     label.choice {
-                        input type="radio" name="to" value=(it.node) checked[sent.get("to") == Some(&it.node)] disabled[off];
+                        input type="radio" name="to" value=(it.node) checked[form.get("to") == Some(&it.node)] disabled[is_disabled];
                         (isolated_name(&it.node))
-                        @match (it.hindrance, it.is_there) {
+                        @match (it.hindrance, it.is_current) {
                             (Some(why), _) => { " " small { (crm_message(why)) } }
-                            (None, true) => { " " small { (say.it_is_there()) } }
+                            (None, true) => { " " small { (locale.current_node()) } }
                             _ => {}
                         }
                     }
                 }
             }
             label.field {
-                (say.for_how_long()) " "
+                (locale.lifetime()) " "
                 select name="for" {
-                    @for value in MOVE_LIFETIMES { option value=(value) selected[value == chosen] { (format_lifetime(say, value)) } }
+                    @for value in MOVE_LIFETIMES { option value=(value) selected[value == chosen] { (format_lifetime(locale, value)) } }
                 }
             }
         }
-        @if act.verb == UiActionKind::Fence && let ActionTarget::Node(node) = &act.whom {
+        @if action.kind == UiActionKind::Fence && let ActionTarget::Node(node) = &action.target {
             label.field {
-                (say.type_its_name()) " "
+                (locale.type_node_name()) " "
                 input name="sure" required autocomplete="off" autocapitalize="off" spellcheck="false" size="20"
-                    value=(sent.get("sure").unwrap_or_default()) placeholder=(node);
+                    value=(form.get("sure").unwrap_or_default()) placeholder=(node);
             }
         }
     }
 }
 
 /// Renders the comment field and the automatic rollback option.
-pub(super) fn render_commit_fields(now: &PageContext, sent: &FormFields) -> Markup {
-    let (say, may) = (now.say, now.check_allowed(UiPermission::Try));
+pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> Markup {
+    let (locale, allowed) = (
+        context.locale,
+        context.check_allowed(UiPermission::ConfigureWithRollback),
+    );
     // An unticked checkbox is not submitted. The comment field shows whether the form was displayed
     // before.
-    let confirm = sent.raw_text("comment").is_none() || sent.get("confirm").is_some();
+    let confirm = form.raw_text("comment").is_none() || form.get("confirm").is_some();
     html! {
-        label.field { (say.what_is_it_for()) " " input name="comment" size="40" value=(sent.get("comment").unwrap_or_default()); }
+        label.field { (locale.comment()) " " input name="comment" size="40" value=(form.get("comment").unwrap_or_default()); }
         label.choice {
-            input type="checkbox" name="confirm" value="yes" checked[confirm && may.is_ok()] disabled[may.is_err()];
-            (say.returns_by_itself(CONFIRM_TIMEOUT_S / 60))
-            @if let Err(why) = &may { " " small { (why) } }
+            input type="checkbox" name="confirm" value="yes" checked[confirm && allowed.is_ok()] disabled[allowed.is_err()];
+            (locale.roll_back_automatically(CONFIRM_TIMEOUT_S / 60))
+            @if let Err(why) = &allowed { " " small { (why) } }
         }
     }
 }

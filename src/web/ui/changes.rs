@@ -20,49 +20,52 @@ use systole_admin::show::changes::{lines_changed, text_of};
 const MAX_NAMED_OBJECTS: usize = 4;
 
 /// Returns the author of a change, by name if known.
-pub(super) fn author_name(say: Locale, entry: &HistoryEntry) -> String {
+pub(super) fn author_name(locale: Locale, entry: &HistoryEntry) -> String {
     match entry.user.as_str() {
-        "" if entry.uid.is_none() => say.the_cluster_itself().to_owned(),
+        "" if entry.uid.is_none() => locale.the_cluster_itself().to_owned(),
         "" => format_author(entry),
         user => user.to_owned(),
     }
 }
 
 /// Renders the changes as a table, newest first.
-pub(super) fn render_table(say: Locale, log: &[HistoryEntry]) -> Markup {
+pub(super) fn render_table(locale: Locale, log: &[HistoryEntry]) -> Markup {
     html! {
         table {
-            thead { tr { th scope="col" { (say.change()) } th scope="col" { (say.when()) } th scope="col" { (say.by()) } th scope="col" { (say.what()) } } }
+            thead { tr { th scope="col" { (locale.change()) } th scope="col" { (locale.when()) } th scope="col" { (locale.by()) } th scope="col" { (locale.what()) } } }
             tbody {
                 @for entry in log.iter().rev() {
                     tr {
                         th scope="row" { a href=(format!("/configuration/changes/{}", entry.number)) { (entry.number) } }
                         td { (render_time(entry.time_s, "short")) }
-                        td { (isolated_name(&author_name(say, entry))) }
-                        td { (render_summary(say, entry)) }
+                        td { (isolated_name(&author_name(locale, entry))) }
+                        td { (render_summary(locale, entry)) }
                     }
                 }
             }
         }
-        @if log.is_empty() { p { (say.no_change_remembered()) } }
+        @if log.is_empty() { p { (locale.no_changes_recorded()) } }
     }
 }
 
 /// Renders the change's comment, or else its affected objects.
-fn render_summary(say: Locale, entry: &HistoryEntry) -> Markup {
+fn render_summary(locale: Locale, entry: &HistoryEntry) -> Markup {
     let objects = entry.objects.iter().take(MAX_NAMED_OBJECTS);
     html! {
         @if entry.comment.is_empty() {
-            @for (at, it) in objects.enumerate() { @if at > 0 { (say.list_separator()) } (isolated_name(&it.to_string())) }
-            @if entry.objects.len() > MAX_NAMED_OBJECTS { (say.list_separator()) (say.others_more(entry.objects.len() - MAX_NAMED_OBJECTS)) }
+            @for (at, it) in objects.enumerate() { @if at > 0 { (locale.list_separator()) } (isolated_name(&it.to_string())) }
+            @if entry.objects.len() > MAX_NAMED_OBJECTS { (locale.list_separator()) (locale.more_objects(entry.objects.len() - MAX_NAMED_OBJECTS)) }
         } @else { (isolated_name(&entry.comment)) }
     }
 }
 
 /// Renders the page of one change.
-pub(super) fn render_detail(now: &mut PageContext, number: u64) -> Result<PageContent, Failure> {
-    let say = now.say;
-    let access = &mut *now.user_access();
+pub(super) fn render_detail(
+    context: &mut PageContext,
+    number: u64,
+) -> Result<PageContent, Failure> {
+    let locale = context.locale;
+    let access = &mut *context.user_access();
     let it = fetch_entry(access, number)?;
     let newest = fetch_entries(access, AdminRequest::Log { last: 1 })?;
     let is_newest = newest.last().is_some_and(|last| last.number == number);
@@ -75,36 +78,36 @@ pub(super) fn render_detail(now: &mut PageContext, number: u64) -> Result<PageCo
     let after = configuration_after(&it).ok();
     let changed = match (&before, &after) {
         (Some(before), Some(after)) => render_diff(&lines_changed(before, after)),
-        _ => html! { p { (say.not_kept()) } },
+        _ => html! { p { (locale.diff_unavailable()) } },
     };
-    let sentence = say.change_made_by(number, &author_name(say, &it));
+    let sentence = locale.change_made_by(number, &author_name(locale, &it));
     let reason = html! {
         @if !it.comment.is_empty() { p { q { (isolated_name(&it.comment)) } } }
         p {
             (render_time(it.time_s, "day"))
-            @if !it.node.is_empty() { " \u{b7} " (say.on_node(&isolated_name(&it.node))) }
-            @if !it.client.is_empty() { " \u{b7} " (say.with_tool(&isolated_name(&it.client))) }
+            @if !it.node.is_empty() { " \u{b7} " (locale.on_node(&isolated_name(&it.node))) }
+            @if !it.client.is_empty() { " \u{b7} " (locale.with_tool(&isolated_name(&it.client))) }
             " \u{b7} "
-            a href="/configuration" { (say.all_changes()) }
+            a href="/configuration" { (locale.all_changes()) }
         }
     };
-    let back = html! {
+    let rollback = html! {
         @if before.is_some() {
-            h3 { (say.before_this_change()) }
-            (render_buttons(now, &ActionTarget::Change(number - 1), &[UiActionKind::Rollback]))
+            h3 { (locale.before_this_change()) }
+            (render_buttons(context, &ActionTarget::Change(number - 1), &[UiActionKind::Rollback]))
         }
         @if after.is_some() && !is_newest {
-            h3 { (say.after_this_change()) }
-            (render_buttons(now, &ActionTarget::Change(number), &[UiActionKind::Rollback]))
+            h3 { (locale.after_this_change()) }
+            (render_buttons(context, &ActionTarget::Change(number), &[UiActionKind::Rollback]))
         }
     };
-    let left = tile("changed", say.what_changed(), "", &changed);
+    let left = tile("changed", locale.change_diff(), "", &changed);
     let right = html! {
-        (tile("back", say.the_way_back(), say.nodes_stay(), &back))
+        (tile("back", locale.rollback(), locale.nodes_unaffected(), &rollback))
         @if let Some(after) = &after {
-            (tile("after", say.all_of_it(), "", &html! { details #whole { summary { (say.show_it()) } pre { (text_of(after)) } } }))
+            (tile("after", locale.full_configuration(), "", &html! { details #whole { summary { (locale.show_configuration()) } pre { (text_of(after)) } } }))
         }
     };
     let body = html! { (render_headline(DashboardHealth::Ok.into(), &sentence, &reason)) (two_columns(&left, &right)) };
-    Ok(PageContent::new(say.change_number(number), body))
+    Ok(PageContent::new(locale.change_number(number), body))
 }

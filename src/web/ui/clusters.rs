@@ -15,28 +15,39 @@ use crate::i18n::Locale;
 use systole_admin::analysis::dashboard::DashboardHealth;
 
 /// Returns this cluster's summary as JSON, for other clusters' overviews.
-pub(super) fn own_summary_json(now: &PageContext) -> String {
-    let quorate = now.status().quorate;
-    let verdicts = now.verdicts.as_deref();
-    let said = |say| choose_headline(say, &now.board, quorate, now.node_name(), verdicts);
-    let all = Locale::ALL.map(|say| (say.lang(), said(say).sentence));
+pub(super) fn own_summary_json(context: &PageContext) -> String {
+    let quorate = context.status().quorate;
+    let forecast = context.forecast.as_deref();
+    let headline = |locale| {
+        choose_headline(
+            locale,
+            &context.dashboard,
+            quorate,
+            context.node_name(),
+            forecast,
+        )
+    };
+    let all = Locale::ALL.map(|locale| (locale.lang(), headline(locale).sentence));
     let answer: serde_json::Map<_, _> = all
         .into_iter()
         .map(|(lang, sentence)| (lang.to_owned(), sentence.into()))
         .collect();
-    let told = json!({
-        "cluster": now.status().name,
-        "state": said(Locale::En).face.word,
+    let summary = json!({
+        "cluster": context.status().name,
+        "state": headline(Locale::En).style.class,
         "quorate": quorate,
         "answer": answer,
     });
-    format!("{told}\n")
+    format!("{summary}\n")
 }
 
 /// Returns a cluster's reported state.
 fn cluster_severity(it: &MonitoredCluster) -> DashboardHealth {
-    let told = it.heard.as_ref().filter(|_| it.silent.is_none());
-    match told.map(|(_, told)| told.state.as_str()) {
+    let summary = it
+        .last_response
+        .as_ref()
+        .filter(|_| it.unreachable.is_none());
+    match summary.map(|(_, summary)| summary.state.as_str()) {
         Some("bad") => DashboardHealth::Bad,
         Some("warn") => DashboardHealth::Warn,
         Some("ok") => DashboardHealth::Ok,
@@ -46,64 +57,67 @@ fn cluster_severity(it: &MonitoredCluster) -> DashboardHealth {
 }
 
 /// Renders the view.
-pub(super) fn render_view(say: Locale, all: &[MonitoredCluster]) -> PageContent {
+pub(super) fn render_view(locale: Locale, all: &[MonitoredCluster]) -> PageContent {
     let mut rows: Vec<(DashboardHealth, &MonitoredCluster)> =
         all.iter().map(|it| (cluster_severity(it), it)).collect();
     // An unreachable cluster ranks right after those that are down.
-    let rank = |mood: DashboardHealth| match mood {
+    let rank = |health: DashboardHealth| match health {
         DashboardHealth::Bad => 0,
         DashboardHealth::Unsure => 1,
         DashboardHealth::Warn => 2,
         DashboardHealth::Ok | DashboardHealth::Meant => 3,
     };
-    rows.sort_by_key(|(mood, it)| (rank(*mood), it.name.as_str()));
-    let of = |wanted: DashboardHealth| rows.iter().filter(|(mood, _)| *mood == wanted).count();
-    let (bad, silent) = (of(DashboardHealth::Bad), of(DashboardHealth::Unsure));
-    let (face, sentence) = match (rows.len(), bad, silent) {
-        (0, ..) => (DashboardHealth::Meant, say.no_clusters().to_owned()),
-        (1, 1, _) => (DashboardHealth::Bad, say.the_cluster_is_down().to_owned()),
+    rows.sort_by_key(|(health, it)| (rank(*health), it.name.as_str()));
+    let of = |wanted: DashboardHealth| rows.iter().filter(|(health, _)| *health == wanted).count();
+    let (bad, unreachable) = (of(DashboardHealth::Bad), of(DashboardHealth::Unsure));
+    let (style, sentence) = match (rows.len(), bad, unreachable) {
+        (0, ..) => (DashboardHealth::Meant, locale.no_clusters().to_owned()),
+        (1, 1, _) => (
+            DashboardHealth::Bad,
+            locale.the_cluster_is_down().to_owned(),
+        ),
         (1, 0, 1) => (
             DashboardHealth::Unsure,
-            say.the_cluster_is_silent().to_owned(),
+            locale.cluster_not_responding().to_owned(),
         ),
-        (all, 0, 0) => (DashboardHealth::Ok, say.clusters_are_well(all)),
-        (all, 0, silent) => (
+        (all, 0, 0) => (DashboardHealth::Ok, locale.no_cluster_down(all)),
+        (all, 0, unreachable) => (
             DashboardHealth::Unsure,
-            say.clusters_are_silent(silent, all),
+            locale.clusters_not_responding(unreachable, all),
         ),
-        (all, bad, _) => (DashboardHealth::Bad, say.clusters_are_down(bad, all)),
+        (all, bad, _) => (DashboardHealth::Bad, locale.clusters_are_down(bad, all)),
     };
     let table = html! {
         table {
-            thead { tr { th scope="col" { (say.cluster()) } th scope="col" { (say.in_short()) } } }
-            tbody { @for (mood, it) in &rows { (render_row(say, *mood, it)) } }
+            thead { tr { th scope="col" { (locale.cluster()) } th scope="col" { (locale.cluster_status()) } } }
+            tbody { @for (health, it) in &rows { (render_row(locale, *health, it)) } }
         }
     };
     let body = html! {
-        (render_headline(face.into(), &sentence, &html! {}))
-        @if rows.is_empty() { (render_setup_instructions(say)) } @else { (tile("clusters", say.clusters(), "", &table)) }
+        (render_headline(style.into(), &sentence, &html! {}))
+        @if rows.is_empty() { (render_setup_instructions(locale)) } @else { (tile("clusters", locale.clusters(), "", &table)) }
     };
     let mut content = PageContent::new(sentence, body);
     content.down = bad;
     content
 }
 
-fn render_row(say: Locale, mood: DashboardHealth, it: &MonitoredCluster) -> Markup {
-    let heard = it.heard.as_ref();
-    let sentence = heard.and_then(|(_, told)| {
-        let answer = told.answer.get(say.lang());
-        answer.or_else(|| told.answer.get("en"))
+fn render_row(locale: Locale, health: DashboardHealth, it: &MonitoredCluster) -> Markup {
+    let last_response = it.last_response.as_ref();
+    let sentence = last_response.and_then(|(_, summary)| {
+        let answer = summary.answer.get(locale.lang());
+        answer.or_else(|| summary.answer.get("en"))
     });
     html! {
         tr {
             th scope="row" { a href=(it.link) { (isolated_name(&it.name)) } }
             td {
-                @match &it.silent {
+                @match &it.unreachable {
                     Some((since_s, why)) => {
-                        (status_badge(mood, say.silent_since(&render_time(*since_s, "short"))))
+                        (status_badge(health, locale.not_responding_since(&render_time(*since_s, "short"))))
                         " " small { (crm_message(why)) }
                     }
-                    None => (status_badge(mood, sentence.map_or(say.being_asked(), String::as_str))),
+                    None => (status_badge(health, sentence.map_or(locale.checking(), String::as_str))),
                 }
             }
         }
@@ -111,19 +125,19 @@ fn render_row(say: Locale, mood: DashboardHealth, it: &MonitoredCluster) -> Mark
 }
 
 /// Renders instructions for adding a cluster.
-fn render_setup_instructions(say: Locale) -> Markup {
+fn render_setup_instructions(locale: Locale) -> Markup {
     let steps = html! {
         ol.steps {
             li.stack {
-                h3 { (say.let_it_be_asked()) }
+                h3 { (locale.create_read_only_token()) }
                 p { (shell_command("systole token --web --name overview --scope read --valid 3650d > bank.token")) }
                 p { (shell_command("systole token --web --authority >> bank.token")) }
             }
             li.stack {
-                h3 { (say.name_it_here()) }
+                h3 { (locale.add_cluster_to_settings()) }
                 pre tabindex="0" { "[web]\nclusters = [\n  { name = \"bank\", addresses = [\"bank1\", \"bank2\"], token-file = \"/etc/systole/bank.token\" },\n]\n" }
             }
         }
     };
-    tile("steps", say.to_begin(), "", &steps)
+    tile("steps", locale.getting_started(), "", &steps)
 }

@@ -16,35 +16,38 @@ const WRAP_THRESHOLD: usize = 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StatusStyle {
     /// The name of both the icon and the CSS class.
-    pub(super) word: &'static str,
+    pub(super) class: &'static str,
     /// Whether the whole banner is red: only when a service is down, quorum is lost or the daemon
     /// is down.
-    pub(super) lit: bool,
+    pub(super) is_alert: bool,
 }
 
 impl StatusStyle {
     /// The all-red alert style.
     pub(super) const ALERT: StatusStyle = StatusStyle {
-        word: "bad",
-        lit: true,
+        class: "bad",
+        is_alert: true,
     };
     /// The style for an unknown state.
     pub(super) const UNKNOWN: StatusStyle = StatusStyle {
-        word: "unsure",
-        lit: false,
+        class: "unsure",
+        is_alert: false,
     };
 }
 
 impl From<DashboardHealth> for StatusStyle {
-    fn from(mood: DashboardHealth) -> Self {
-        let word = match mood {
+    fn from(health: DashboardHealth) -> Self {
+        let class = match health {
             DashboardHealth::Bad => "bad",
             DashboardHealth::Warn => "warn",
             DashboardHealth::Unsure => "unsure",
             DashboardHealth::Ok => "ok",
             DashboardHealth::Meant => "meant",
         };
-        Self { word, lit: false }
+        Self {
+            class,
+            is_alert: false,
+        }
     }
 }
 
@@ -54,9 +57,9 @@ pub(super) fn render_icon(kind: &str) -> Markup {
 }
 
 /// Renders a status icon, always with a text label.
-pub(super) fn status_badge(mood: DashboardHealth, words: impl Render) -> Markup {
-    let word = StatusStyle::from(mood).word;
-    html! { span class=(format!("state {word}")) { (render_icon(word)) span { (words) } } }
+pub(super) fn status_badge(health: DashboardHealth, label: impl Render) -> Markup {
+    let class = StatusStyle::from(health).class;
+    html! { span class=(format!("state {class}")) { (render_icon(class)) span { (label) } } }
 }
 
 /// Renders a name with its text direction isolated.
@@ -107,7 +110,7 @@ pub(super) fn crm_message(text: &str) -> Markup {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SourcedText {
     /// A localized UI string.
-    Own(String),
+    Localized(String),
     /// An English message from `crm`.
     Crm(String),
 }
@@ -116,7 +119,7 @@ impl SourcedText {
     /// Returns the plain text.
     pub(super) fn text(&self) -> &str {
         match self {
-            Self::Own(text) | Self::Crm(text) => text,
+            Self::Localized(text) | Self::Crm(text) => text,
         }
     }
 }
@@ -124,7 +127,7 @@ impl SourcedText {
 impl Render for SourcedText {
     fn render(&self) -> Markup {
         match self {
-            Self::Own(text) => message_with_commands(text),
+            Self::Localized(text) => message_with_commands(text),
             Self::Crm(text) => crm_message(text),
         }
     }
@@ -150,22 +153,22 @@ pub(super) fn format_datetime(time_s: i64) -> String {
 }
 
 /// Renders a time in UTC, which the script converts to local time. `show` selects the format.
-pub(super) fn render_time(time_s: i64, show: &str) -> Markup {
+pub(super) fn render_time(time_s: i64, format: &str) -> Markup {
     let utc = format_datetime(time_s);
-    let text = match show {
+    let text = match format {
         "clock" => utc.get(11..19),
         "short" | "left" => utc.get(11..16),
         _ => utc.get(..16),
     };
     let text = text.unwrap_or(&utc).replace('T', " ");
-    html! { time datetime=(utc) data-show=(show) { (text) " UTC" } }
+    html! { time datetime=(utc) data-show=(format) { (text) " UTC" } }
 }
 
 /// Renders a time given in milliseconds.
-pub(super) fn render_time_ms(time_ms: i64, show: &str) -> Markup {
+pub(super) fn render_time_ms(time_ms: i64, format: &str) -> Markup {
     let (second, ms) = (time_ms.div_euclid(1000), time_ms.rem_euclid(1000));
-    if show != "ms" {
-        return render_time(second, show);
+    if format != "ms" {
+        return render_time(second, format);
     }
     let utc = format_datetime(second);
     let whole = utc.trim_end_matches('Z');
@@ -174,12 +177,16 @@ pub(super) fn render_time_ms(time_ms: i64, show: &str) -> Markup {
 }
 
 /// Renders the page headline: a one-sentence summary with details.
-pub(super) fn render_headline(face: StatusStyle, sentence: impl Render, reason: &Markup) -> Markup {
-    let word = face.word;
-    let lit = if face.lit { " lit" } else { "" };
+pub(super) fn render_headline(
+    style: StatusStyle,
+    sentence: impl Render,
+    reason: &Markup,
+) -> Markup {
+    let class = style.class;
+    let lit = if style.is_alert { " lit" } else { "" };
     html! {
-        section #answer class=(format!("answer {word}{lit}")) aria-labelledby="said" {
-            (render_icon(word))
+        section #answer class=(format!("answer {class}{lit}")) aria-labelledby="said" {
+            (render_icon(class))
             h1 #said { (sentence) }
             div.stack { (reason) }
         }
@@ -202,17 +209,17 @@ pub(super) fn submit_button(
     key: &str,
     value: &str,
     text: &str,
-    line: &str,
-    may: &Result<(), Markup>,
+    command: &str,
+    allowed: &Result<(), Markup>,
 ) -> Markup {
     html! {
-        button name=(key) value=(value) disabled[may.is_err()] { (text) code { (line) } }
+        button name=(key) value=(value) disabled[allowed.is_err()] { (text) code { (command) } }
     }
 }
 
 /// Renders an action button, which links to the action's preview page.
-pub(super) fn action_button(text: &str, line: &str, path: &str) -> Markup {
-    html! { a.button href=(path) data-dialog { (text) code { (line) } } }
+pub(super) fn action_button(text: &str, command: &str, path: &str) -> Markup {
+    html! { a.button href=(path) data-dialog { (text) code { (command) } } }
 }
 
 /// Renders two columns, side by side if there is room.
@@ -223,13 +230,13 @@ pub(super) fn two_columns(left: &Markup, right: &Markup) -> Markup {
 /// Renders a list of events, which the caller passes newest first.
 pub(super) fn event_list<'e>(
     events: impl Iterator<Item = &'e ClusterEventRecord>,
-    show: &str,
+    format: &str,
 ) -> Markup {
     html! {
         ol.log {
             @for event in events {
                 li {
-                    (render_time(event.time_s, show))
+                    (render_time(event.time_s, format))
                     span {
                         @if event.failed { (status_badge(DashboardHealth::Bad, crm_message(&event.text))) } @else { (crm_message(&event.text)) }
                     }
@@ -240,9 +247,9 @@ pub(super) fn event_list<'e>(
 }
 
 /// Renders a tile of shell commands with their descriptions.
-pub(super) fn commands_tile(say: Locale, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
+pub(super) fn commands_tile(locale: Locale, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
     let body = html! {
-        dl.facts { @for (what, line) in all { dt { (what) } dd { (shell_command(line)) } } }
+        dl.facts { @for (description, command) in all { dt { (description) } dd { (shell_command(command)) } } }
     };
-    tile(id, title, say.in_a_shell(), &body)
+    tile(id, title, locale.in_a_shell(), &body)
 }

@@ -53,16 +53,16 @@ enum DraftCheck {
     /// The text has not been edited.
     Untouched,
     /// The text is valid and has this plan.
-    Leads(Box<Plan>, Vec<String>),
+    Valid(Box<Plan>, Vec<String>),
     /// The text is invalid.
-    Wrong(Failure),
+    Invalid(Failure),
     /// The configuration has changed in the meantime.
-    Overtaken(ConcurrentChanges),
+    Conflict(ConcurrentChanges),
 }
 
 /// Concurrent changes by other users.
 struct ConcurrentChanges {
-    who: Vec<HistoryEntry>,
+    entries: Vec<HistoryEntry>,
     theirs: String,
     yours: String,
     /// Whether the base configuration of the edit is still retained.
@@ -71,95 +71,97 @@ struct ConcurrentChanges {
 
 /// Renders the editor, or commits the submitted text.
 pub(super) fn handle_request(
-    now: &mut PageContext,
-    sent: &FormFields,
+    context: &mut PageContext,
+    form: &FormFields,
 ) -> Result<PageResponse, Failure> {
-    let say = now.say;
-    let (Some(text), Some(version)) = (sent.raw_text("text"), sent.get("version")) else {
-        let written = EditorDraft {
-            text: configuration_text(now.cib()),
-            version: now.version(),
+    let locale = context.locale;
+    let (Some(text), Some(version)) = (form.raw_text("text"), form.get("version")) else {
+        let draft = EditorDraft {
+            text: configuration_text(context.cib()),
+            version: context.version(),
             is_changed: false,
         };
-        return Ok(render_page(now, sent, &written, &DraftCheck::Untouched, None)?.into());
+        return Ok(render_page(context, form, &draft, &DraftCheck::Untouched, None)?.into());
     };
-    let mut written = EditorDraft {
+    let mut draft = EditorDraft {
         text,
         version: version.to_owned(),
         is_changed: true,
     };
-    let newest = match now.user_access().cib() {
+    let newest = match context.user_access().cib() {
         Ok(newest) => newest,
         // Without quorum nothing can be changed; keep the user's text in the editor.
         Err(failure) => {
             let status = failure_http_status(&failure);
-            let content = render_page(now, sent, &written, &DraftCheck::Wrong(failure), None)?;
+            let content = render_page(context, form, &draft, &DraftCheck::Invalid(failure), None)?;
             return Ok(PageResponse::Page(status, content));
         }
     };
-    let is_newest = |written: &EditorDraft| written.version == config_version(&newest);
+    let is_newest = |draft: &EditorDraft| draft.version == config_version(&newest);
     let mut notes = Vec::new();
-    if sent.get("merge").is_some() && !is_newest(&written) {
-        notes = rebase_draft(now, &mut written, &newest)?;
+    if form.get("merge").is_some() && !is_newest(&draft) {
+        notes = rebase_draft(context, &mut draft, &newest)?;
     }
-    if !is_newest(&written) {
-        let verdict = DraftCheck::Overtaken(find_concurrent_changes(now, &written, &newest)?);
-        let content = render_page(now, sent, &written, &verdict, None)?;
-        let status = match sent.does {
+    if !is_newest(&draft) {
+        let check = DraftCheck::Conflict(find_concurrent_changes(context, &draft, &newest)?);
+        let content = render_page(context, form, &draft, &check, None)?;
+        let status = match form.is_submission {
             true => StatusCode::PRECONDITION_FAILED,
             false => StatusCode::OK,
         };
         return Ok(PageResponse::Page(status, content));
     }
     let change = ChangeRequest::Text {
-        text: written.text.clone(),
+        text: draft.text.clone(),
         language: Some(InputFormat::Crm),
         how: LoadMode::Replace,
     };
-    let mut refused = None;
-    if sent.does {
-        let is_other = |seen: &str| seen != digest_of(&written);
-        refused = match reviewed_plan(say, sent) {
-            Err(refused) => Some(refused),
-            Ok(_) if sent.get("seen").is_some_and(is_other) => {
-                Some(FormRejection::new(CrmExit::OLD, say.another_text()))
-            }
-            Ok(mark) => match commit_change(now, change.clone(), commit_options(sent, mark)) {
-                Ok(_) => return Ok(PageResponse::See("/configuration".to_owned())),
-                Err(CommitRejection::Otherwise(_)) => {
-                    Some(FormRejection::new(CrmExit::OLD, say.cluster_moved_on()))
-                }
+    let mut rejection = None;
+    if form.is_submission {
+        let is_other = |digest: &str| digest != digest_of(&draft);
+        rejection = match reviewed_plan(locale, form) {
+            Err(rejection) => Some(rejection),
+            Ok(_) if form.get("seen").is_some_and(is_other) => Some(FormRejection::new(
+                CrmExit::OLD,
+                locale.text_edited_after_preview(),
+            )),
+            Ok(mark) => match commit_change(context, change.clone(), commit_options(form, mark)) {
+                Ok(_) => return Ok(PageResponse::Redirect("/configuration".to_owned())),
+                Err(CommitRejection::Otherwise(_)) => Some(FormRejection::new(
+                    CrmExit::OLD,
+                    locale.cluster_state_changed(),
+                )),
                 Err(CommitRejection::Failed(failure)) => Some(FormRejection::from(&failure)),
             },
         };
         // Another user committed a change while this one was being processed.
-        let newest = now.user_access().cib().unwrap_or(newest);
-        if written.version != config_version(&newest) {
-            let verdict = DraftCheck::Overtaken(find_concurrent_changes(now, &written, &newest)?);
-            let content = render_page(now, sent, &written, &verdict, None)?;
+        let newest = context.user_access().cib().unwrap_or(newest);
+        if draft.version != config_version(&newest) {
+            let check = DraftCheck::Conflict(find_concurrent_changes(context, &draft, &newest)?);
+            let content = render_page(context, form, &draft, &check, None)?;
             return Ok(PageResponse::Page(StatusCode::PRECONDITION_FAILED, content));
         }
     }
-    let verdict = match plan(&mut *now.user_access(), &change) {
-        Ok(plan) => DraftCheck::Leads(Box::new(plan), notes),
-        Err(failure) => DraftCheck::Wrong(failure),
+    let check = match plan(&mut *context.user_access(), &change) {
+        Ok(plan) => DraftCheck::Valid(Box::new(plan), notes),
+        Err(failure) => DraftCheck::Invalid(failure),
     };
     // Without a rejection, this was only a validation request.
-    let status = refused.as_ref().map_or(StatusCode::OK, |it| it.status);
-    let content = render_page(now, sent, &written, &verdict, refused)?;
+    let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
+    let content = render_page(context, form, &draft, &check, rejection)?;
     Ok(PageResponse::Page(status, content))
 }
 
 /// Returns the digest of the previewed text, since a different text may have the same plan.
-fn digest_of(written: &EditorDraft) -> String {
-    crate::xml::digest::bytes(written.text.as_bytes())
+fn digest_of(draft: &EditorDraft) -> String {
+    crate::xml::digest::bytes(draft.text.as_bytes())
 }
 
 /// Carries the comment and rollback option in hidden fields while their inputs are not shown.
-pub(super) fn hidden_commit_fields(sent: &FormFields) -> Markup {
+pub(super) fn hidden_commit_fields(form: &FormFields) -> Markup {
     html! {
         @for key in ["comment", "confirm"] {
-            @if let Some(value) = sent.raw_text(key) { input type="hidden" name=(key) value=(value); }
+            @if let Some(value) = form.raw_text(key) { input type="hidden" name=(key) value=(value); }
         }
     }
 }
@@ -170,21 +172,21 @@ fn configuration_text(cib: &Cib) -> String {
 
 /// Returns the base configuration of an edit, if still retained, and the changes since.
 fn base_and_changes_since(
-    now: &PageContext,
+    context: &PageContext,
     version: &str,
 ) -> Result<(Option<Element>, Vec<HistoryEntry>), Failure> {
-    let access = &mut *now.user_access();
+    let access = &mut *context.user_access();
     let mut all = fetch_entries(
         access,
         AdminRequest::Log {
             last: RETAINED_VERSIONS,
         },
     )?;
-    let is_it = |entry: &HistoryEntry| {
+    let is_base = |entry: &HistoryEntry| {
         let rest = entry.version.strip_prefix(version);
         rest.is_some_and(|rest| rest.starts_with('.'))
     };
-    let Some(at) = all.iter().rposition(is_it) else {
+    let Some(at) = all.iter().rposition(is_base) else {
         return Ok((None, all));
     };
     let later = all.split_off(at + 1);
@@ -195,14 +197,14 @@ fn base_and_changes_since(
 }
 
 fn find_concurrent_changes(
-    now: &PageContext,
-    written: &EditorDraft,
+    context: &PageContext,
+    draft: &EditorDraft,
     newest: &Cib,
 ) -> Result<ConcurrentChanges, Failure> {
-    let (base, who) = base_and_changes_since(now, &written.version)?;
+    let (base, entries) = base_and_changes_since(context, &draft.version)?;
     let Some(base) = base else {
         return Ok(ConcurrentChanges {
-            who,
+            entries,
             theirs: String::new(),
             yours: String::new(),
             can_merge: false,
@@ -210,9 +212,9 @@ fn find_concurrent_changes(
     };
     let theirs = newest.configuration().map(|it| lines_changed(&base, it));
     let base = text_of(&base);
-    let yours = TextDiff::from_lines(base.as_str(), written.text.as_str());
+    let yours = TextDiff::from_lines(base.as_str(), draft.text.as_str());
     Ok(ConcurrentChanges {
-        who,
+        entries,
         theirs: theirs.unwrap_or_default(),
         yours: yours.unified_diff().context_radius(1).to_string(),
         can_merge: true,
@@ -221,125 +223,127 @@ fn find_concurrent_changes(
 
 /// Rebases the user's text onto the latest configuration. Returns notes about conflicts.
 fn rebase_draft(
-    now: &PageContext,
-    written: &mut EditorDraft,
+    context: &PageContext,
+    draft: &mut EditorDraft,
     newest: &Cib,
 ) -> Result<Vec<String>, Failure> {
-    let (Some(base), _) = base_and_changes_since(now, &written.version)? else {
+    let (Some(base), _) = base_and_changes_since(context, &draft.version)? else {
         return Ok(Vec::new());
     };
-    let both = three_way_merge(&text_of(&base), &written.text, &configuration_text(newest));
-    written.text = both.text;
-    written.version = config_version(newest);
-    let both = both.both.iter();
-    Ok(both.map(|what| now.say.both_changed(what)).collect())
+    let merged = three_way_merge(&text_of(&base), &draft.text, &configuration_text(newest));
+    draft.text = merged.text;
+    draft.version = config_version(newest);
+    let merged = merged.conflicts.iter();
+    Ok(merged
+        .map(|what| context.locale.merge_conflict(what))
+        .collect())
 }
 
 fn render_page(
-    now: &mut PageContext,
-    sent: &FormFields,
-    written: &EditorDraft,
-    verdict: &DraftCheck,
-    refused: Option<FormRejection>,
+    context: &mut PageContext,
+    form: &FormFields,
+    draft: &EditorDraft,
+    check: &DraftCheck,
+    rejection: Option<FormRejection>,
 ) -> Result<PageContent, Failure> {
-    let say = now.say;
+    let locale = context.locale;
     let log = fetch_entries(
-        &mut now.access,
+        &mut context.access,
         AdminRequest::Log {
             last: RECENT_CHANGES,
         },
     )?;
     let last = log.last();
-    let (mood, sentence, reasons) = headline(say, verdict, refused, last);
-    let face = StatusStyle::from(mood);
-    let wrong = match verdict {
-        DraftCheck::Wrong(failure) => failure.source.as_ref().map(locate_error),
+    let (health, sentence, reasons) = headline(locale, check, rejection, last);
+    let style = StatusStyle::from(health);
+    let error_position = match check {
+        DraftCheck::Invalid(failure) => failure.source.as_ref().map(locate_error),
         _ => None,
     };
-    let (may, has_right) = (
-        now.check_allowed(UiPermission::Configure),
-        now.check_permission(UiPermission::Configure).is_ok(),
+    let (allowed, has_permission) = (
+        context.check_allowed(UiPermission::Configure),
+        context.check_permission(UiPermission::Configure).is_ok(),
     );
-    let ready = matches!(verdict, DraftCheck::Leads(plan, _) if !plan.is_noop()) && may.is_ok();
+    let ready = matches!(check, DraftCheck::Valid(plan, _) if !plan.is_noop()) && allowed.is_ok();
     let planned = html! {
-        section.tile.stack #plan aria-label=(say.plan()) {
-            (render_check_result(say, verdict, wrong.as_ref(), sent))
-            @if has_right && matches!(verdict, DraftCheck::Leads(plan, _) if !plan.is_noop()) { (render_commit_fields(now, sent)) }
-            @else if !matches!(verdict, DraftCheck::Overtaken(_)) { (hidden_commit_fields(sent)) }
-            input type="hidden" name="seen" value=(digest_of(written));
-            @if let Err(why) = &may { p { small { (why) } } }
+        section.tile.stack #plan aria-label=(locale.plan()) {
+            (render_check_result(locale, check, error_position.as_ref(), form))
+            @if has_permission && matches!(check, DraftCheck::Valid(plan, _) if !plan.is_noop()) { (render_commit_fields(context, form)) }
+            @else if !matches!(check, DraftCheck::Conflict(_)) { (hidden_commit_fields(form)) }
+            input type="hidden" name="seen" value=(digest_of(draft));
+            @if let Err(why) = &allowed { p { small { (why) } } }
             p.row {
-                @if has_right { button.do disabled[!ready] { (say.commit()) code { "crm apply -f FILE" } } }
-                " " button.no-script formaction="/configuration/plan" formnovalidate { (say.what_would_it_do()) }
-                @if written.is_changed { " " a.button href="/configuration" { (say.drop_my_changes()) } }
+                @if has_permission { button.do disabled[!ready] { (locale.commit()) code { "crm apply -f FILE" } } }
+                " " button.no-script formaction="/configuration/plan" formnovalidate { (locale.preview_button()) }
+                @if draft.is_changed { " " a.button href="/configuration" { (locale.discard_changes()) } }
             }
         }
     };
     let left = tile(
         "edit",
-        say.configuration(),
+        locale.configuration(),
         "crm configure edit",
-        &render_editor(say, written, wrong.as_ref().map(|it| it.line)),
+        &render_editor(locale, draft, error_position.as_ref().map(|it| it.line)),
     );
-    let right = html! { (planned) (tile("changes", say.changes_so_far(), "crm cib log", &render_table(say, &log))) };
+    let right = html! { (planned) (tile("changes", locale.change_history(), "crm cib log", &render_table(locale, &log))) };
     let body = html! {
         p.band #moved role="status" hidden {
-            (say.somebody_changed_it()) " "
-            a href="/configuration" { (say.load_anew()) }
+            (locale.configuration_changed_since_load()) " "
+            a href="/configuration" { (locale.reload()) }
         }
-        section #answer class=(format!("answer {}", face.word)) aria-labelledby="plan-title" {
-            (render_icon(face.word))
+        section #answer class=(format!("answer {}", style.class)) aria-labelledby="plan-title" {
+            (render_icon(style.class))
             h1 #plan-title aria-live="polite" { (sentence) }
             div.stack { @for line in &reasons { p { (line) } } }
         }
         form #plan-form method="post" action="/configuration" data-plan="/configuration/plan" {
-            input type="hidden" name="version" value=(written.version);
+            input type="hidden" name="version" value=(draft.version);
             (two_columns(&left, &right))
         }
     };
-    Ok(PageContent::form(say.configuration().to_owned(), body))
+    Ok(PageContent::form(locale.configuration().to_owned(), body))
 }
 
 /// Returns the headline's severity, sentence and details.
 fn headline(
-    say: Locale,
-    verdict: &DraftCheck,
-    refused: Option<FormRejection>,
+    locale: Locale,
+    check: &DraftCheck,
+    rejection: Option<FormRejection>,
     last: Option<&HistoryEntry>,
 ) -> (DashboardHealth, Markup, Vec<SourcedText>) {
-    if let Some(it) = refused {
+    if let Some(it) = rejection {
         return (
             DashboardHealth::Warn,
             html! { (it.sentence) },
             Vec::from_iter(it.help),
         );
     }
-    let nothing_yet = SourcedText::Own(say.nothing_changed_yet().to_owned());
-    match verdict {
+    let nothing_yet = SourcedText::Localized(locale.nothing_changed_yet().to_owned());
+    match check {
         DraftCheck::Untouched => {
             let sentence = match last {
-                Some(last) => say.that_of_change(last.number, &author_name(say, last)),
-                None => say.as_at_the_beginning().to_owned(),
+                Some(last) => locale.current_configuration(last.number, &author_name(locale, last)),
+                None => locale.initial_configuration().to_owned(),
             };
-            let how = SourcedText::Own(say.change_the_text().to_owned());
+            let how = SourcedText::Localized(locale.editor_help().to_owned());
             (DashboardHealth::Ok, html! { (sentence) }, vec![how])
         }
-        DraftCheck::Leads(plan, notes) => {
-            let (mood, sentence) = describe_effect(say, &html! { (say.this()) }, plan);
-            let notes = notes.iter().cloned().map(SourcedText::Own);
-            (mood, sentence, notes.chain([nothing_yet]).collect())
+        DraftCheck::Valid(plan, notes) => {
+            let (health, sentence) = describe_effect(locale, &html! { (locale.this()) }, plan);
+            let notes = notes.iter().cloned().map(SourcedText::Localized);
+            (health, sentence, notes.chain([nothing_yet]).collect())
         }
-        DraftCheck::Wrong(failure) => {
+        DraftCheck::Invalid(failure) => {
             let sentence = match failure.source.as_ref().map(locate_error) {
-                Some(at) => say.line_cant_be_used(at.line, &crm_message(&failure.message)),
+                Some(at) => locale.error_in_line(at.line, &crm_message(&failure.message)),
                 None => crm_message(&headline_of(&failure.message)),
             };
             (DashboardHealth::Warn, sentence, vec![nothing_yet])
         }
-        DraftCheck::Overtaken(overtaken) => {
-            let sentence = match overtaken.who.last() {
-                Some(last) => say.was_quicker(&author_name(say, last), last.number),
-                None => say.somebody_was_quicker().to_owned(),
+        DraftCheck::Conflict(concurrent) => {
+            let sentence = match concurrent.entries.last() {
+                Some(last) => locale.conflict_with_user(&author_name(locale, last), last.number),
+                None => locale.conflict_with_unknown_user().to_owned(),
             };
             (
                 DashboardHealth::Warn,
@@ -351,69 +355,73 @@ fn headline(
 }
 
 fn render_check_result(
-    say: Locale,
-    verdict: &DraftCheck,
-    wrong: Option<&ErrorPosition>,
-    sent: &FormFields,
+    locale: Locale,
+    check: &DraftCheck,
+    error_position: Option<&ErrorPosition>,
+    form: &FormFields,
 ) -> Markup {
-    match verdict {
+    match check {
         DraftCheck::Untouched => {
-            html! { h2 { (say.would_do()) } p { (say.this_changes_nothing()) } }
+            html! { h2 { (locale.preview_heading()) } p { (locale.this_changes_nothing()) } }
         }
-        DraftCheck::Leads(plan, _) if plan.is_noop() => {
-            html! { h2 { (say.would_do()) } p { (say.this_changes_nothing()) } }
+        DraftCheck::Valid(plan, _) if plan.is_noop() => {
+            html! { h2 { (locale.preview_heading()) } p { (locale.this_changes_nothing()) } }
         }
-        DraftCheck::Leads(plan, _) => {
-            html! { (render_plan(say, plan)) h2 { (say.what_changes()) } (render_diff(&plan.diff)) }
+        DraftCheck::Valid(plan, _) => {
+            html! { (render_plan(locale, plan)) h2 { (locale.configuration_diff()) } (render_diff(&plan.diff)) }
         }
-        DraftCheck::Wrong(failure) => html! {
-            h2 { (say.to_mend()) }
+        DraftCheck::Invalid(failure) => html! {
+            h2 { (locale.error_to_fix()) }
             ul.needs {
                 li.bad {
                     (render_icon("bad"))
                     h3 {
-                        @if let Some(at) = wrong {
-                            a href="#text" data-line=(at.line) data-column=(at.column) data-length=(at.length) { (say.line(at.line)) } ": "
+                        @if let Some(at) = error_position {
+                            a href="#text" data-line=(at.line) data-column=(at.column) data-length=(at.length) { (locale.line(at.line)) } ": "
                         }
                         (crm_message(&failure.message))
                     }
-                    @if let Some(at) = wrong { pre { (at.text) "\n" (" ".repeat(at.column - 1)) ("^".repeat(at.length.max(1))) } }
+                    @if let Some(at) = error_position { pre { (at.text) "\n" (" ".repeat(at.column - 1)) ("^".repeat(at.length.max(1))) } }
                     @if let Some(help) = &failure.help { p { (crm_message(&capitalize(help))) } }
                 }
             }
         },
-        DraftCheck::Overtaken(it) => html! {
-            h2 { (say.they_changed()) }
-            @for entry in &it.who {
-                p { (say.change_by(entry.number, &isolated_name(&author_name(say, entry)))) @if !entry.comment.is_empty() { ": " q { (isolated_name(&entry.comment)) } } }
+        DraftCheck::Conflict(it) => html! {
+            h2 { (locale.their_changes()) }
+            @for entry in &it.entries {
+                p { (locale.change_by(entry.number, &isolated_name(&author_name(locale, entry)))) @if !entry.comment.is_empty() { ": " q { (isolated_name(&entry.comment)) } } }
             }
-            (hidden_commit_fields(sent))
+            (hidden_commit_fields(form))
             @if it.can_merge {
                 (render_diff(&it.theirs))
-                h2 { (say.you_changed()) }
+                h2 { (locale.your_changes()) }
                 (render_diff(&it.yours))
-                p { button name="merge" value="yes" formaction="/configuration/plan" formnovalidate { (say.merge_both()) } }
+                p { button name="merge" value="yes" formaction="/configuration/plan" formnovalidate { (locale.merge_both()) } }
             } @else {
-                p { (say.cant_merge()) }
+                p { (locale.cannot_merge()) }
             }
         },
     }
 }
 
-pub(super) fn render_editor(say: Locale, written: &EditorDraft, wrong: Option<usize>) -> Markup {
-    let lines = written.text.matches('\n').count() + 1;
+pub(super) fn render_editor(
+    locale: Locale,
+    draft: &EditorDraft,
+    error_position: Option<usize>,
+) -> Markup {
+    let lines = draft.text.matches('\n').count() + 1;
     html! {
         div.editor {
             ol #lines aria-hidden="true" {
-                @for line in 1..=lines { li class=[(wrong == Some(line)).then_some("bad")] { (line) } }
+                @for line in 1..=lines { li class=[(error_position == Some(line)).then_some("bad")] { (line) } }
             }
             // Browsers drop the first line break in a textarea.
             textarea #text name="text" rows=(lines) spellcheck="false" autocapitalize="off" autocomplete="off"
-                aria-label=(say.text_in_crm()) aria-describedby="plan-title"
-                data-changed[written.is_changed] { "\n" (written.text) }
-            ul #words role="listbox" aria-label=(say.words_that_fit()) hidden {}
+                aria-label=(locale.editor_label()) aria-describedby="plan-title"
+                data-changed[draft.is_changed] { "\n" (draft.text) }
+            ul #words role="listbox" aria-label=(locale.completions()) hidden {}
         }
-        p.script #keys { small { (say.tab_completes()) } }
+        p.script #keys { small { (locale.tab_completes()) } }
     }
 }
 

@@ -13,26 +13,34 @@ use systole_admin::failure::Failure;
 
 /// Confirms or rolls back the change, then redirects to the previous page.
 pub(super) fn confirm_or_revert(
-    now: &PageContext,
-    sent: &FormFields,
+    context: &PageContext,
+    form: &FormFields,
 ) -> Result<PageResponse, Failure> {
-    let back = sent.get("back").filter(|path| is_local_path(path));
+    let back = form.get("back").filter(|path| is_local_path(path));
     let back = back.unwrap_or("/").to_owned();
-    if sent.does {
-        let keep = match sent.get("do") {
+    if form.is_submission {
+        let keep = match form.get("do") {
             Some("keep") => true,
             Some("revert") => false,
-            _ => return Ok(rejection_reply(CrmExit::USAGE, now.say.keep_or_not())),
+            _ => {
+                return Ok(rejection_reply(
+                    CrmExit::USAGE,
+                    context.locale.confirm_or_roll_back(),
+                ));
+            }
         };
         // The page may show an earlier change than the one that is pending now.
-        let shown: Option<u64> = sent.get("change").and_then(|it| it.parse().ok());
-        let waits = now.status().trial.as_ref().map(|it| it.number);
-        if shown.is_some() && waits.is_some() && shown != waits {
-            return Ok(rejection_reply(CrmExit::OLD, now.say.another_on_trial()));
+        let shown: Option<u64> = form.get("change").and_then(|it| it.parse().ok());
+        let pending = context.status().trial.as_ref().map(|it| it.number);
+        if shown.is_some() && pending.is_some() && shown != pending {
+            return Ok(rejection_reply(
+                CrmExit::OLD,
+                context.locale.other_change_pending(),
+            ));
         }
-        resolve_unconfirmed_change(&mut *now.user_access(), keep, "")?;
+        resolve_unconfirmed_change(&mut *context.user_access(), keep, "")?;
     }
-    Ok(PageResponse::See(back))
+    Ok(PageResponse::Redirect(back))
 }
 
 fn rejection_reply(exit: CrmExit, sentence: &str) -> PageResponse {

@@ -16,28 +16,28 @@ pub(super) struct ForecastCache {
 }
 
 struct Shared {
-    known: Mutex<CachedForecast>,
+    cached: Mutex<CachedForecast>,
     done: watch::Sender<()>,
-    pages: Arc<SubscriberHub>,
+    hub: Arc<SubscriberHub>,
 }
 
 #[derive(Default)]
 struct CachedForecast {
     /// The cluster state that the forecast is based on.
-    from: String,
-    found: Option<Arc<Vec<DrillResult>>>,
-    under_way: bool,
+    state_key: String,
+    forecast: Option<Arc<Vec<DrillResult>>>,
+    in_progress: bool,
     /// Whether a page was served without the forecast.
     missed: bool,
 }
 
 impl ForecastCache {
     /// Creates an empty cache.
-    pub(super) fn new(pages: Arc<SubscriberHub>) -> Self {
+    pub(super) fn new(hub: Arc<SubscriberHub>) -> Self {
         let shared = Shared {
-            known: Mutex::default(),
+            cached: Mutex::default(),
             done: watch::Sender::new(()),
-            pages,
+            hub,
         };
         Self {
             shared: Arc::new(shared),
@@ -48,53 +48,58 @@ impl ForecastCache {
     /// it is ready.
     pub(super) async fn get_or_compute(
         &self,
-        seen: &DaemonSnapshot,
-        patience: Duration,
+        snapshot: &DaemonSnapshot,
+        timeout: Duration,
     ) -> Option<Arc<Vec<DrillResult>>> {
         let shared = &self.shared;
-        let from = format!("{} {}", seen.measured.cib, seen.status.quorate);
-        let found = async {
+        let state_key = format!("{} {}", snapshot.metrics.cib, snapshot.status.quorate);
+        let forecast = async {
             let mut done = shared.done.subscribe();
             loop {
                 {
-                    let mut known = shared.known.lock().expect("no panic while held");
-                    if known.from == from && !known.under_way {
-                        return known.found.clone();
+                    let mut cached = shared.cached.lock().expect("no panic while held");
+                    if cached.state_key == state_key && !cached.in_progress {
+                        return cached.forecast.clone();
                     }
-                    if !known.under_way {
-                        known.under_way = true;
-                        spawn_forecast(shared, from.clone(), seen);
+                    if !cached.in_progress {
+                        cached.in_progress = true;
+                        spawn_forecast(shared, state_key.clone(), snapshot);
                     }
                 }
                 done.changed().await.ok()?;
             }
         };
-        let found = tokio::time::timeout(patience, found).await;
-        if found.is_err() {
-            shared.known.lock().expect("no panic while held").missed = true;
+        let forecast = tokio::time::timeout(timeout, forecast).await;
+        if forecast.is_err() {
+            shared.cached.lock().expect("no panic while held").missed = true;
         }
-        found.ok().flatten()
+        forecast.ok().flatten()
     }
 }
 
-fn spawn_forecast(shared: &Arc<Shared>, from: String, seen: &DaemonSnapshot) {
-    let (shared, cib, status) = (Arc::clone(shared), seen.cib.clone(), seen.status.clone());
+fn spawn_forecast(shared: &Arc<Shared>, state_key: String, snapshot: &DaemonSnapshot) {
+    let (shared, cib, status) = (
+        Arc::clone(shared),
+        snapshot.cib.clone(),
+        snapshot.status.clone(),
+    );
     tokio::spawn(async move {
-        let found = tokio::task::spawn_blocking(move || drill_each_node(&cib, Some(&status))).await;
+        let forecast =
+            tokio::task::spawn_blocking(move || drill_each_node(&cib, Some(&status))).await;
         let missed = {
-            let mut known = shared.known.lock().expect("no panic while held");
-            let found = found.ok().and_then(Result::ok).map(Arc::new);
-            let missed = known.missed;
-            *known = CachedForecast {
-                from,
-                found,
+            let mut cached = shared.cached.lock().expect("no panic while held");
+            let forecast = forecast.ok().and_then(Result::ok).map(Arc::new);
+            let missed = cached.missed;
+            *cached = CachedForecast {
+                state_key,
+                forecast,
                 ..CachedForecast::default()
             };
             missed
         };
         shared.done.send_replace(());
         if missed {
-            shared.pages.notify();
+            shared.hub.notify();
         }
     });
 }

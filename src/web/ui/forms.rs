@@ -11,18 +11,21 @@ use super::layout::PageContent;
 pub(super) struct FormFields {
     fields: Vec<(String, String)>,
     /// Whether to execute the action rather than preview it.
-    pub(super) does: bool,
+    pub(super) is_submission: bool,
 }
 
 impl FormFields {
     /// Wraps form fields or query parameters.
-    pub(super) fn new(fields: Vec<(String, String)>, does: bool) -> Self {
-        Self { fields, does }
+    pub(super) fn new(fields: Vec<(String, String)>, is_submission: bool) -> Self {
+        Self {
+            fields,
+            is_submission,
+        }
     }
 
     /// Returns a field's trimmed value, or `None` if it is empty.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        let mut all = self.fields.iter().filter(|(known, _)| known == name);
+        let mut all = self.fields.iter().filter(|(key, _)| key == name);
         all.next_back()
             .map(|(_, value)| value.trim())
             .filter(|it| !it.is_empty())
@@ -30,21 +33,21 @@ impl FormFields {
 
     /// Returns a field's untrimmed value, with the browser's CRLF line endings converted to LF.
     pub(super) fn raw_text(&self, name: &str) -> Option<String> {
-        let mut all = self.fields.iter().filter(|(known, _)| known == name);
+        let mut all = self.fields.iter().filter(|(key, _)| key == name);
         all.next_back()
             .map(|(_, value)| value.replace("\r\n", "\n"))
     }
 
     /// Returns a copy with one more field.
     pub(super) fn with_field(&self, name: &str, value: &str) -> Self {
-        let mut sent = self.clone();
-        sent.fields.push((name.to_owned(), value.to_owned()));
-        sent
+        let mut form = self.clone();
+        form.fields.push((name.to_owned(), value.to_owned()));
+        form
     }
 
     /// Returns the values of the ticked checkboxes with this name.
     pub(super) fn checked_values(&self, name: &str) -> BTreeSet<&str> {
-        let all = self.fields.iter().filter(|(known, _)| known == name);
+        let all = self.fields.iter().filter(|(key, _)| key == name);
         all.map(|(_, value)| value.as_str()).collect()
     }
 }
@@ -54,7 +57,7 @@ pub(super) enum PageResponse {
     /// A page.
     Page(StatusCode, PageContent),
     /// A redirect to the page that shows the result of a completed action.
-    See(String),
+    Redirect(String),
     /// A file: its content type and content.
     File(&'static str, String),
 }
@@ -79,10 +82,10 @@ mod tests {
             ("text", "a\r\n  b\r\n"),
         ];
         let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let sent = FormFields::new(fields.to_vec(), true);
-        assert_eq!(sent.get("to"), Some("host1"));
-        assert_eq!((sent.get("for"), sent.get("by")), (None, None));
-        assert_eq!(sent.checked_values("rail"), BTreeSet::from(["a", "b"]));
-        assert_eq!(sent.raw_text("text").as_deref(), Some("a\n  b\n"));
+        let form = FormFields::new(fields.to_vec(), true);
+        assert_eq!(form.get("to"), Some("host1"));
+        assert_eq!((form.get("for"), form.get("by")), (None, None));
+        assert_eq!(form.checked_values("rail"), BTreeSet::from(["a", "b"]));
+        assert_eq!(form.raw_text("text").as_deref(), Some("a\n  b\n"));
     }
 }

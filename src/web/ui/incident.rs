@@ -27,8 +27,8 @@ pub(super) struct TimelineEvent {
     pub(super) from_ms: i64,
     pub(super) until_ms: i64,
     /// Whether the time is known only to the second.
-    pub(super) rough: bool,
-    pub(super) sort: TimelineEventKind,
+    pub(super) is_approximate: bool,
+    pub(super) kind: TimelineEventKind,
     pub(super) text: SourcedText,
     /// The affected nodes and resources.
     pub(super) about: Vec<String>,
@@ -40,12 +40,12 @@ pub(super) struct TimelineEvent {
 }
 
 impl TimelineEvent {
-    fn new(at_ms: i64, sort: TimelineEventKind, text: SourcedText, about: Vec<String>) -> Self {
+    fn new(at_ms: i64, kind: TimelineEventKind, text: SourcedText, about: Vec<String>) -> Self {
         Self {
             from_ms: at_ms,
             until_ms: at_ms,
-            rough: false,
-            sort,
+            is_approximate: false,
+            kind,
             text,
             about,
             by: None,
@@ -55,21 +55,23 @@ impl TimelineEvent {
     }
 
     /// Creates the event for a configuration change.
-    pub(super) fn from_change(say: Locale, entry: &HistoryEntry) -> Self {
+    pub(super) fn from_change(locale: Locale, entry: &HistoryEntry) -> Self {
         let objects: Vec<String> = entry.objects.iter().map(|it| it.id.clone()).collect();
-        let by = author_name(say, entry);
+        let by = author_name(locale, entry);
         let text = match (entry.comment.as_str(), objects.len()) {
             // The comment of the cluster's own change is self-explanatory.
             (comment, _) if !comment.is_empty() && entry.user.is_empty() && entry.uid.is_none() => {
                 SourcedText::Crm(comment.to_owned())
             }
-            ("", 0) => SourcedText::Own(say.changed_configuration(&by)),
-            ("", 1..=3) => SourcedText::Own(say.changed_these(&by, &say.format_list(&objects))),
-            ("", many) => SourcedText::Own(say.changed_many(&by, many)),
-            (comment, _) => SourcedText::Own(say.changed_it_for(&by, comment)),
+            ("", 0) => SourcedText::Localized(locale.changed_configuration(&by)),
+            ("", 1..=3) => {
+                SourcedText::Localized(locale.changed_objects(&by, &locale.format_list(&objects)))
+            }
+            ("", many) => SourcedText::Localized(locale.changed_many(&by, many)),
+            (comment, _) => SourcedText::Localized(locale.changed_with_comment(&by, comment)),
         };
         Self {
-            rough: true,
+            is_approximate: true,
             by: Some(author_name(Locale::En, entry)),
             change: Some(entry.number),
             ..Self::new(
@@ -107,7 +109,7 @@ impl TimelineEvent {
     /// Creates the event for a resource operation recorded in the CIB.
     pub(super) fn from_operation(event: &ClusterEventRecord) -> Self {
         Self {
-            rough: true,
+            is_approximate: true,
             failed: event.failed,
             ..Self::new(
                 event.time_s * 1000,
@@ -119,42 +121,42 @@ impl TimelineEvent {
     }
 
     /// Creates the event for an entry of the in-memory event log.
-    pub(super) fn from_log_entry(say: Locale, note: &EventLogEntry) -> Self {
+    pub(super) fn from_log_entry(locale: Locale, entry: &EventLogEntry) -> Self {
         let EventLogEntry {
             from_ms, until_ms, ..
-        } = *note;
-        let (sort, text, about) = match &note.what {
-            EventLogKind::Lost(node) => (
+        } = *entry;
+        let (kind, text, about) = match &entry.kind {
+            EventLogKind::NodeLost(node) => (
                 TimelineEventKind::Trigger,
-                SourcedText::Own(say.fell_silent(node)),
+                SourcedText::Localized(locale.node_declared_lost(node)),
                 vec![node.clone()],
             ),
-            EventLogKind::Came(node) => (
+            EventLogKind::NodeOnline(node) => (
                 TimelineEventKind::Trigger,
-                SourcedText::Own(say.is_there(node)),
+                SourcedText::Localized(locale.node_came_online(node)),
                 vec![node.clone()],
             ),
-            EventLogKind::Decided(why) => (
+            EventLogKind::Decision(why) => (
                 TimelineEventKind::Decision,
                 SourcedText::Crm(why.join("\n")),
                 Vec::new(),
             ),
-            EventLogKind::Done(_, event) => (
+            EventLogKind::Operation(_, event) => (
                 TimelineEventKind::Action,
                 SourcedText::Crm(operation_description(event)),
                 event.about.clone(),
             ),
-            EventLogKind::Away(service) => (
+            EventLogKind::Outage(service) => (
                 TimelineEventKind::Outage,
-                SourcedText::Own(say.was_away(service)),
+                SourcedText::Localized(locale.service_was_down(service)),
                 vec![service.clone()],
             ),
         };
         Self {
             until_ms,
-            failed: matches!(&note.what, EventLogKind::Done(_, event) if event.failed)
-                || matches!(note.what, EventLogKind::Lost(_)),
-            ..Self::new(from_ms, sort, text, about)
+            failed: matches!(&entry.kind, EventLogKind::Operation(_, event) if event.failed)
+                || matches!(entry.kind, EventLogKind::NodeLost(_)),
+            ..Self::new(from_ms, kind, text, about)
         }
     }
 }
@@ -169,75 +171,77 @@ fn operation_description(event: &ClusterEventRecord) -> String {
 /// A group of related events, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Incident {
-    pub(super) moments: Vec<TimelineEvent>,
+    pub(super) events: Vec<TimelineEvent>,
 }
 
 impl Incident {
     /// Returns the start time of the first event.
     pub(super) fn start_ms(&self) -> i64 {
-        let all = self.moments.iter();
+        let all = self.events.iter();
         all.map(|it| it.from_ms).min().unwrap_or(0)
     }
 
     /// Returns the end time of the last event.
     pub(super) fn end_ms(&self) -> i64 {
-        let all = self.moments.iter();
+        let all = self.events.iter();
         all.map(|it| it.until_ms).max().unwrap_or(0)
     }
 
     /// Returns a short title: the incident's cause, or else its worst event.
-    pub(super) fn title(&self, say: Locale) -> SourcedText {
-        let first = |sort: TimelineEventKind| self.moments.iter().find(|it| it.sort == sort);
-        let lost = self.moments.iter();
-        let lost = lost.filter(|it| it.sort == TimelineEventKind::Trigger && it.failed);
+    pub(super) fn title(&self, locale: Locale) -> SourcedText {
+        let first = |kind: TimelineEventKind| self.events.iter().find(|it| it.kind == kind);
+        let lost = self.events.iter();
+        let lost = lost.filter(|it| it.kind == TimelineEventKind::Trigger && it.failed);
         let lost: Vec<String> = lost.filter_map(|it| it.about.first().cloned()).collect();
         if let Some(change) = first(TimelineEventKind::Change) {
             return change.text.clone();
         }
         if !lost.is_empty() {
-            return SourcedText::Own(say.were_lost(&say.format_list(&lost), lost.len()));
+            return SourcedText::Localized(
+                locale.were_lost(&locale.format_list(&lost), lost.len()),
+            );
         }
-        let failed = self.moments.iter().find(|it| it.failed);
-        let told = failed
+        let failed = self.events.iter().find(|it| it.failed);
+        let headline = failed
             .or(first(TimelineEventKind::Trigger))
             .or(first(TimelineEventKind::Action));
-        let told = told.or(self.moments.first());
-        told.map_or(SourcedText::Own(String::new()), |it| it.text.clone())
+        let headline = headline.or(self.events.first());
+        headline.map_or(SourcedText::Localized(String::new()), |it| it.text.clone())
     }
 
     /// Returns the services that were down, with the duration in milliseconds.
     pub(super) fn outages(&self) -> impl Iterator<Item = (&str, i64)> {
         let all = self
-            .moments
+            .events
             .iter()
-            .filter(|it| it.sort == TimelineEventKind::Outage);
+            .filter(|it| it.kind == TimelineEventKind::Outage);
         all.filter_map(|it| Some((it.about.first()?.as_str(), it.until_ms - it.from_ms)))
     }
 
     /// Returns whether any event is a failure.
     pub(super) fn has_failure(&self) -> bool {
-        self.moments.iter().any(|it| it.failed)
+        self.events.iter().any(|it| it.failed)
     }
 }
 
 /// Groups events into incidents, oldest first. A configuration change starts a new incident, since
 /// it causes what follows. So does a node loss, unless the current incident already has one.
-pub(super) fn group_incidents(mut moments: Vec<TimelineEvent>) -> Vec<Incident> {
-    moments.sort_by_key(|it| (it.from_ms, it.sort));
+pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
+    events.sort_by_key(|it| (it.from_ms, it.kind));
     let mut all: Vec<Incident> = Vec::new();
-    for moment in moments {
-        let is_loss = |it: &TimelineEvent| it.sort == TimelineEventKind::Trigger && it.failed;
-        let goes_on = all.last().is_some_and(|last| {
-            let begins = match moment.sort {
+    for event in events {
+        let is_loss = |it: &TimelineEvent| it.kind == TimelineEventKind::Trigger && it.failed;
+        let continues = all.last().is_some_and(|last| {
+            let starts_incident = match event.kind {
                 TimelineEventKind::Change => true,
-                _ => is_loss(&moment) && !last.moments.iter().any(is_loss),
+                _ => is_loss(&event) && !last.events.iter().any(is_loss),
             };
-            moment.from_ms - last.end_ms() < INCIDENT_GAP_MS && !begins
+            event.from_ms - last.end_ms() < INCIDENT_GAP_MS && !starts_incident
         });
         match all.last_mut() {
-            Some(last) if goes_on => last.moments.push(moment),
+            Some(last) if continues => last.events.push(event),
             _ => all.push(Incident {
-                moments: vec![moment],
+                events: vec![event],
             }),
         }
     }
@@ -248,20 +252,20 @@ pub(super) fn group_incidents(mut moments: Vec<TimelineEvent>) -> Vec<Incident> 
 mod tests {
     use super::*;
 
-    fn moment(
+    fn event(
         from_ms: i64,
-        lasts_ms: i64,
-        sort: TimelineEventKind,
+        duration_ms: i64,
+        kind: TimelineEventKind,
         about: &str,
         failed: bool,
     ) -> TimelineEvent {
         TimelineEvent {
-            until_ms: from_ms + lasts_ms,
+            until_ms: from_ms + duration_ms,
             failed,
             ..TimelineEvent::new(
                 from_ms,
-                sort,
-                SourcedText::Own(format!("{about} {sort:?}")),
+                kind,
+                SourcedText::Localized(format!("{about} {kind:?}")),
                 vec![about.into()],
             )
         }
@@ -270,19 +274,19 @@ mod tests {
     #[test]
     fn groups_a_node_loss_and_its_effects_into_one_incident() {
         let all = group_incidents(vec![
-            moment(60_000, 0, TimelineEventKind::Change, "db", false),
-            moment(1_400, 50, TimelineEventKind::Action, "web", false),
-            moment(1_000, 300, TimelineEventKind::Trigger, "h2", true),
-            moment(1_000, 450, TimelineEventKind::Outage, "web", false),
-            moment(60_100, 9, TimelineEventKind::Action, "db", false),
-            moment(61_000, 0, TimelineEventKind::Change, "web", false),
-            moment(62_000, 500, TimelineEventKind::Trigger, "h3", true),
-            moment(63_000, 500, TimelineEventKind::Trigger, "h1", true),
+            event(60_000, 0, TimelineEventKind::Change, "db", false),
+            event(1_400, 50, TimelineEventKind::Action, "web", false),
+            event(1_000, 300, TimelineEventKind::Trigger, "h2", true),
+            event(1_000, 450, TimelineEventKind::Outage, "web", false),
+            event(60_100, 9, TimelineEventKind::Action, "db", false),
+            event(61_000, 0, TimelineEventKind::Change, "web", false),
+            event(62_000, 500, TimelineEventKind::Trigger, "h3", true),
+            event(63_000, 500, TimelineEventKind::Trigger, "h1", true),
         ]);
-        let told = all.iter().map(|it| it.title(Locale::En).text().to_owned());
-        let told: Vec<_> = told.collect();
+        let titles = all.iter().map(|it| it.title(Locale::En).text().to_owned());
+        let titles: Vec<_> = titles.collect();
         assert_eq!(
-            told,
+            titles,
             [
                 "h2 was lost",
                 "db Change",
@@ -294,7 +298,7 @@ mod tests {
         assert_eq!((all[0].start_ms(), all[0].end_ms()), (1_000, 1_450));
         assert!(all[0].has_failure() && !all[1].has_failure());
         assert_eq!(
-            all[1].moments.len(),
+            all[1].events.len(),
             2,
             "what follows from a change is with it"
         );

@@ -79,7 +79,7 @@ pub(super) struct PageContent {
     /// Whether the page refreshes on changes. False for forms.
     pub(super) live: bool,
     /// Whether this is the only view, so that there is no navigation.
-    pub(super) alone: bool,
+    pub(super) is_standalone: bool,
     /// The content of the main element.
     pub(super) body: Markup,
 }
@@ -91,7 +91,7 @@ impl PageContent {
             title,
             down: 0,
             live: true,
-            alone: false,
+            is_standalone: false,
             body,
         }
     }
@@ -107,9 +107,9 @@ impl PageContent {
 
 /// Capitalizes the first letter.
 pub(super) fn capitalize(text: &str) -> String {
-    let mut letters = text.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).collect()
+    let mut characters = text.chars();
+    let first = characters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(characters).collect()
 }
 
 /// Turns a CLI message into a headline, with commands as plain text.
@@ -119,80 +119,80 @@ pub(super) fn to_headline(message: &str) -> String {
 
 /// Serves a static asset.
 pub(super) async fn serve_asset(
-    visit: WebRequest,
+    request: WebRequest,
     Path((digest, name)): Path<(String, String)>,
 ) -> Response {
-    if let Err(refusal) = visit.require_local() {
-        return refusal.into_response();
+    if let Err(rejection) = request.require_local() {
+        return rejection.into_response();
     }
     let found = ASSETS.iter().find(|(known, ..)| *known == name);
     let Some((_, kind, text)) = found.filter(|_| digest == *ASSETS_DIGEST) else {
         return (security_headers(), StatusCode::NOT_FOUND).into_response();
     };
-    let kept = [
+    let headers = [
         (header::CONTENT_TYPE, *kind),
         (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
     ];
-    (security_headers(), kept, *text).into_response()
+    (security_headers(), headers, *text).into_response()
 }
 
 /// Returns a non-HTML response.
 pub(super) fn file_response(kind: &'static str, text: String) -> Response {
-    let kept = [
+    let headers = [
         (header::CONTENT_TYPE, kind),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (security_headers(), kept, text).into_response()
+    (security_headers(), headers, text).into_response()
 }
 
 /// Builds the full response. A user without access gets no navigation.
 pub(super) fn page_response(
     status: StatusCode,
-    visit: &WebRequest,
-    of: Option<&PageContext>,
+    request: &WebRequest,
+    context: Option<&PageContext>,
     content: PageContent,
 ) -> Response {
-    let cluster = of.map_or("Systole", |now| now.status().name.as_str());
+    let cluster = context.map_or("Systole", |context| context.status().name.as_str());
     let title = format!("{} - {cluster}", content.title);
-    let version = of.map(PageContext::version);
+    let version = context.map(PageContext::version);
     let main = html! {
         main #main tabindex="-1" data-at=(format_datetime(clock::wall_s())) data-down=(content.down) data-live[content.live]
             data-version=[version] data-failed[!status.is_success()] {
-            (unconfirmed_change_banner(visit, of))
+            (unconfirmed_change_banner(request, context))
             (content.body)
         }
     };
-    let page = match visit.part {
+    let page = match request.main_only {
         true => html! { title { (title) } (main) },
         false => {
-            let has_links = status != StatusCode::FORBIDDEN && !content.alone;
-            let top = render_header(visit, of, cluster, has_links);
+            let has_links = status != StatusCode::FORBIDDEN && !content.is_standalone;
+            let top = render_header(request, context, cluster, has_links);
             let parts = [&top, &main];
-            render_document(visit, of, &title, content.live, parts)
+            render_document(request, context, &title, content.live, parts)
         }
     };
-    let kept = [
+    let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CACHE_CONTROL, "no-store"),
     ];
     // Escape invisible control characters, whatever their source.
     let page = escape_controls(&page.into_string()).into_owned();
-    (status, security_headers(), kept, page).into_response()
+    (status, security_headers(), headers, page).into_response()
 }
 
 fn render_document(
-    visit: &WebRequest,
-    now: Option<&PageContext>,
+    request: &WebRequest,
+    context: Option<&PageContext>,
     title: &str,
     is_live: bool,
     [top, main]: [&Markup; 2],
 ) -> Markup {
     let asset = |name: &str| format!("/assets/{}/{name}", *ASSETS_DIGEST);
-    let say = visit.say;
-    let on = isolated_name(now.map_or(say.this_machine(), PageContext::node_name));
+    let locale = request.locale;
+    let on = isolated_name(context.map_or(locale.this_machine(), PageContext::node_name));
     html! {
         (DOCTYPE)
-        html lang=(say.lang()) data-theme=[visit.theme] {
+        html lang=(locale.lang()) data-theme=[request.theme] {
             head {
                 meta charset="utf-8";
                 title { (title) }
@@ -205,23 +205,23 @@ fn render_document(
             }
             body {
                 (PreEscaped(ICONS))
-                a.skip href="#main" { (say.skip_to_answer()) }
+                a.skip href="#main" { (locale.skip_to_content()) }
                 header.head {
                     div.top { (top) }
                     div.band.lit #old hidden {
-                        p { (say.old_since(&on, &html! { span {} })) }
-                        (peer_links::render_links(visit, now))
+                        p { (locale.stale_since(&on, &html! { span {} })) }
+                        (peer_links::render_links(request, context))
                     }
                 }
                 (main)
                 footer.foot {
                     p {
-                        (say.seen_from(&on)) " "
-                        span.no-script { (say.times_are_utc()) }
-                        span.script { (say.times_are_here()) }
-                        @if now.is_some() { " " a href="/metrics" { (say.metrics_for_programs()) } }
+                        (locale.seen_from(&on)) " "
+                        span.no-script { (locale.times_are_utc()) }
+                        span.script { (locale.times_are_local()) }
+                        @if context.is_some() { " " a href="/metrics" { (locale.metrics()) } }
                     }
-                    (say.render_language_links(&visit.place))
+                    (locale.render_language_links(&request.path_and_query))
                 }
                 p.unseen #say role="status" {}
                 p.unseen #alarm role="alert" {}
@@ -232,71 +232,76 @@ fn render_document(
 }
 
 fn render_header(
-    visit: &WebRequest,
-    of: Option<&PageContext>,
+    request: &WebRequest,
+    context: Option<&PageContext>,
     cluster: &str,
     has_links: bool,
 ) -> Markup {
-    let say = visit.say;
-    let on = of.map_or(say.this_machine(), PageContext::node_name);
+    let locale = request.locale;
+    let on = context.map_or(locale.this_machine(), PageContext::node_name);
     // A view's subpages count as that view.
-    let is_here = |path: &str| match path {
-        "/" => visit.path == "/",
-        path => visit.path.starts_with(path),
+    let is_current = |path: &str| match path {
+        "/" => request.path == "/",
+        path => request.path.starts_with(path),
     };
-    let here = |path: &str| is_here(path).then_some("page");
+    let aria_current = |path: &str| is_current(path).then_some("page");
     html! {
         @if has_links {
-            button.open-menu type="button" popovertarget="menu" aria-label=(say.menu()) { (render_icon("menu")) }
+            button.open-menu type="button" popovertarget="menu" aria-label=(locale.menu()) { (render_icon("menu")) }
         }
         a.brand href="/" { (isolated_name(cluster)) }
         @if has_links {
-            nav #menu popover aria-label=(say.views()) {
-                @for (path, text) in NAV_ENTRIES { a href=(path) aria-current=[here(path)] { (text(say)) } }
-                @if of.is_some_and(|now| !now.clusters.is_empty()) { a href="/clusters" aria-current=[here("/clusters")] { (say.clusters()) } }
+            nav #menu popover aria-label=(locale.views()) {
+                @for (path, text) in NAV_ENTRIES { a href=(path) aria-current=[aria_current(path)] { (text(locale)) } }
+                @if context.is_some_and(|context| !context.clusters.is_empty()) { a href="/clusters" aria-current=[aria_current("/clusters")] { (locale.clusters()) } }
             }
         }
-        span.live #live data-live=(say.live()) data-late=(say.late()) data-old=(say.old()) data-left=(say.left())
-            data-tell-old=(say.not_heard(on)) data-tell-live=(say.live_again())
-            data-unsent=(say.not_sent()) data-login=(say.login_has_ended()) {
+        span.live #live data-live=(locale.live()) data-late=(locale.late()) data-old=(locale.stale()) data-left=(locale.left())
+            data-tell-old=(locale.node_not_responding(on)) data-tell-live=(locale.live_again())
+            data-unsent=(locale.no_response_to_submit()) data-login=(locale.session_expired()) {
             (render_icon("beat"))
-            span { span.less { (say.as_of()) " " } (render_time(clock::wall_s(), "clock")) }
+            span { span.less { (locale.as_of()) " " } (render_time(clock::wall_s(), "clock")) }
         }
-        @if let Some(now) = of {
-            @let user = isolated_name(&now.caller.user);
+        @if let Some(context) = context {
+            @let user = isolated_name(&context.caller.user);
             button.script type="button" popovertarget="me" { (user) }
             div.me #me popover {
-                p { (say.known_as(&user)) }
+                p { (locale.logged_in_as(&user)) }
                 fieldset.row {
-                    legend { (say.colours()) }
-                    @for (theme, text) in [("auto", say.as_the_device()), ("light", say.light()), ("dark", say.dark())] {
+                    legend { (locale.theme()) }
+                    @for (theme, text) in [("auto", locale.system_theme()), ("light", locale.light()), ("dark", locale.dark())] {
                         button type="button" name="theme" value=(theme) { (text) }
                     }
                 }
-                @if visit.is_remote() { p { a href="/logout" { (say.log_out()) } } }
+                @if request.is_remote() { p { a href="/logout" { (locale.log_out()) } } }
             }
         }
     }
 }
 
 /// Renders the banner for an unconfirmed change, which every user sees.
-fn unconfirmed_change_banner(visit: &WebRequest, of: Option<&PageContext>) -> Markup {
-    let Some((now, trial)) = of.and_then(|now| Some((now, now.status().trial.as_ref()?))) else {
+fn unconfirmed_change_banner(request: &WebRequest, context: Option<&PageContext>) -> Markup {
+    let Some((context, trial)) =
+        context.and_then(|context| Some((context, context.status().trial.as_ref()?)))
+    else {
         return html! {};
     };
-    let (say, may) = (visit.say, now.check_allowed(UiPermission::EndTrial));
+    let (locale, allowed) = (
+        request.locale,
+        context.check_allowed(UiPermission::EndTrial),
+    );
     html! {
-        div.band #trial role="region" aria-label=(say.on_trial()) {
+        div.band #trial role="region" aria-label=(locale.unconfirmed_change()) {
             p {
-                (say.returns(trial.number, &isolated_name(&trial.user), &render_time(trial.until_s, "left")))
-                @if now.part.is_none() && !trial.comment.is_empty() { " " q { (isolated_name(&trial.comment)) } }
+                (locale.rollback_countdown(trial.number, &isolated_name(&trial.user), &render_time(trial.until_s, "left")))
+                @if context.readable_cib.is_none() && !trial.comment.is_empty() { " " q { (isolated_name(&trial.comment)) } }
             }
-            @if now.check_permission(UiPermission::EndTrial).is_ok() { form method="post" action="/trial" {
-                input type="hidden" name="back" value=(visit.path);
+            @if context.check_permission(UiPermission::EndTrial).is_ok() { form method="post" action="/trial" {
+                input type="hidden" name="back" value=(request.path);
                 input type="hidden" name="change" value=(trial.number);
-                (submit_button("do", "keep", say.keep_it(), "crm configure confirm", &may))
-                (submit_button("do", "revert", say.take_it_back(), "crm configure revert", &may))
-                @if let Err(why) = &may { small { (why) } }
+                (submit_button("do", "keep", locale.confirm(), "crm configure confirm", &allowed))
+                (submit_button("do", "revert", locale.roll_back_now(), "crm configure revert", &allowed))
+                @if let Err(why) = &allowed { small { (why) } }
             } }
         }
     }

@@ -12,41 +12,41 @@ use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 use systole_admin::show::virtual_server::{ago, of_server};
 
 /// Renders a tile for each virtual server and each VRRP speaker.
-pub(super) fn render_tiles(say: Locale, states: &LoadBalancerStates) -> Markup {
+pub(super) fn render_tiles(locale: Locale, states: &LoadBalancerStates) -> Markup {
     html! {
-        @for (said, servers) in &states.virtual_servers { (virtual_server_tile(say, said, servers, states.now_s)) }
-        @for said in &states.speakers { (speaker_tile(say, said, states.now_s)) }
+        @for (reports, servers) in &states.virtual_servers { (virtual_server_tile(locale, reports, servers, states.now_s)) }
+        @for reports in &states.speakers { (speaker_tile(locale, reports, states.now_s)) }
     }
 }
 
 /// Renders a row per real server and a column per node.
 fn virtual_server_tile(
-    say: Locale,
-    said: &PerNodeStatus<Picture>,
+    locale: Locale,
+    reports: &PerNodeStatus<Picture>,
     servers: &[SocketAddr],
     now_s: i64,
 ) -> Markup {
-    let all = said.nodes.iter();
-    let seen = all.filter_map(|(node, picture)| Some((node, picture.as_ref()?)));
-    let seen: Vec<(&String, &Picture)> = seen.collect();
-    let quorum = |picture: &Picture| match (picture.quorum, picture.sorry) {
-        (true, _) => say.has_quorum().to_string(),
-        (false, Some(at)) => say.sorry_serves(&at.to_string()).to_string(),
-        (false, None) => say.no_quorum_of_servers().to_string(),
+    let all = reports.nodes.iter();
+    let reporting = all.filter_map(|(node, status)| Some((node, status.as_ref()?)));
+    let reporting: Vec<(&String, &Picture)> = reporting.collect();
+    let quorum = |status: &Picture| match (status.quorum, status.sorry) {
+        (true, _) => locale.has_quorum().to_string(),
+        (false, Some(at)) => locale.using_sorry_server(&at.to_string()).to_string(),
+        (false, None) => locale.no_quorum_of_servers().to_string(),
     };
     let table = html! {
         table {
             thead { tr {
-                th scope="col" { (say.server()) }
-                @for (from, _) in &seen { th scope="col" { (say.seen_from_node(&node_link(from))) } }
+                th scope="col" { (locale.server()) }
+                @for (from, _) in &reporting { th scope="col" { (locale.seen_from_node(&node_link(from))) } }
             } }
             tbody {
                 @for at in servers {
                     tr {
                         th scope="row" { (at) }
-                        @for (_, picture) in &seen {
+                        @for (_, status) in &reporting {
                             td {
-                                @if let Some(server) = picture.servers.iter().find(|it| it.at == *at) {
+                                @if let Some(server) = status.servers.iter().find(|it| it.at == *at) {
                                     (crm_message(&of_server(server, now_s)))
                                 }
                             }
@@ -54,30 +54,30 @@ fn virtual_server_tile(
                     }
                 }
                 tr {
-                    th scope="row" { (say.server_quorum()) }
-                    @for (_, picture) in &seen { td { (quorum(picture)) } }
+                    th scope="row" { (locale.server_quorum()) }
+                    @for (_, status) in &reporting { td { (quorum(status)) } }
                 }
             }
         }
     };
-    let id = format!("servers-{}", said.id);
-    html! { @if !seen.is_empty() { (tile(&id, say.real_servers(), &said.id, &table)) } }
+    let id = format!("servers-{}", reports.id);
+    html! { @if !reporting.is_empty() { (tile(&id, locale.real_servers(), &reports.id, &table)) } }
 }
 
-fn speaker_tile(say: Locale, said: &PerNodeStatus<Story>, now_s: i64) -> Markup {
-    let all = said.nodes.iter();
-    let told = all.filter_map(|(on, story)| Some((on, story.as_ref()?)));
+fn speaker_tile(locale: Locale, reports: &PerNodeStatus<Story>, now_s: i64) -> Markup {
+    let all = reports.nodes.iter();
+    let reporting = all.filter_map(|(on, status)| Some((on, status.as_ref()?)));
     html! {
-        @for (on, story) in told {
-            (tile("vrrp", "VRRP", &said.id, &html! {
+        @for (on, status) in reporting {
+            (tile("vrrp", "VRRP", &reports.id, &html! {
                 dl.facts {
                     dt { (node_link(on)) }
-                    dd { (say.vrrp_state(&story.state, &ago(now_s - story.since_s), story.priority)) }
-                    @if let Some(master) = story.master {
-                        dt { (say.vrrp_master()) }
+                    dd { (locale.vrrp_state(&status.state, &ago(now_s - status.since_s), status.priority)) }
+                    @if let Some(master) = status.master {
+                        dt { (locale.vrrp_master()) }
                         dd {
-                            @match story.master_priority {
-                                Some(priority) => { (say.with_priority(&master.to_string(), priority)) }
+                            @match status.master_priority {
+                                Some(priority) => { (locale.with_priority(&master.to_string(), priority)) }
                                 None => { (master) }
                             }
                         }
@@ -94,13 +94,13 @@ mod tests {
 
     #[test]
     fn renders_a_column_per_node_and_escapes_reasons() {
-        let picture = r#"{"plane":"ipvs","quorum":false,"sorry":"10.0.0.9:80","servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
+        let status = r#"{"plane":"ipvs","quorum":false,"sorry":"10.0.0.9:80","servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
             "trouble":{"check":"HTTP_GET","why":"<b>500</b>","since_s":40}}]}"#;
         let states = LoadBalancerStates {
             virtual_servers: vec![(
                 PerNodeStatus {
                     id: "lb".into(),
-                    nodes: vec![("n1".into(), Picture::read(picture)), ("n2".into(), None)],
+                    nodes: vec![("n1".into(), Picture::read(status)), ("n2".into(), None)],
                 },
                 vec!["10.0.0.1:80".parse().expect("an address")],
             )],

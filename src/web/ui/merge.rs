@@ -8,20 +8,20 @@ pub(super) struct MergeResult {
     /// The merged text. In a conflict, `mine` wins.
     pub(super) text: String,
     /// The conflicting statements, identified by their first words.
-    pub(super) both: Vec<String>,
+    pub(super) conflicts: Vec<String>,
 }
 
 /// Applies the changes from `base` to `mine` on top of `theirs`.
 pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResult {
     let [base, mine, theirs] = [base, mine, theirs].map(split_statements);
-    let (mut out, mut both) = (IndexMap::new(), Vec::new());
+    let (mut out, mut conflicts) = (IndexMap::new(), Vec::new());
     for (key, theirs) in &theirs {
         let (before, mine) = (base.get(key), mine.get(key));
-        let kept = match mine {
+        let chosen = match mine {
             Some(mine) if Some(mine) == before || mine == theirs => theirs,
             Some(mine) => {
                 if Some(theirs) != before {
-                    both.push(key.clone());
+                    conflicts.push(key.clone());
                 }
                 mine
             }
@@ -29,17 +29,17 @@ pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResu
             None if before == Some(theirs) => continue,
             None => {
                 if before.is_some() {
-                    both.push(key.clone());
+                    conflicts.push(key.clone());
                 }
                 theirs
             }
         };
-        out.insert(key.clone(), kept.clone());
+        out.insert(key.clone(), chosen.clone());
     }
-    let mut place = 0;
+    let mut position = 0;
     for (key, text) in &mine {
         if let Some(at) = out.get_index_of(key) {
-            place = at + 1;
+            position = at + 1;
             continue;
         }
         let before = base.get(key);
@@ -48,14 +48,14 @@ pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResu
             continue;
         }
         if before.is_some() {
-            both.push(key.clone());
+            conflicts.push(key.clone());
         }
-        out.shift_insert(place, key.clone(), text.clone());
-        place += 1;
+        out.shift_insert(position, key.clone(), text.clone());
+        position += 1;
     }
     MergeResult {
         text: out.into_values().collect(),
-        both,
+        conflicts,
     }
 }
 
@@ -63,22 +63,22 @@ pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResu
 /// kind and name.
 fn split_statements(text: &str) -> IndexMap<String, String> {
     let mut all: IndexMap<String, String> = IndexMap::new();
-    let mut goes_on = false;
+    let mut is_continuation = false;
     for line in text.lines() {
-        if !goes_on && line.trim().is_empty() {
+        if !is_continuation && line.trim().is_empty() {
             continue;
         }
-        let line_of = |text: &mut String| {
+        let append_line = |text: &mut String| {
             text.push_str(line);
             text.push('\n');
         };
-        if goes_on && let Some((_, last)) = all.last_mut() {
-            line_of(last);
+        if is_continuation && let Some((_, last)) = all.last_mut() {
+            append_line(last);
         } else {
             let words: Vec<&str> = line.split_whitespace().take(2).collect();
-            line_of(all.entry(words.join(" ")).or_default());
+            append_line(all.entry(words.join(" ")).or_default());
         }
-        goes_on = line.ends_with('\\');
+        is_continuation = line.ends_with('\\');
     }
     all
 }
@@ -99,7 +99,7 @@ mod tests {
             merged.text,
             "node 1: h1\nprimitive a Dummy \\\n\tparams x=2\nprimitive theirs Dummy\nprimitive c Dummy\nprimitive mine Dummy\n"
         );
-        assert!(merged.both.is_empty(), "{merged:?}");
+        assert!(merged.conflicts.is_empty(), "{merged:?}");
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
         let (mine, theirs) = (BASE.replace("x=1", "x=2"), BASE.replace("x=1", "x=3"));
         let merged = three_way_merge(BASE, &mine, &theirs);
         assert_eq!(merged.text, mine);
-        assert_eq!(merged.both, ["primitive a"]);
+        assert_eq!(merged.conflicts, ["primitive a"]);
     }
 
     #[test]
@@ -119,9 +119,9 @@ mod tests {
         for (mine, theirs) in [(&without, &changed), (&changed, &without)] {
             let merged = three_way_merge(BASE, mine, theirs);
             assert!(merged.text.contains("c Stateful"), "{merged:?}");
-            assert_eq!(merged.both, ["primitive c"]);
+            assert_eq!(merged.conflicts, ["primitive c"]);
         }
         let same = three_way_merge(BASE, &without, &without);
-        assert_eq!((same.text, same.both), (without, Vec::new()));
+        assert_eq!((same.text, same.conflicts), (without, Vec::new()));
     }
 }

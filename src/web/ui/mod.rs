@@ -86,13 +86,13 @@ enum View {
     /// The multi-cluster overview.
     Clusters,
     /// Only the status summary, for another cluster's overview.
-    Answer,
+    Summary,
     /// An action on a resource, node or change.
-    Act(UiAction),
+    Action(UiAction),
     /// Confirmation or rollback of the unconfirmed change.
     Trial,
     /// An unknown path.
-    Nothing,
+    NotFound,
 }
 
 impl View {
@@ -109,42 +109,44 @@ impl View {
             ["nodes", name] => Self::Node((*name).to_owned()),
             ["timeline"] => Self::Timeline,
             ["timeline", file] => {
-                report::ExportFormat::from_file_name(file).map_or(Self::Nothing, Self::Report)
+                report::ExportFormat::from_file_name(file).map_or(Self::NotFound, Self::Report)
             }
             ["configuration"] => Self::Configuration,
             ["configuration", "changes", number] => match number.parse() {
                 Ok(number) => Self::Change(number),
-                Err(_) => Self::Nothing,
+                Err(_) => Self::NotFound,
             },
-            ["configuration", "changes", number, word] => match number.parse() {
-                Ok(number) => Self::for_action(ActionTarget::Change(number), word),
-                Err(_) => Self::Nothing,
+            ["configuration", "changes", number, segment] => match number.parse() {
+                Ok(number) => Self::for_action(ActionTarget::Change(number), segment),
+                Err(_) => Self::NotFound,
             },
             ["what-if"] => Self::WhatIf,
             ["clusters"] => Self::Clusters,
-            ["answer"] => Self::Answer,
+            ["answer"] => Self::Summary,
             ["trial"] => Self::Trial,
-            ["resources", id, word] => {
-                Self::for_action(ActionTarget::Resource((*id).to_owned()), word)
+            ["resources", id, segment] => {
+                Self::for_action(ActionTarget::Resource((*id).to_owned()), segment)
             }
-            ["nodes", name, word] => Self::for_action(ActionTarget::Node((*name).to_owned()), word),
-            _ => Self::Nothing,
+            ["nodes", name, segment] => {
+                Self::for_action(ActionTarget::Node((*name).to_owned()), segment)
+            }
+            _ => Self::NotFound,
         }
     }
 
-    fn for_action(whom: ActionTarget, word: &str) -> Self {
-        UiAction::parse(whom, word).map_or(Self::Nothing, Self::Act)
+    fn for_action(target: ActionTarget, segment: &str) -> Self {
+        UiAction::parse(target, segment).map_or(Self::NotFound, Self::Action)
     }
 
     /// Returns whether the view is a form with a preview.
     fn is_form(&self) -> bool {
-        matches!(self, Self::Act(_) | Self::Configuration)
+        matches!(self, Self::Action(_) | Self::Configuration)
     }
 
     /// Returns the permission needed to submit this view's form.
     fn required_permission(&self) -> Option<UiPermission> {
         match self {
-            Self::Act(act) => Some(act.verb.required_permission()),
+            Self::Action(action) => Some(action.kind.required_permission()),
             Self::Configuration => Some(UiPermission::Configure),
             Self::Trial => Some(UiPermission::EndTrial),
             _ => None,
@@ -154,7 +156,7 @@ impl View {
     /// Returns how long to wait for a forecast, or `None` if the view shows none.
     fn forecast_wait(&self) -> Option<Duration> {
         match self {
-            Self::Overview | Self::Answer => Some(OVERVIEW_FORECAST_WAIT),
+            Self::Overview | Self::Summary => Some(OVERVIEW_FORECAST_WAIT),
             Self::Resource(_) => Some(OVERVIEW_FORECAST_WAIT),
             Self::WhatIf => Some(FORECAST_WAIT),
             _ => None,
@@ -164,55 +166,55 @@ impl View {
     /// Renders the view, or executes the submitted form.
     fn handle_request(
         &self,
-        now: &mut PageContext,
-        sent: &FormFields,
+        context: &mut PageContext,
+        form: &FormFields,
     ) -> Result<PageResponse, Failure> {
         // The UI offers no button for this request.
-        if sent.does
-            && let Some(deed) = self.required_permission()
-            && let Err(why) = now.check_permission(deed)
+        if form.is_submission
+            && let Some(permission) = self.required_permission()
+            && let Err(why) = context.check_permission(permission)
         {
-            let content = notice_page(now.say.no_button_led_here(), &html! { p { (why) } });
+            let content = notice_page(context.locale.permission_denied(), &html! { p { (why) } });
             return Ok(PageResponse::Page(StatusCode::FORBIDDEN, content));
         }
-        if let Some(part) = now.part.clone() {
-            return restricted::render_view(now, &part, self);
+        if let Some(readable_cib) = context.readable_cib.clone() {
+            return restricted::render_view(context, &readable_cib, self);
         }
         match self {
-            Self::Report(form) => report::export_incident(now, sent, *form),
-            Self::Answer => Ok(PageResponse::File(
+            Self::Report(format) => report::export_incident(context, form, *format),
+            Self::Summary => Ok(PageResponse::File(
                 "application/json",
-                clusters::own_summary_json(now),
+                clusters::own_summary_json(context),
             )),
-            Self::Act(act) => actions::handle_request(now, act, sent),
-            Self::Configuration => configuration::handle_request(now, sent),
-            Self::Timeline => timeline::render_view(now, sent).map(PageResponse::from),
-            Self::Trial => confirm::confirm_or_revert(now, sent),
-            Self::Nothing => Ok(PageResponse::Page(
+            Self::Action(action) => actions::handle_request(context, action, form),
+            Self::Configuration => configuration::handle_request(context, form),
+            Self::Timeline => timeline::render_view(context, form).map(PageResponse::from),
+            Self::Trial => confirm::confirm_or_revert(context, form),
+            Self::NotFound => Ok(PageResponse::Page(
                 StatusCode::NOT_FOUND,
-                not_found_page(now.say),
+                not_found_page(context.locale),
             )),
-            _ => self.render(now).map(PageResponse::from),
+            _ => self.render(context).map(PageResponse::from),
         }
     }
 
-    fn render(&self, now: &mut PageContext) -> Result<PageContent, Failure> {
+    fn render(&self, context: &mut PageContext) -> Result<PageContent, Failure> {
         match self {
-            Self::Overview => Ok(overview::render_view(now)),
-            Self::Resources => Ok(resource::render_list(now)),
-            Self::Resource(id) => resource::render_detail(now, id),
-            Self::Nodes => Ok(node::render_list(now)),
-            Self::Node(name) => node::render_detail(now, name),
-            Self::Change(number) => changes::render_detail(now, *number),
-            Self::WhatIf => Ok(what_if::render_view(now)),
-            Self::Clusters => Ok(clusters::render_view(now.say, &now.clusters)),
-            Self::Act(_)
+            Self::Overview => Ok(overview::render_view(context)),
+            Self::Resources => Ok(resource::render_list(context)),
+            Self::Resource(id) => resource::render_detail(context, id),
+            Self::Nodes => Ok(node::render_list(context)),
+            Self::Node(name) => node::render_detail(context, name),
+            Self::Change(number) => changes::render_detail(context, *number),
+            Self::WhatIf => Ok(what_if::render_view(context)),
+            Self::Clusters => Ok(clusters::render_view(context.locale, &context.clusters)),
+            Self::Action(_)
             | Self::Configuration
             | Self::Timeline
             | Self::Report(_)
-            | Self::Answer
+            | Self::Summary
             | Self::Trial
-            | Self::Nothing => Err(Failure::new(CrmExit::NO_SUCH, "there is no such page")),
+            | Self::NotFound => Err(Failure::new(CrmExit::NO_SUCH, "there is no such page")),
         }
     }
 }
@@ -220,7 +222,7 @@ impl View {
 /// State shared by all page handlers.
 struct UiState {
     metrics: Arc<Mutex<Metrics>>,
-    foreseen: ForecastCache,
+    forecast_cache: ForecastCache,
     clusters: Arc<ClusterMonitor>,
     socket: PathBuf,
 }
@@ -228,13 +230,13 @@ struct UiState {
 /// Builds the router for the web UI.
 pub(super) fn routes(
     metrics: &Arc<Mutex<Metrics>>,
-    pages: &Arc<SubscriberHub>,
+    hub: &Arc<SubscriberHub>,
     clusters: &Arc<ClusterMonitor>,
     paths: &Paths,
 ) -> Router {
-    let site = Arc::new(UiState {
+    let state = Arc::new(UiState {
         metrics: Arc::clone(metrics),
-        foreseen: ForecastCache::new(Arc::clone(pages)),
+        forecast_cache: ForecastCache::new(Arc::clone(hub)),
         clusters: Arc::clone(clusters),
         socket: paths.socket.clone(),
     });
@@ -244,10 +246,10 @@ pub(super) fn routes(
         .fallback_service(
             get(handle_page)
                 .post(handle_page)
-                .with_state(Arc::clone(&site)),
+                .with_state(Arc::clone(&state)),
         )
         .layer(DefaultBodyLimit::max(Limits::CIB.bytes))
-        .with_state(site)
+        .with_state(state)
 }
 
 /// Builds a router with only the static assets and the language switch.
@@ -258,86 +260,94 @@ pub(super) fn asset_routes() -> Router {
 }
 
 /// Renders the multi-cluster overview on a host that belongs to no cluster.
-pub(super) fn standalone_clusters_page(visit: &WebRequest, all: &[MonitoredCluster]) -> Response {
-    let mut content = clusters::render_view(visit.say, all);
-    content.alone = true;
-    page_response(StatusCode::OK, visit, None, content)
+pub(super) fn standalone_clusters_page(request: &WebRequest, all: &[MonitoredCluster]) -> Response {
+    let mut content = clusters::render_view(request.locale, all);
+    content.is_standalone = true;
+    page_response(StatusCode::OK, request, None, content)
 }
 
 /// Handles a page request or form submission.
 async fn handle_page(
-    State(site): State<Arc<UiState>>,
-    visit: WebRequest,
+    State(state): State<Arc<UiState>>,
+    web_request: WebRequest,
     request: Request,
 ) -> Response {
-    let is_sent = request.method() == Method::POST;
-    let refused = match is_sent {
-        true => visit.require_local().and_then(|()| visit.check_csrf()),
-        false => visit.require_local(),
+    let is_post = request.method() == Method::POST;
+    let checked = match is_post {
+        true => web_request
+            .require_local()
+            .and_then(|()| web_request.check_csrf()),
+        false => web_request.require_local(),
     };
-    if let Err(refusal) = refused {
-        return refusal.into_response();
+    if let Err(rejection) = checked {
+        return rejection.into_response();
     }
     // A form's path plus `/plan` is its preview.
-    let above = visit.path.strip_suffix("/plan").map(View::from_path);
-    let above = above.filter(View::is_form);
-    let plans = above.is_some();
-    let view = above.unwrap_or_else(|| View::from_path(&visit.path));
-    let sent = match Form::from_request(request, &()).await {
-        Ok(Form(fields)) => FormFields::new(fields, is_sent && !plans),
-        Err(refusal) => return refusal.into_response(),
+    let previewed = web_request.path.strip_suffix("/plan").map(View::from_path);
+    let previewed = previewed.filter(View::is_form);
+    let is_preview = previewed.is_some();
+    let view = previewed.unwrap_or_else(|| View::from_path(&web_request.path));
+    let form = match Form::from_request(request, &()).await {
+        Ok(Form(fields)) => FormFields::new(fields, is_post && !is_preview),
+        Err(rejection) => return rejection.into_response(),
     };
-    let (seen, notes) = {
-        let mut metrics = site.metrics.lock().await;
-        let notes = match view {
-            View::Timeline | View::Report(_) => metrics.diary.entries(),
+    let (snapshot, log_entries) = {
+        let mut metrics = state.metrics.lock().await;
+        let log_entries = match view {
+            View::Timeline | View::Report(_) => metrics.event_log.entries(),
             _ => Vec::new(),
         };
-        (metrics.snapshot().await, notes)
+        (metrics.snapshot().await, log_entries)
     };
-    let seen = match seen {
-        Ok(seen) => seen,
+    let snapshot = match snapshot {
+        Ok(snapshot) => snapshot,
         Err(why) => {
             let status = StatusCode::SERVICE_UNAVAILABLE;
-            let kept = (view == View::Configuration)
-                .then(|| resubmit::render_view(visit.say, &why, &sent))
+            let resubmit_page = (view == View::Configuration)
+                .then(|| resubmit::render_view(web_request.locale, &why, &form))
                 .flatten();
-            let content = kept.unwrap_or_else(|| daemon_down_page(visit.say, &why));
-            return page_response(status, &visit, None, content);
+            let content =
+                resubmit_page.unwrap_or_else(|| daemon_down_page(web_request.locale, &why));
+            return page_response(status, &web_request, None, content);
         }
     };
-    let verdicts = match view.forecast_wait() {
-        Some(patience) => site.foreseen.get_or_compute(&seen, patience).await,
+    let forecast = match view.forecast_wait() {
+        Some(timeout) => {
+            state
+                .forecast_cache
+                .get_or_compute(&snapshot, timeout)
+                .await
+        }
         None => None,
     };
-    let made = tokio::task::spawn_blocking(move || {
-        let visitor = match visit.authenticate_partial_reader(&seen) {
-            Ok(visitor) => visitor,
+    let rendered = tokio::task::spawn_blocking(move || {
+        let user = match web_request.authenticate_partial_reader(&snapshot) {
+            Ok(user) => user,
             Err(why) => {
-                let content = access_denied_page(visit.say, &why);
-                return page_response(StatusCode::FORBIDDEN, &visit, None, content);
+                let content = access_denied_page(web_request.locale, &why);
+                return page_response(StatusCode::FORBIDDEN, &web_request, None, content);
             }
         };
-        let (caller, socket) = (visitor.caller.clone(), site.socket.clone());
-        let (scope, part) = (visitor.scope, visitor.part.clone());
-        let reach = Arc::new(move || visitor.access(&socket));
-        let mut now = PageContext::new(seen, verdicts, &site.socket, caller, reach);
-        (now.notes, now.say) = (notes, visit.say);
-        (now.scope, now.part) = (scope, part);
-        if now.part.is_none() {
-            now.clusters = site.clusters.all();
+        let (caller, socket) = (user.caller.clone(), state.socket.clone());
+        let (scope, readable_cib) = (user.scope, user.readable_cib.clone());
+        let connect = Arc::new(move || user.access(&socket));
+        let mut context = PageContext::new(snapshot, forecast, &state.socket, caller, connect);
+        (context.log_entries, context.locale) = (log_entries, web_request.locale);
+        (context.scope, context.readable_cib) = (scope, readable_cib);
+        if context.readable_cib.is_none() {
+            context.clusters = state.clusters.all();
         }
-        let (status, content) = match view.handle_request(&mut now, &sent) {
+        let (status, content) = match view.handle_request(&mut context, &form) {
             Ok(PageResponse::Page(status, content)) => (status, content),
-            Ok(PageResponse::See(path)) => {
+            Ok(PageResponse::Redirect(path)) => {
                 return (StatusCode::SEE_OTHER, [(header::LOCATION, path)]).into_response();
             }
             Ok(PageResponse::File(kind, text)) => return layout::file_response(kind, text),
             Err(failure) => failure_page(&failure),
         };
-        page_response(status, &visit, Some(&now), content)
+        page_response(status, &web_request, Some(&context), content)
     });
-    made.await.unwrap_or_else(|e| {
+    rendered.await.unwrap_or_else(|e| {
         tracing::error!("failed to render a page: {e}");
         (
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -368,15 +378,15 @@ fn failure_page(failure: &Failure) -> (StatusCode, PageContent) {
     (status, PageContent::new(sentence, body))
 }
 
-fn not_found_page(say: Locale) -> PageContent {
+fn not_found_page(locale: Locale) -> PageContent {
     notice_page(
-        say.no_such_page(),
-        &html! { p { (say.views_are_on_top()) } },
+        locale.no_such_page(),
+        &html! { p { (locale.choose_a_view()) } },
     )
 }
 
-fn access_denied_page(say: Locale, why: &str) -> PageContent {
-    notice_page(say.may_not_see(), &html! { p { (crm_message(why)) } })
+fn access_denied_page(locale: Locale, why: &str) -> PageContent {
+    notice_page(locale.view_denied(), &html! { p { (crm_message(why)) } })
 }
 
 fn notice_page(sentence: &str, reason: &Markup) -> PageContent {
@@ -385,14 +395,18 @@ fn notice_page(sentence: &str, reason: &Markup) -> PageContent {
 }
 
 /// Renders the alert for an unresponsive daemon, without any stale data.
-fn daemon_down_page(say: Locale, why: &str) -> PageContent {
+fn daemon_down_page(locale: Locale, why: &str) -> PageContent {
     let reason = html! {
-        p { (say.no_answer_means()) }
+        p { (locale.daemon_down_help()) }
         p { (crm_message(why)) }
-        p { (message_with_commands(say.to_start_it())) }
+        p { (message_with_commands(locale.how_to_start_daemon())) }
     };
-    let body = render_headline(components::StatusStyle::ALERT, say.no_answer(), &reason);
-    let mut content = PageContent::new(say.no_answer().to_owned(), body);
+    let body = render_headline(
+        components::StatusStyle::ALERT,
+        locale.daemon_down(),
+        &reason,
+    );
+    let mut content = PageContent::new(locale.daemon_down().to_owned(), body);
     content.down = 1;
     content
 }

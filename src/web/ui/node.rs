@@ -21,43 +21,43 @@ const MAX_EVENTS: usize = 30;
 const MAX_RESOURCES: usize = 50;
 
 /// Renders the node list.
-pub(super) fn render_list(now: &PageContext) -> PageContent {
-    let (say, nodes_of) = (now.say, &now.board.nodes);
-    let bad: Vec<String> = nodes_of
+pub(super) fn render_list(context: &PageContext) -> PageContent {
+    let (locale, nodes) = (context.locale, &context.dashboard.nodes);
+    let bad: Vec<String> = nodes
         .iter()
         .filter(|it| it.mood == DashboardHealth::Bad)
         .map(|it| it.name.clone())
         .collect();
-    let (mood, sentence) = match bad.len() {
-        0 => (DashboardHealth::Ok, say.all_nodes_there().to_owned()),
+    let (health, sentence) = match bad.len() {
+        0 => (DashboardHealth::Ok, locale.all_nodes_online().to_owned()),
         count => (
             DashboardHealth::Bad,
-            say.nodes_need(&say.format_list(&bad), count),
+            locale.nodes_need_attention(&locale.format_list(&bad), count),
         ),
     };
-    let body = html! { (render_headline(mood.into(), &sentence, &html! {})) (render_nodes(say, &now.board)) };
+    let body = html! { (render_headline(health.into(), &sentence, &html! {})) (render_nodes(locale, &context.dashboard)) };
     PageContent::new(sentence, body)
 }
 
 /// Renders the page of one node.
-pub(super) fn render_detail(now: &mut PageContext, name: &str) -> Result<PageContent, Failure> {
-    let say = now.say;
-    let asked = ExplainContext::load_current(&mut now.access)?;
-    let (_, explained) = explain(&asked, asked.find_node(name)?, false);
-    let events = load_events(&mut now.access)?;
+pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<PageContent, Failure> {
+    let locale = context.locale;
+    let explain_context = ExplainContext::load_current(&mut context.access)?;
+    let (_, explained) = explain(&explain_context, explain_context.find_node(name)?, false);
+    let events = load_events(&mut context.access)?;
     let answers = &explained.answer;
-    let machine = now.board.nodes.iter().find(|it| it.name == name);
-    let mood = machine.map_or(DashboardHealth::Unsure, |it| it.mood);
+    let node = context.dashboard.nodes.iter().find(|it| it.name == name);
+    let health = node.map_or(DashboardHealth::Unsure, |it| it.mood);
     let sentence = answers.first().cloned().unwrap_or_default();
-    let state = &asked.outcome.facts.nodes[asked.find_node(name)?];
-    let verbs = [
+    let state = &explain_context.outcome.facts.nodes[explain_context.find_node(name)?];
+    let kinds = [
         if state.standby {
             UiActionKind::Online
         } else {
             UiActionKind::Standby
         },
         if state.maintenance {
-            UiActionKind::Care
+            UiActionKind::EndMaintenance
         } else {
             UiActionKind::Maintenance
         },
@@ -65,9 +65,10 @@ pub(super) fn render_detail(now: &mut PageContext, name: &str) -> Result<PageCon
     ];
     let reason = html! {
         @for line in answers.iter().skip(1) { p { (crm_message(line)) } }
-        (render_buttons(now, &ActionTarget::Node(name.to_owned()), &verbs))
+        (render_buttons(context, &ActionTarget::Node(name.to_owned()), &kinds))
     };
-    let (here, away): (Vec<_>, Vec<_>) = explained.resources.iter().partition(|it| it.runs_here);
+    let (running, not_running): (Vec<_>, Vec<_>) =
+        explained.resources.iter().partition(|it| it.runs_here);
     let table = |rows: &[&ResourceOnNode]| {
         html! {
             table {
@@ -78,18 +79,18 @@ pub(super) fn render_detail(now: &mut PageContext, name: &str) -> Result<PageCon
                 }
             }
             @if rows.len() > MAX_RESOURCES {
-                p { (say.all_of_them()) " " (shell_command(&format!("crm explain node {name} --scores"))) }
+                p { (locale.full_list()) " " (shell_command(&format!("crm explain node {name} --scores"))) }
             }
         }
     };
     let about = |event: &&ClusterEventRecord| event.about.iter().any(|it| it == name);
-    let happened = event_list(events.iter().rev().filter(about).take(MAX_EVENTS), "clock");
+    let history = event_list(events.iter().rev().filter(about).take(MAX_EVENTS), "clock");
     let left = html! {
-        @if !here.is_empty() { (tile("here", say.runs_here(), &here.len().to_string(), &table(&here))) }
-        @if !away.is_empty() { (tile("away", say.runs_elsewhere(), &away.len().to_string(), &table(&away))) }
-        (tile("happened", say.what_happened_here(), "", &happened))
+        @if !running.is_empty() { (tile("here", locale.runs_here(), &running.len().to_string(), &table(&running))) }
+        @if !not_running.is_empty() { (tile("away", locale.runs_elsewhere(), &not_running.len().to_string(), &table(&not_running))) }
+        (tile("happened", locale.node_events(), "", &history))
     };
-    let status = now.status();
+    let status = context.status();
     let member = status.members.iter().find(|it| it.name.as_str() == name);
     let paths: Vec<String> = status
         .links
@@ -99,17 +100,17 @@ pub(super) fn render_detail(now: &mut PageContext, name: &str) -> Result<PageCon
         .collect();
     let facts = html! {
         dl.facts {
-            @if let Some(protection) = machine.and_then(|it| it.protection.as_ref()) {
-                dt { (say.before_takeover()) } dd { (crm_message(&protection.text)) }
+            @if let Some(protection) = node.and_then(|it| it.protection.as_ref()) {
+                dt { (locale.protection()) } dd { (crm_message(&protection.text)) }
             }
-            @for path in &paths { dt { (say.path_from(now.node_name())) } dd { (crm_message(path)) } }
-            @for (name, value) in machine.into_iter().flat_map(|it| &it.attributes) { dt { bdi { (name) } } dd { bdi { (value) } } }
+            @for path in &paths { dt { (locale.path_from(context.node_name())) } dd { (crm_message(path)) } }
+            @for (name, value) in node.into_iter().flat_map(|it| &it.attributes) { dt { bdi { (name) } } dd { bdi { (value) } } }
         }
     };
     let right = html! {
-        (tile("facts", say.known_of_it(), "", &facts))
+        (tile("facts", locale.node_details(), "", &facts))
     };
     let title = sentence.clone();
-    let body = html! { (render_headline(mood.into(), crm_message(&sentence), &reason)) (two_columns(&left, &right)) };
+    let body = html! { (render_headline(health.into(), crm_message(&sentence), &reason)) (two_columns(&left, &right)) };
     Ok(PageContent::new(title, body))
 }

@@ -25,43 +25,44 @@ const MAX_EVENTS: usize = 8;
 const MAX_HEADLINE_NAMES: usize = 3;
 
 /// Renders the view.
-pub(super) fn render_view(now: &mut PageContext) -> PageContent {
-    let events = load_events(&mut now.access);
-    let (say, board, quorate) = (now.say, &now.board, now.status().quorate);
-    let said = choose_headline(
-        say,
-        board,
+pub(super) fn render_view(context: &mut PageContext) -> PageContent {
+    let events = load_events(&mut context.access);
+    let (locale, dashboard, quorate) =
+        (context.locale, &context.dashboard, context.status().quorate);
+    let headline = choose_headline(
+        locale,
+        dashboard,
         quorate,
-        now.node_name(),
-        now.verdicts.as_deref(),
+        context.node_name(),
+        context.forecast.as_deref(),
     );
     let reason = html! {
-        @for line in &said.reason { p { (line) } }
-        p { a href="/what-if" { (say.what_if_one_fails()) } }
+        @for line in &headline.reason { p { (line) } }
+        p { a href="/what-if" { (locale.what_if_one_fails()) } }
     };
-    let begun = !board.resources.is_empty();
+    let has_resources = !dashboard.resources.is_empty();
     let left = html! {
-        (render_problems(say, &board.troubles, quorate))
-        @if begun { (render_services(say, board)) } @else { (render_getting_started(say)) }
+        (render_problems(locale, &dashboard.troubles, quorate))
+        @if has_resources { (render_services(locale, dashboard)) } @else { (render_getting_started(locale)) }
     };
-    let lately = html! {
+    let recent = html! {
         @match &events {
             Ok(events) => (event_list(events.iter().rev().filter(|it| !it.routine).take(MAX_EVENTS), "short")),
             Err(failure) => p { (crm_message(&failure.message)) },
         }
-        p { a href="/timeline" { (say.all_that_happened()) } }
+        p { a href="/timeline" { (locale.all_events()) } }
     };
-    let right = html! { (render_nodes(say, board)) (tile("lately", say.lately(), "", &lately)) };
-    let body = html! { (render_headline(said.face, &said.sentence, &reason)) (two_columns(&left, &right)) };
-    let mut content = PageContent::new(said.sentence, body);
-    content.down = said.down;
+    let right = html! { (render_nodes(locale, dashboard)) (tile("lately", locale.recent_events(), "", &recent)) };
+    let body = html! { (render_headline(headline.style, &headline.sentence, &reason)) (two_columns(&left, &right)) };
+    let mut content = PageContent::new(headline.sentence, body);
+    content.down = headline.down;
     content
 }
 
 /// The overview's headline.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct OverviewHeadline {
-    pub(super) face: StatusStyle,
+    pub(super) style: StatusStyle,
     pub(super) sentence: String,
     pub(super) reason: Vec<SourcedText>,
     pub(super) down: usize,
@@ -69,29 +70,29 @@ pub(super) struct OverviewHeadline {
 
 /// Returns the headline for the most severe current condition.
 pub(super) fn choose_headline(
-    say: Locale,
-    board: &ClusterDashboard,
+    locale: Locale,
+    dashboard: &ClusterDashboard,
     quorate: bool,
     me: &str,
-    verdicts: Option<&Vec<DrillResult>>,
+    forecast: Option<&Vec<DrillResult>>,
 ) -> OverviewHeadline {
-    let serves = |row: &&ResourceRow| !row.fences && row.mood != DashboardHealth::Meant;
-    let services: Vec<&ResourceRow> = board.resources.iter().filter(serves).collect();
-    let said = |face: StatusStyle, sentence: String, reason: Vec<SourcedText>, down: usize| {
+    let is_service = |row: &&ResourceRow| !row.fences && row.mood != DashboardHealth::Meant;
+    let services: Vec<&ResourceRow> = dashboard.resources.iter().filter(is_service).collect();
+    let headline = |style: StatusStyle, sentence: String, reason: Vec<SourcedText>, down: usize| {
         OverviewHeadline {
-            face,
+            style,
             sentence,
             reason,
             down,
         }
     };
     if !quorate {
-        let (there, all) = board.votes;
-        let reason = SourcedText::Own(say.votes_here(there, all, me));
+        let (online, all) = dashboard.votes;
+        let reason = SourcedText::Localized(locale.votes_reachable(online, all, me));
         let down = services.len().max(1);
-        return said(
+        return headline(
             StatusStyle::ALERT,
-            say.cannot_decide(me),
+            locale.no_quorum_headline(me),
             vec![reason],
             down,
         );
@@ -104,17 +105,17 @@ pub(super) fn choose_headline(
     if !down.is_empty() {
         let ids: Vec<String> = down.iter().map(|row| row.id.clone()).collect();
         let subject = match ids.as_slice() {
-            [one] => say.one_down(one),
-            some if some.len() <= MAX_HEADLINE_NAMES => say.some_down(&say.format_list(some)),
-            many => say.many_down(many.len(), services.len()),
+            [one] => locale.one_down(one),
+            some if some.len() <= MAX_HEADLINE_NAMES => locale.some_down(&locale.format_list(some)),
+            many => locale.many_down(many.len(), services.len()),
         };
         let sentence = match services.len() - ids.len() {
             _ if ids.len() > MAX_HEADLINE_NAMES => subject,
             0 => subject,
-            1 => say.join_sentences(&subject, say.the_other_runs()),
-            _ => say.join_sentences(&subject, say.the_others_run()),
+            1 => locale.join_sentences(&subject, locale.the_other_runs()),
+            _ => locale.join_sentences(&subject, locale.the_others_run()),
         };
-        let why = board
+        let why = dashboard
             .troubles
             .iter()
             .find(|it| it.what.starts_with("resource "));
@@ -126,7 +127,7 @@ pub(super) fn choose_headline(
             }
         });
         let why = why.map(SourcedText::Crm);
-        return said(
+        return headline(
             StatusStyle::ALERT,
             sentence,
             why.into_iter().collect(),
@@ -134,134 +135,146 @@ pub(super) fn choose_headline(
         );
     }
     let all = match services.len() {
-        0 if board.resources.is_empty() => {
-            let sentence = say.cluster_is_new().to_owned();
-            return said(DashboardHealth::Meant.into(), sentence, Vec::new(), 0);
+        0 if dashboard.resources.is_empty() => {
+            let sentence = locale.cluster_is_new().to_owned();
+            return headline(DashboardHealth::Meant.into(), sentence, Vec::new(), 0);
         }
-        0 => say.none_meant().to_owned(),
-        1 => say.one_runs(&services[0].id),
-        many => say.all_run(many),
+        0 => locale.no_services_enabled().to_owned(),
+        1 => locale.one_runs(&services[0].id),
+        many => locale.all_run(many),
     };
-    let begins = services
+    let with_warning = services
         .iter()
         .find(|row| row.mood == DashboardHealth::Warn);
-    let all = begins.map_or(all, |row| say.service_warning_headline(&row.id, &row.state));
-    let Some(verdicts) = verdicts else {
-        let looking = SourcedText::Own(say.being_worked_out().to_owned());
-        let face = if board.troubles.is_empty() {
+    let all = with_warning.map_or(all, |row| {
+        locale.service_warning_headline(&row.id, &row.state)
+    });
+    let Some(forecast) = forecast else {
+        let pending = SourcedText::Localized(locale.computing_failure_forecast().to_owned());
+        let style = if dashboard.troubles.is_empty() {
             DashboardHealth::Ok
         } else {
             DashboardHealth::Warn
         };
-        return said(face.into(), all, vec![looking], 0);
+        return headline(style.into(), all, vec![pending], 0);
     };
-    let hurts = verdicts.iter().map(|it| {
+    let impacts = forecast.iter().map(|it| {
         let lost: BTreeSet<&str> = it.lost_resources().collect();
-        let is_hurt =
+        let is_affected =
             |row: &&&ResourceRow| row.parts.iter().any(|part| lost.contains(part.as_str()));
-        let hurt = services.iter().filter(is_hurt);
-        (it, hurt.map(|row| row.id.clone()).collect::<Vec<_>>())
+        let affected = services.iter().filter(is_affected);
+        (it, affected.map(|row| row.id.clone()).collect::<Vec<_>>())
     });
-    let hurts: Vec<_> = hurts.filter(|(_, hurt)| !hurt.is_empty()).collect();
-    if let Some((worst, hurt)) = hurts.iter().max_by_key(|(_, hurt)| hurt.len()) {
-        let machine = match (hurts.len(), verdicts.len()) {
-            (1, _) => say.machine_named(&worst.failure.name),
-            (some, all) if some == all => say.one_more_machine().to_owned(),
-            (some, _) => say.one_of_machines(some),
+    let impacts: Vec<_> = impacts
+        .filter(|(_, affected)| !affected.is_empty())
+        .collect();
+    if let Some((worst, affected)) = impacts.iter().max_by_key(|(_, affected)| affected.len()) {
+        let node = match (impacts.len(), forecast.len()) {
+            (1, _) => locale.named_node(&worst.failure.name),
+            (some, all) if some == all => locale.one_more_node().to_owned(),
+            (some, _) => locale.one_of_nodes(some),
         };
-        let names = say.format_list(hurt);
-        let stopped = match hurt.len() {
+        let names = locale.format_list(affected);
+        let stopped = match affected.len() {
             1 => StoppedServices::One(&names),
             many if many == services.len() => StoppedServices::All,
             ..=MAX_HEADLINE_NAMES => StoppedServices::Some(&names),
             many => StoppedServices::Many(many),
         };
-        let sentence = say.join_sentences(&all, &say.if_it_fails(&machine, stopped));
-        return said(DashboardHealth::Warn.into(), sentence, Vec::new(), 0);
+        let sentence = locale.join_sentences(&all, &locale.if_it_fails(&node, stopped));
+        return headline(DashboardHealth::Warn.into(), sentence, Vec::new(), 0);
     }
-    let away = verdicts.iter().flat_map(|it| &it.interruptions);
-    let longest = away
+    let interruptions = forecast.iter().flat_map(|it| &it.interruptions);
+    let longest = interruptions
         .filter_map(|it| Some((it.ms?, it)))
         .max_by_key(|it| it.0);
     let longest = longest.filter(|(ms, _)| *ms > 0);
-    let longest = longest.map(|(ms, it)| say.longest_outage(&it.rsc, &say.format_duration(ms)));
-    let may_fail = say.any_may_fail();
-    let mut reason: Vec<SourcedText> = longest.map(SourcedText::Own).into_iter().collect();
-    let (mood, sentence) = match (services.len(), board.troubles.as_slice()) {
+    let longest =
+        longest.map(|(ms, it)| locale.longest_outage(&it.rsc, &locale.format_duration(ms)));
+    let tolerant = locale.tolerates_one_failure();
+    let mut reason: Vec<SourcedText> = longest.map(SourcedText::Localized).into_iter().collect();
+    let (health, sentence) = match (services.len(), dashboard.troubles.as_slice()) {
         (0, []) => (DashboardHealth::Meant, all),
-        (_, []) => (DashboardHealth::Ok, say.join_sentences(&all, may_fail)),
-        (_, troubles) => {
-            reason.insert(0, SourcedText::Own(may_fail.to_owned()));
-            let but = match troubles {
+        (_, []) => (DashboardHealth::Ok, locale.join_sentences(&all, tolerant)),
+        (_, problems) => {
+            reason.insert(0, SourcedText::Localized(tolerant.to_owned()));
+            let attention = match problems {
                 [one] => match one.what.split_once(' ') {
-                    Some((_, id)) => say.but_it_needs_you(id),
-                    None => say.but_it_needs_you(say.the_cluster()),
+                    Some((_, id)) => locale.one_needs_attention(id),
+                    None => locale.one_needs_attention(locale.the_cluster()),
                 },
-                many => say.but_things_need_you(many.len()),
+                many => locale.problems_need_attention(many.len()),
             };
-            (DashboardHealth::Warn, say.join_sentences(&all, &but))
+            (
+                DashboardHealth::Warn,
+                locale.join_sentences(&all, &attention),
+            )
         }
     };
-    said(mood.into(), sentence, reason, 0)
+    headline(health.into(), sentence, reason, 0)
 }
 
 /// Renders the current problems with their next steps; empty if there are none.
-fn render_problems(say: Locale, troubles: &[ClusterProblem], quorate: bool) -> Markup {
+fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Markup {
     // Resources that this node stopped for lack of quorum recover automatically.
     let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
-    let troubles: Vec<&ClusterProblem> = troubles.iter().filter(counts).collect();
+    let problems: Vec<&ClusterProblem> = problems.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {
         Some(("resource", id)) => resource_link(id),
         Some(("node", id)) => node_link(id),
-        _ => html! { (say.the_cluster()) },
+        _ => html! { (locale.the_cluster()) },
     };
     let list = html! {
         ul.needs {
-            @for it in &troubles {
+            @for it in &problems {
                 li.bad {
                     (render_icon("bad"))
                     h3 { (about(&it.what)) }
                     // A full sentence starts with a name, which must not be capitalized.
                     p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize(&it.why)))) } }
-                    p { (say.look_further()) " " span lang="en" { (render_hint(&it.look)) } }
+                    p { (locale.details_prefix()) " " span lang="en" { (render_hint(&it.look)) } }
                 }
             }
         }
     };
     html! {
-        @if !troubles.is_empty() { (tile("needs", say.needs_you(), &troubles.len().to_string(), &list)) }
+        @if !problems.is_empty() { (tile("needs", locale.needs_attention(), &problems.len().to_string(), &list)) }
     }
 }
 
 /// Renders the nodes on which a resource runs, with its role on each.
-pub(super) fn render_locations(say: Locale, row: &ResourceRow) -> Markup {
+pub(super) fn render_locations(locale: Locale, row: &ResourceRow) -> Markup {
     html! {
-        @for (at, (place, does)) in row.on.iter().enumerate() {
-            @if at > 0 { (say.list_separator()) }
-            (node_link(place))
-            @if let Some(does) = say.role_label(*does) { " " (does) }
+        @for (at, (node, role)) in row.on.iter().enumerate() {
+            @if at > 0 { (locale.list_separator()) }
+            (node_link(node))
+            @if let Some(role) = locale.role_label(*role) { " " (role) }
         }
     }
 }
 
-fn render_services(say: Locale, board: &ClusterDashboard) -> Markup {
-    let mut rows: Vec<&ResourceRow> = board.resources.iter().filter(|row| !row.fences).collect();
+fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
+    let mut rows: Vec<&ResourceRow> = dashboard
+        .resources
+        .iter()
+        .filter(|row| !row.fences)
+        .collect();
     rows.sort_by_key(|row| row.mood);
     let left = rows.len().saturating_sub(MAX_SERVICES);
-    let of = |mood: DashboardHealth| rows.iter().filter(|row| row.mood == mood).count();
+    let of = |health: DashboardHealth| rows.iter().filter(|row| row.mood == health).count();
     let counts = [
         (
             of(DashboardHealth::Ok) + of(DashboardHealth::Warn),
-            Locale::count_runs as fn(Locale, usize) -> String,
+            Locale::count_running as fn(Locale, usize) -> String,
         ),
         (of(DashboardHealth::Bad), Locale::count_down),
-        (of(DashboardHealth::Meant), Locale::count_off),
+        (of(DashboardHealth::Meant), Locale::count_stopped),
     ];
     let counts = counts.iter().filter(|(count, _)| *count > 0);
-    let counts: Vec<String> = counts.map(|(count, told)| told(say, *count)).collect();
+    let counts: Vec<String> = counts.map(|(count, label)| label(locale, *count)).collect();
     let table = html! {
         table {
-            thead { tr { th scope="col" { (say.service()) } th scope="col" { (say.state()) } th scope="col" { (say.runs_on()) } } }
+            thead { tr { th scope="col" { (locale.service()) } th scope="col" { (locale.state()) } th scope="col" { (locale.runs_on()) } } }
             tbody {
                 @for row in rows.iter().take(MAX_SERVICES) {
                     tr {
@@ -271,78 +284,83 @@ fn render_services(say: Locale, board: &ClusterDashboard) -> Markup {
                                 span.parts { @for part in &row.members { (resource_link(&part.id)) " " } }
                             }
                         }
-                        td { (status_badge(row.mood, say.does(&row.state))) }
-                        td { (render_locations(say, row)) }
+                        td { (status_badge(row.mood, locale.resource_state(&row.state))) }
+                        td { (render_locations(locale, row)) }
                     }
                 }
             }
         }
-        @if left > 0 { p { (say.more_of_them(left)) " " a href="/resources" { (say.all_resources()) } } }
+        @if left > 0 { p { (locale.more_services(left)) " " a href="/resources" { (locale.all_resources()) } } }
     };
     tile(
         "services",
-        say.services(),
-        &counts.join(say.list_separator()),
+        locale.services(),
+        &counts.join(locale.list_separator()),
         &table,
     )
 }
 
 /// Renders each node's state and its fencing mechanism.
-pub(super) fn render_nodes(say: Locale, board: &ClusterDashboard) -> Markup {
-    let there = board
+pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
+    let online = dashboard
         .nodes
         .iter()
         .filter(|it| it.mood != DashboardHealth::Bad)
         .count();
-    let (votes, all) = board.votes;
+    let (votes, all) = dashboard.votes;
     let table = html! {
         table {
-            thead { tr { th scope="col" { (say.node()) } th scope="col" { (say.state()) } th scope="col" { (say.before_takeover()) } } }
+            thead { tr { th scope="col" { (locale.node()) } th scope="col" { (locale.state()) } th scope="col" { (locale.protection()) } } }
             tbody {
-                @for it in &board.nodes {
+                @for it in &dashboard.nodes {
                     tr {
                         th scope="row" { (node_link(&it.name)) }
-                        td { (status_badge(it.mood, say.fares(it.state))) }
+                        td { (status_badge(it.mood, locale.node_state(it.state))) }
                         td {
                             @if let Some(protection) = &it.protection {
                                 (crm_message(&protection.text))
-                                @if let Some(proof) = &protection.proof { "; " (say.proof_of_loss(&isolated_name(proof))) }
+                                @if let Some(proof) = &protection.proof { "; " (locale.proof_of_loss(&isolated_name(proof))) }
                             }
                         }
                     }
                 }
             }
         }
-        @if all > 0 { p { (say.votes_there(votes, all)) } }
+        @if all > 0 { p { (locale.votes_online(votes, all)) } }
     };
     tile(
         "nodes",
-        say.nodes(),
-        &say.nodes_there(there, board.nodes.len()),
+        locale.nodes(),
+        &locale.nodes_online(online, dashboard.nodes.len()),
         &table,
     )
 }
 
-fn render_getting_started(say: Locale) -> Markup {
+fn render_getting_started(locale: Locale) -> Markup {
     let steps = html! {
         ol.steps {
             li.stack {
-                h3 { (say.let_in_two()) }
-                p { (say.with_three()) }
+                h3 { (locale.add_two_nodes()) }
+                p { (locale.three_nodes_help()) }
                 p { (shell_command("systole token --short")) }
-                p { (say.on_the_new_one()) }
+                p { (locale.run_on_new_node()) }
                 p { (shell_command("systole join TOKEN")) }
             }
             li.stack {
-                h3 { (say.say_what_fences()) }
-                p { (say.or_that_nothing_does()) }
+                h3 { (locale.configure_fencing()) }
+                p { (locale.or_disable_fencing()) }
                 p { (shell_command("crm configure property stonith-enabled=false")) }
             }
             li.stack {
-                h3 { (say.begin_with_address()) }
+                h3 { (locale.add_virtual_ip()) }
                 p { (shell_command("crm configure primitive vip ocf:systole:IPaddr2 params ip=192.0.2.100 op monitor interval=5s")) }
             }
         }
     };
-    tile("steps", say.to_begin(), say.in_a_shell(), &steps)
+    tile(
+        "steps",
+        locale.getting_started(),
+        locale.in_a_shell(),
+        &steps,
+    )
 }

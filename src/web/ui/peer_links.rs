@@ -20,53 +20,55 @@ struct PeerNode<'m> {
 }
 
 /// Renders links to the same view on other nodes, suited to how this browser connects.
-pub(super) fn render_links(visit: &WebRequest, now: Option<&PageContext>) -> Markup {
-    let status = now
-        .filter(|now| now.part.is_none())
+pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) -> Markup {
+    let status = context
+        .filter(|context| context.readable_cib.is_none())
         .map(PageContext::status);
     let (mut own, mut others) = (None, Vec::new());
     for it in status.into_iter().flat_map(|status| &status.members) {
-        let machine = PeerNode {
+        let node = PeerNode {
             name: it.name.as_str(),
             addresses: it.addresses.iter().map(|at| at.ip()).collect(),
         };
         if status.is_some_and(|status| status.me == it.id) {
-            own = Some(machine);
+            own = Some(node);
         } else if it.role.runs_resources() && others.len() < MAX_LINKED_NODES {
-            others.push(machine);
+            others.push(node);
         }
     }
-    let (say, place) = (visit.say, &visit.place);
+    let (locale, path_and_query) = (request.locale, &request.path_and_query);
     let links = html! {
         @for (at, it) in others.iter().enumerate() {
-            @if at > 0 { (say.list_separator()) }
-            a href=(format!("https://{}{place}", peer_host(visit.host(), own.as_ref(), it))) { (isolated_name(it.name)) }
+            @if at > 0 { (locale.list_separator()) }
+            a href=(format!("https://{}{path_and_query}", peer_host(request.host(), own.as_ref(), it))) { (isolated_name(it.name)) }
         }
     };
     html! {
         @match others.first() {
-            None => p { (say.others_have_it()) },
-            Some(_) if visit.is_remote() => p { (say.same_page_on(&links)) },
-            Some(other) => p { (say.by_another_machine(&shell_command(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
+            None => p { (locale.page_on_other_nodes()) },
+            Some(_) if request.is_remote() => p { (locale.same_page_on(&links)) },
+            Some(other) => p { (locale.page_on_another_node(&shell_command(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
         }
     }
 }
 
 /// Returns the host and port by which this browser reaches another member, assuming that it reaches
 /// all members the same way.
-fn peer_host(asked: &str, own: Option<&PeerNode<'_>>, other: &PeerNode<'_>) -> String {
-    let end = asked.rfind(':').filter(|at| !asked[*at..].contains(']'));
-    let (host, port) = asked.split_at(end.unwrap_or(asked.len()));
+fn peer_host(requested: &str, own: Option<&PeerNode<'_>>, other: &PeerNode<'_>) -> String {
+    let end = requested
+        .rfind(':')
+        .filter(|at| !requested[*at..].contains(']'));
+    let (host, port) = requested.split_at(end.unwrap_or(requested.len()));
     let own_name = own.map(|own| own.name.to_lowercase());
-    let asked_name = host.to_lowercase();
-    let domain = own_name.and_then(|own| asked_name.strip_prefix(&own).map(str::to_owned));
+    let requested_name = host.to_lowercase();
+    let domain = own_name.and_then(|own| requested_name.strip_prefix(&own).map(str::to_owned));
     if let Some(domain) = domain.filter(|rest| rest.is_empty() || rest.starts_with('.')) {
         return format!("{}{domain}{port}", other.name);
     }
     let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-    let place = own.and_then(|own| own.addresses.iter().position(|at| Some(*at) == ip));
-    let there = other.addresses.get(place.unwrap_or(0));
-    match there.or(other.addresses.first()) {
+    let network = own.and_then(|own| own.addresses.iter().position(|at| Some(*at) == ip));
+    let address = other.addresses.get(network.unwrap_or(0));
+    match address.or(other.addresses.first()) {
         Some(IpAddr::V6(ip)) => format!("[{ip}]{port}"),
         Some(IpAddr::V4(ip)) => format!("{ip}{port}"),
         None => format!("{}{port}", other.name),
@@ -79,13 +81,13 @@ mod tests {
 
     #[test]
     fn links_use_the_same_address_form_as_the_request() {
-        let machine = |name, addresses: [&str; 2]| PeerNode {
+        let node = |name, addresses: [&str; 2]| PeerNode {
             name,
             addresses: addresses.map(|it| it.parse().expect("an address")).into(),
         };
-        let own = machine("h1", ["10.0.0.1", "fd00::1"]);
-        let other = machine("h2", ["10.0.0.2", "fd00::2"]);
-        for (asked, there) in [
+        let own = node("h1", ["10.0.0.1", "fd00::1"]);
+        let other = node("h2", ["10.0.0.2", "fd00::2"]);
+        for (requested, address) in [
             ("10.0.0.1:7630", "10.0.0.2:7630"),
             ("[fd00::1]:7630", "[fd00::2]:7630"),
             ("H1.example.org:7630", "h2.example.org:7630"),
@@ -93,7 +95,11 @@ mod tests {
             ("h10:7630", "10.0.0.2:7630"),
             ("ha.example.org:7630", "10.0.0.2:7630"),
         ] {
-            assert_eq!(peer_host(asked, Some(&own), &other), there, "{asked}");
+            assert_eq!(
+                peer_host(requested, Some(&own), &other),
+                address,
+                "{requested}"
+            );
         }
     }
 }

@@ -17,7 +17,7 @@ pub(super) enum UiPermission {
     /// Changing the configuration.
     Configure,
     /// Changing the configuration with automatic rollback unless confirmed.
-    Try,
+    ConfigureWithRollback,
     /// Confirming or rolling back an unconfirmed change.
     EndTrial,
     /// Cleaning up failures.
@@ -37,7 +37,7 @@ impl UiPermission {
                 seq,
                 command,
             },
-            Self::Try => AdminRequest::Try {
+            Self::ConfigureWithRollback => AdminRequest::Try {
                 client,
                 seq,
                 command,
@@ -66,10 +66,10 @@ impl PageContext {
     ///
     /// # Errors
     /// The reason, as shown beside the disabled button.
-    pub(super) fn check_allowed(&self, deed: UiPermission) -> Result<(), Markup> {
-        self.check_permission(deed)?;
+    pub(super) fn check_allowed(&self, permission: UiPermission) -> Result<(), Markup> {
+        self.check_permission(permission)?;
         if !self.status().quorate {
-            return Err(html! { (self.say.no_majority()) });
+            return Err(html! { (self.locale.changes_need_quorum()) });
         }
         Ok(())
     }
@@ -79,15 +79,20 @@ impl PageContext {
     ///
     /// # Errors
     /// The reason, as shown in place of the button.
-    pub(super) fn check_permission(&self, deed: UiPermission) -> Result<(), Markup> {
-        if self.scope.allow(&deed.request()).is_err() {
+    pub(super) fn check_permission(&self, permission: UiPermission) -> Result<(), Markup> {
+        if self.scope.allow(&permission.request()).is_err() {
             let why = match self.scope {
-                Scope::Write => self.say.token_fences_nothing(),
-                _ => self.say.token_is_for_looking(),
+                Scope::Write => self.locale.token_cannot_fence(),
+                _ => self.locale.token_is_read_only(),
             };
             return Err(html! { (why) });
         }
-        let granted = authorise(&self.caller, &self.admin_group, &deed.request(), self.cib());
+        let granted = authorise(
+            &self.caller,
+            &self.admin_group,
+            &permission.request(),
+            self.cib(),
+        );
         granted.map_err(|denied| crm_message(&format!("{denied}.")))?;
         // Any role may request a change; the ACLs decide whether it can write anything.
         let mut origin = Origin::default();
@@ -100,7 +105,7 @@ impl PageContext {
                     .values()
                     .all(|it| *it != AccessLevel::Write) =>
             {
-                Err(html! { (self.say.no_role_lets(&self.caller.user)) })
+                Err(html! { (self.locale.no_write_role(&self.caller.user)) })
             }
             _ => Ok(()),
         }

@@ -38,14 +38,14 @@ impl FormRejection {
     pub(super) fn new(exit: CrmExit, sentence: impl Into<String>) -> Self {
         Self {
             status: exit_http_status(exit),
-            sentence: SourcedText::Own(sentence.into()),
+            sentence: SourcedText::Localized(sentence.into()),
             help: None,
         }
     }
 
     /// Adds a suggested next step.
     pub(super) fn with_hint(self, help: &str) -> Self {
-        let help = Some(SourcedText::Own(help.to_owned()));
+        let help = Some(SourcedText::Localized(help.to_owned()));
         Self { help, ..self }
     }
 }
@@ -64,43 +64,47 @@ impl From<&Failure> for FormRejection {
 /// Returns the severity of an action's effect on services, and a sentence describing it that starts
 /// with `deed`.
 pub(super) fn describe_effect(
-    say: Locale,
-    deed: &Markup,
+    locale: Locale,
+    subject: &Markup,
     plan: &Plan,
 ) -> (DashboardHealth, Markup) {
     let named = |all: &[&Interrupted]| {
         let names: Vec<String> = all.iter().map(|it| it.resource.clone()).collect();
         match names.len() {
-            ..=MAX_NAMED_SERVICES => say.format_list(&names),
-            many => say.some_resources(many),
+            ..=MAX_NAMED_SERVICES => locale.format_list(&names),
+            many => locale.some_resources(many),
         }
     };
-    let (ends, away): (Vec<_>, Vec<_>) = plan.interrupted.iter().partition(|it| it.ends);
-    let longest = away.iter().filter_map(|it| it.expected_ms).max();
+    let (stopped, interrupted): (Vec<_>, Vec<_>) = plan.interrupted.iter().partition(|it| it.ends);
+    let longest = interrupted.iter().filter_map(|it| it.expected_ms).max();
     let longest = longest.filter(|ms| *ms > 0);
     let time = match longest {
-        Some(ms) if away.iter().all(|it| it.all_times_known) => {
-            say.for_about(&say.format_duration(ms))
+        Some(ms) if interrupted.iter().all(|it| it.all_times_known) => {
+            locale.for_about(&locale.format_duration(ms))
         }
-        Some(ms) => say.for_more_than(&say.format_duration(ms)),
-        None => say.for_unknown_time().to_owned(),
+        Some(ms) => locale.for_more_than(&locale.format_duration(ms)),
+        None => locale.for_unknown_time().to_owned(),
     };
-    let sentence = match (ends.as_slice(), away.as_slice()) {
-        ([], []) if plan.is_noop() => return (DashboardHealth::Meant, say.changes_nothing(deed)),
-        ([], []) => return (DashboardHealth::Ok, say.interrupts_nothing(deed)),
-        (ends, []) => say.stops(deed, &named(ends)),
-        ([], away) => say.interrupts(deed, &named(away), &time),
-        (ends, away) => say.stops_and_interrupts(deed, &named(ends), &named(away), &time),
+    let sentence = match (stopped.as_slice(), interrupted.as_slice()) {
+        ([], []) if plan.is_noop() => {
+            return (DashboardHealth::Meant, locale.changes_nothing(subject));
+        }
+        ([], []) => return (DashboardHealth::Ok, locale.interrupts_nothing(subject)),
+        (stopped, []) => locale.stops(subject, &named(stopped)),
+        ([], interrupted) => locale.interrupts(subject, &named(interrupted), &time),
+        (stopped, interrupted) => {
+            locale.stops_and_interrupts(subject, &named(stopped), &named(interrupted), &time)
+        }
     };
     (DashboardHealth::Warn, sentence)
 }
 
 /// Renders a plan's warnings, actions and interruptions, with the hidden fields that the form must
 /// send back.
-pub(super) fn render_plan(say: Locale, plan: &Plan) -> Markup {
+pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Markup {
     html! {
         @if !plan.guard_rails.is_empty() {
-            h2 { (say.think_first()) }
+            h2 { (locale.warnings()) }
             @for rail in &plan.guard_rails {
                 label.choice {
                     input type="checkbox" name="rail" value=(rail.text) required;
@@ -108,45 +112,45 @@ pub(super) fn render_plan(say: Locale, plan: &Plan) -> Markup {
                 }
             }
         }
-        h2 { (say.will_be_done()) }
+        h2 { (locale.planned_actions()) }
         @match plan.summary.as_slice() {
-            [] if plan.actions == 0 => p { (say.nothing_done()) },
-            [] => p { (say.only_monitors()) },
-            deeds => ol { @for deed in deeds { li { (crm_message(deed)) } } }
+            [] if plan.actions == 0 => p { (locale.nothing_done()) },
+            [] => p { (locale.only_monitors()) },
+            actions => ol { @for action in actions { li { (crm_message(action)) } } }
         }
-        @if plan.due_anyway > 0 { p { (say.busy_anyway()) } }
+        @if plan.due_anyway > 0 { p { (locale.actions_already_due()) } }
         @if !plan.interrupted.is_empty() {
             table {
-                thead { tr { th scope="col" { (say.interrupted()) } th.num scope="col" { (say.expected()) } th.num scope="col" { (say.at_most()) } } }
-                tbody { @for it in &plan.interrupted { (render_interruption(say, it)) } }
+                thead { tr { th scope="col" { (locale.interrupted()) } th.num scope="col" { (locale.expected()) } th.num scope="col" { (locale.at_most()) } } }
+                tbody { @for it in &plan.interrupted { (render_interruption(locale, it)) } }
             }
         }
-        @for note in &plan.notes { p { (crm_message(note)) } }
+        @for entry in &plan.notes { p { (crm_message(entry)) } }
         input type="hidden" name="shown" value=(format!("{} {}", plan.mark.version, plan.mark.digest));
         input type="hidden" name="rails" value=(plan.guard_rails.len());
     }
 }
 
-fn render_interruption(say: Locale, it: &Interrupted) -> Markup {
+fn render_interruption(locale: Locale, it: &Interrupted) -> Markup {
     let expected = match it.expected_ms {
-        _ if it.ends => say.until_started().to_owned(),
-        Some(ms) if ms > 0 && it.all_times_known => say.format_duration(ms),
-        Some(ms) if ms > 0 => say.over(&say.format_duration(ms)),
-        _ => say.not_known_yet().to_owned(),
+        _ if it.ends => locale.until_started().to_owned(),
+        Some(ms) if ms > 0 && it.all_times_known => locale.format_duration(ms),
+        Some(ms) if ms > 0 => locale.over(&locale.format_duration(ms)),
+        _ => locale.not_known_yet().to_owned(),
     };
     let expected = match it.fencing {
-        true => say.with_fencing(&expected),
+        true => locale.with_fencing(&expected),
         false => expected,
     };
-    let most = it
+    let worst_case = it
         .worst_ms
         .filter(|ms| *ms > 0)
-        .map(|ms| say.format_duration(ms));
+        .map(|ms| locale.format_duration(ms));
     html! {
         tr {
-            th scope="row" { (resource_link(&it.resource)) @if it.promoted_role { " " small { (say.promoted()) } } }
+            th scope="row" { (resource_link(&it.resource)) @if it.promoted_role { " " small { (locale.promoted()) } } }
             td.num { (expected) }
-            td.num { (most.unwrap_or_default()) }
+            td.num { (worst_case.unwrap_or_default()) }
         }
     }
 }
@@ -171,17 +175,19 @@ pub(super) fn render_diff(text: &str) -> Markup {
 ///
 /// # Errors
 /// The plan was not reviewed, or a warning was not acknowledged.
-pub(super) fn reviewed_plan(say: Locale, sent: &FormFields) -> Result<Mark, FormRejection> {
-    let shown = sent.get("shown").and_then(|it| it.split_once(' '));
+pub(super) fn reviewed_plan(locale: Locale, form: &FormFields) -> Result<Mark, FormRejection> {
+    let shown = form.get("shown").and_then(|it| it.split_once(' '));
     let Some((version, digest)) = shown else {
         return Err(
-            FormRejection::new(CrmExit::USAGE, say.nobody_saw_it()).with_hint(say.look_first())
+            FormRejection::new(CrmExit::USAGE, locale.plan_not_reviewed())
+                .with_hint(locale.preview_first()),
         );
     };
-    let rails = sent.get("rails").and_then(|it| it.parse().ok());
-    if sent.checked_values("rail").len() < rails.unwrap_or(0) {
+    let rails = form.get("rails").and_then(|it| it.parse().ok());
+    if form.checked_values("rail").len() < rails.unwrap_or(0) {
         return Err(
-            FormRejection::new(CrmExit::UNSAFE, say.think_was_due()).with_hint(say.tick_each())
+            FormRejection::new(CrmExit::UNSAFE, locale.warnings_not_acknowledged())
+                .with_hint(locale.tick_each()),
         );
     }
     Ok(Mark {
@@ -192,21 +198,21 @@ pub(super) fn reviewed_plan(say: Locale, sent: &FormFields) -> Result<Mark, Form
 
 /// Commits a change with the current user's permissions. Returns `None` if it is still in progress.
 pub(super) fn commit_change(
-    now: &PageContext,
+    context: &PageContext,
     change: ChangeRequest,
-    terms: CommitOptions,
+    options: CommitOptions,
 ) -> Result<Option<CommitOutcome>, CommitRejection> {
-    let (reach, (told, hears)) = (now.reach.clone(), mpsc::channel());
+    let (connect, (sender, receiver)) = (context.connect.clone(), mpsc::channel());
     std::thread::spawn(move || {
-        let done = commit(&mut *reach(), &change, &terms);
+        let done = commit(&mut *connect(), &change, &options);
         // The request has timed out; the result appears on the affected object's page.
-        if let Err(late) = told.send(done)
+        if let Err(late) = sender.send(done)
             && let Err(CommitRejection::Failed(failure)) = late.0
         {
             tracing::warn!("{}: {failure}", change.command_line());
         }
     });
-    match hears.recv_timeout(COMMIT_TIMEOUT) {
+    match receiver.recv_timeout(COMMIT_TIMEOUT) {
         Ok(done) => done.map(Some),
         Err(_) => Ok(None),
     }

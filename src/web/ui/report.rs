@@ -34,41 +34,45 @@ impl ExportFormat {
 }
 
 /// Returns an incident's export links in both formats.
-pub(super) fn export_links(say: Locale, it: &Incident) -> [(&'static str, String); 2] {
+pub(super) fn export_links(locale: Locale, it: &Incident) -> [(&'static str, String); 2] {
     let at = |end: &str| format!("/timeline/incident.{end}?at={}", it.start_ms());
     [
-        (say.incident_as_text(), at("txt")),
-        (say.incident_as_json(), at("json")),
+        (locale.incident_as_text(), at("txt")),
+        (locale.incident_as_json(), at("json")),
     ]
 }
 
 /// Exports the incident that started at the requested time.
 pub(super) fn export_incident(
-    now: &mut PageContext,
-    sent: &FormFields,
-    form: ExportFormat,
+    context: &mut PageContext,
+    form: &FormFields,
+    format: ExportFormat,
 ) -> Result<PageResponse, Failure> {
-    let at: Option<i64> = sent.get("at").and_then(|it| it.parse().ok());
+    let at: Option<i64> = form.get("at").and_then(|it| it.parse().ok());
     let at = at.ok_or_else(|| {
         Failure::usage("no incident was specified").cure("use an incident's link in the timeline")
     })?;
-    let all = group_incidents(collect_events(now)?);
-    let away = |it: &&Incident| it.start_ms().abs_diff(at);
-    let found = all.iter().min_by_key(away);
-    let found = found.filter(|it| away(it) <= START_TOLERANCE_MS.unsigned_abs());
+    let all = group_incidents(collect_events(context)?);
+    let distance = |it: &&Incident| it.start_ms().abs_diff(at);
+    let found = all.iter().min_by_key(distance);
+    let found = found.filter(|it| distance(it) <= START_TOLERANCE_MS.unsigned_abs());
     let found = found.ok_or_else(|| {
         let text = "no retained incident started at that time";
         Failure::new(CrmExit::NO_SUCH, text).cure("the timeline lists the retained incidents")
     })?;
-    let (cluster, node, say) = (now.status().name.as_str(), now.node_name(), now.say);
-    Ok(match form {
+    let (cluster, node, locale) = (
+        context.status().name.as_str(),
+        context.node_name(),
+        context.locale,
+    );
+    Ok(match format {
         ExportFormat::Text => PageResponse::File(
             "text/plain; charset=utf-8",
-            text_report(say, found, cluster, node),
+            text_report(locale, found, cluster, node),
         ),
         ExportFormat::Json => PageResponse::File(
             "application/json",
-            format!("{:#}\n", json_report(say, found, cluster, node)),
+            format!("{:#}\n", json_report(locale, found, cluster, node)),
         ),
     })
 }
@@ -81,8 +85,8 @@ fn format_timestamp(time_ms: i64) -> String {
 }
 
 /// Returns the JSON name of an event kind, which is not localized.
-fn event_kind_name(sort: TimelineEventKind) -> &'static str {
-    match sort {
+fn event_kind_name(kind: TimelineEventKind) -> &'static str {
+    match kind {
         TimelineEventKind::Change => "change",
         TimelineEventKind::Trigger => "trigger",
         TimelineEventKind::Decision => "decision",
@@ -91,45 +95,46 @@ fn event_kind_name(sort: TimelineEventKind) -> &'static str {
     }
 }
 
-fn format_duration(say: Locale, ms: i64) -> String {
-    say.format_duration(ms.max(0).unsigned_abs())
+fn format_duration(locale: Locale, ms: i64) -> String {
+    locale
+        .format_duration(ms.max(0).unsigned_abs())
         .replace('\u{a0}', " ")
 }
 
-fn text_report(say: Locale, it: &Incident, cluster: &str, node: &str) -> String {
+fn text_report(locale: Locale, it: &Incident, cluster: &str, node: &str) -> String {
     let (from, until) = (it.start_ms(), it.end_ms());
     let mut out = format!(
         "{}\n{}\n\n{}\n",
-        it.title(say).text().lines().next().unwrap_or_default(),
-        say.cluster_seen_from(cluster, node),
-        say.between_times(
+        it.title(locale).text().lines().next().unwrap_or_default(),
+        locale.cluster_seen_from(cluster, node),
+        locale.between_times(
             &format_timestamp(from),
             &format_timestamp(until),
-            &format_duration(say, until - from)
+            &format_duration(locale, until - from)
         )
     );
     let outages: Vec<String> = it
         .outages()
-        .map(|(service, ms)| format!("  {service}: {}\n", format_duration(say, ms)))
+        .map(|(service, ms)| format!("  {service}: {}\n", format_duration(locale, ms)))
         .collect();
     match outages.is_empty() {
-        true => out.push_str(&format!("\n{}\n", say.no_outage_seen())),
-        false => out.push_str(&format!("\n{}\n{}", say.outages(), outages.concat())),
+        true => out.push_str(&format!("\n{}\n", locale.no_outage_seen())),
+        false => out.push_str(&format!("\n{}\n{}", locale.outages(), outages.concat())),
     }
-    out.push_str(&format!("\n{} (UTC)\n", say.what_happened()));
-    for moment in &it.moments {
-        let clock = format_timestamp(moment.from_ms);
-        let clock = match moment.rough {
+    out.push_str(&format!("\n{} (UTC)\n", locale.events()));
+    for event in &it.events {
+        let clock = format_timestamp(event.from_ms);
+        let clock = match event.is_approximate {
             true => clock.get(11..19),
             false => clock.get(11..23),
         };
-        let took = moment.until_ms - moment.from_ms;
-        let took = (took > 0).then(|| format!("  ({})", format_duration(say, took)));
-        let mut lines = moment.text.text().lines();
+        let took = event.until_ms - event.from_ms;
+        let took = (took > 0).then(|| format!("  ({})", format_duration(locale, took)));
+        let mut lines = event.text.text().lines();
         out.push_str(&format!(
             "  {:<12}  {:<12}  {}{}\n",
             clock.unwrap_or_default(),
-            say.sort(moment.sort),
+            locale.event_kind(event.kind),
             lines.next().unwrap_or_default().replace('`', ""),
             took.unwrap_or_default()
         ));
@@ -140,18 +145,18 @@ fn text_report(say: Locale, it: &Incident, cluster: &str, node: &str) -> String 
     out
 }
 
-fn json_report(say: Locale, it: &Incident, cluster: &str, node: &str) -> Value {
-    let moment = |moment: &TimelineEvent| {
+fn json_report(locale: Locale, it: &Incident, cluster: &str, node: &str) -> Value {
+    let event = |event: &TimelineEvent| {
         json!({
-            "from": format_timestamp(moment.from_ms),
-            "until": format_timestamp(moment.until_ms),
-            "exact": !moment.rough,
-            "kind": event_kind_name(moment.sort),
-            "text": moment.text.text(),
-            "about": moment.about,
-            "by": moment.by,
-            "change": moment.change,
-            "failed": moment.failed,
+            "from": format_timestamp(event.from_ms),
+            "until": format_timestamp(event.until_ms),
+            "exact": !event.is_approximate,
+            "kind": event_kind_name(event.kind),
+            "text": event.text.text(),
+            "about": event.about,
+            "by": event.by,
+            "change": event.change,
+            "failed": event.failed,
         })
     };
     let outages = it
@@ -160,12 +165,12 @@ fn json_report(say: Locale, it: &Incident, cluster: &str, node: &str) -> Value {
     json!({
         "cluster": cluster,
         "seen_from": node,
-        "title": it.title(say).text(),
+        "title": it.title(locale).text(),
         "from": format_timestamp(it.start_ms()),
         "until": format_timestamp(it.end_ms()),
         "failed": it.has_failure(),
         "outages": outages.collect::<Vec<_>>(),
-        "moments": it.moments.iter().map(moment).collect::<Vec<_>>(),
+        "moments": it.events.iter().map(event).collect::<Vec<_>>(),
     })
 }
 
@@ -177,33 +182,33 @@ mod tests {
     #[test]
     fn exports_an_incident_as_text_and_json() {
         let at = 1_766_542_369_280;
-        let note = |from: i64, until: i64, what: EventLogKind| EventLogEntry {
+        let entry = |from: i64, until: i64, what: EventLogKind| EventLogEntry {
             from_ms: at + from,
             until_ms: at + until,
-            what,
+            kind: what,
         };
         let all = [
-            note(0, 300, EventLogKind::Lost("h2".into())),
-            note(
+            entry(0, 300, EventLogKind::NodeLost("h2".into())),
+            entry(
                 300,
                 300,
-                EventLogKind::Decided(vec!["vip goes to h3".into(), "`h3` is free".into()]),
+                EventLogKind::Decision(vec!["vip goes to h3".into(), "`h3` is free".into()]),
             ),
-            note(0, 570, EventLogKind::Away("vip".into())),
+            entry(0, 570, EventLogKind::Outage("vip".into())),
         ];
         let all = group_incidents(
             all.iter()
-                .map(|note| TimelineEvent::from_log_entry(Locale::En, note))
+                .map(|entry| TimelineEvent::from_log_entry(Locale::En, entry))
                 .collect(),
         );
-        let said = text_report(Locale::En, &all[0], "shop", "h1");
+        let text = text_report(Locale::En, &all[0], "shop", "h1");
         for line in [
             "h2 was lost\nCluster shop, seen from h1\n",
             "2025-12-24T02:12:49.280Z to 2025-12-24T02:12:49.850Z, 570 ms\n",
             "Outages\n  vip: 570 ms\n",
             "  02:12:49.580  Decision      vip goes to h3\n                              h3 is free\n",
         ] {
-            assert!(said.contains(line), "{line}\n{said}");
+            assert!(text.contains(line), "{line}\n{text}");
         }
         let value = json_report(Locale::En, &all[0], "shop", "h1");
         assert_eq!(value["outages"][0]["ms"], 570);

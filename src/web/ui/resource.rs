@@ -28,21 +28,21 @@ use systole_admin::show::service_states::LoadBalancerStates;
 const MAX_OPERATIONS: usize = 20;
 
 /// Renders the resource list.
-pub(super) fn render_list(now: &PageContext) -> PageContent {
-    let (say, rows) = (now.say, &now.board.resources);
+pub(super) fn render_list(context: &PageContext) -> PageContent {
+    let (locale, rows) = (context.locale, &context.dashboard.resources);
     let row = |row: &ResourceRow, inner: bool| {
         html! {
             tr class=[inner.then_some("in")] {
                 th scope="row" { (resource_link(&row.id)) }
-                td { (status_badge(row.mood, say.does(&row.state))) }
-                td { (render_locations(say, row)) }
-                td.less { (say.made_of(&row.kind)) }
+                td { (status_badge(row.mood, locale.resource_state(&row.state))) }
+                td { (render_locations(locale, row)) }
+                td.less { (locale.resource_type(&row.kind)) }
             }
         }
     };
     let table = html! {
         table {
-            thead { tr { th scope="col" { (say.resource()) } th scope="col" { (say.state()) } th scope="col" { (say.runs_on()) } th.less scope="col" { (say.agent()) } } }
+            thead { tr { th scope="col" { (locale.resource()) } th scope="col" { (locale.state()) } th scope="col" { (locale.runs_on()) } th.less scope="col" { (locale.agent()) } } }
             tbody {
                 @for it in rows { (row(it, false)) @for part in &it.members { (row(part, true)) } }
             }
@@ -52,26 +52,26 @@ pub(super) fn render_list(now: &PageContext) -> PageContent {
         .iter()
         .filter(|row| row.mood == DashboardHealth::Bad)
         .count();
-    let (mood, sentence) = match (rows.len(), bad) {
-        (0, _) => (DashboardHealth::Meant, say.no_resources().to_owned()),
-        (_, 0) => (DashboardHealth::Ok, say.no_resource_down().to_owned()),
-        (_, some) => (DashboardHealth::Bad, say.resources_down(some)),
+    let (health, sentence) = match (rows.len(), bad) {
+        (0, _) => (DashboardHealth::Meant, locale.no_resources().to_owned()),
+        (_, 0) => (DashboardHealth::Ok, locale.no_resource_down().to_owned()),
+        (_, some) => (DashboardHealth::Bad, locale.resources_down(some)),
     };
     let body = html! {
-        (render_headline(mood.into(), &sentence, &html! {}))
-        (tile("services", say.resources(), &rows.len().to_string(), &table))
+        (render_headline(health.into(), &sentence, &html! {}))
+        (tile("services", locale.resources(), &rows.len().to_string(), &table))
     };
     PageContent::new(sentence, body)
 }
 
 /// Renders the page of one resource.
-pub(super) fn render_detail(now: &mut PageContext, id: &str) -> Result<PageContent, Failure> {
-    let (say, cib) = (now.say, now.access.cib()?);
-    let asked = ExplainContext::load_current(&mut now.access)?;
-    let Some(found) = asked.find_resource(id) else {
+pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageContent, Failure> {
+    let (locale, cib) = (context.locale, context.access.cib()?);
+    let explain_context = ExplainContext::load_current(&mut context.access)?;
+    let Some(found) = explain_context.find_resource(id) else {
         return Err(unknown_resource_error(cib.root(), id));
     };
-    let facts = &asked.outcome.facts;
+    let facts = &explain_context.outcome.facts;
     // A clone instance is shown with its whole clone; a group member is shown alone.
     let top = facts.top_of(found);
     let found = match facts.rscs[top].group() {
@@ -81,44 +81,44 @@ pub(super) fn render_detail(now: &mut PageContext, id: &str) -> Result<PageConte
     let id = facts.rscs[found].xml_id.as_str();
     let parts = facts.leaves(found).into_iter();
     let parts: Vec<&str> = parts.map(|part| facts.rscs[part].xml_id.as_str()).collect();
-    let told_of = explain_resource(&asked, found, None);
-    let words = fetch_failure_output(&mut now.access, &asked, found);
-    let events = load_events(&mut now.access)?;
-    let row = now.board.find_row(id).cloned();
+    let explanation = explain_resource(&explain_context, found, None);
+    let agent_output = fetch_failure_output(&mut context.access, &explain_context, found);
+    let events = load_events(&mut context.access)?;
+    let row = context.dashboard.find_row(id).cloned();
     let row = row.as_ref();
-    let mood = row.map_or(DashboardHealth::Unsure, |row| row.mood);
-    let wishes = move_constraints(&mut now.access, &cib);
+    let health = row.map_or(DashboardHealth::Unsure, |row| row.mood);
+    let moves = move_constraints(&mut context.access, &cib);
     let now_s = clock::wall_s();
-    let is_about = |wish: &&Wish| {
-        let rsc = wish.what.rsc.as_str();
-        (rsc == id || parts.contains(&rsc)) && !wish.what.is_over(now_s)
+    let is_about = |constraint: &&Wish| {
+        let rsc = constraint.what.rsc.as_str();
+        (rsc == id || parts.contains(&rsc)) && !constraint.what.is_over(now_s)
     };
-    let wishes: Vec<&Wish> = wishes.iter().filter(is_about).collect();
-    let moved = wishes.iter().any(|wish| wish.what.rsc == id);
-    let verbs = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
-    let (sentence, rest) = split_explanation(&told_of.head);
+    let moves: Vec<&Wish> = moves.iter().filter(is_about).collect();
+    let moved = moves.iter().any(|constraint| constraint.what.rsc == id);
+    let kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
+    let (sentence, rest) = split_explanation(&explanation.head);
     let reason = html! {
         @if !rest.is_empty() { p { (crm_message(&capitalize(rest))) } }
-        @for line in &told_of.more { p { (crm_message(line)) } }
-        (render_buttons(now, &ActionTarget::Resource(id.to_owned()), &verbs))
+        @for line in &explanation.more { p { (crm_message(line)) } }
+        (render_buttons(context, &ActionTarget::Resource(id.to_owned()), &kinds))
     };
-    let tables = score_tables(&asked, found);
+    let tables = score_tables(&explain_context, found);
     let why = html! {
-        @for (part, candidates) in &tables { (render_scores(say, part, candidates, tables.len() > 1)) }
-        @if !told_of.changes.is_empty() {
-            h3 { (say.what_would_change_it()) " " small { (say.tried_on_a_copy()) } }
-            @for (typed, effect) in &told_of.changes { p { (super::components::shell_command(typed)) " " (crm_message(effect)) } }
+        @for (part, candidates) in &tables { (render_scores(locale, part, candidates, tables.len() > 1)) }
+        @if !explanation.changes.is_empty() {
+            h3 { (locale.placement_alternatives()) " " small { (locale.simulated()) } }
+            @for (typed, effect) in &explanation.changes { p { (super::components::shell_command(typed)) " " (crm_message(effect)) } }
         }
     };
     let about = |event: &&ClusterEventRecord| {
         let mut about = event.about.iter();
         about.any(|it| it == id || parts.contains(&it.as_str()))
     };
-    let did = html! {
+    let history = html! {
         (event_list(events.iter().rev().filter(about).take(MAX_OPERATIONS), "clock"))
-        @for it in &words {
+        @for it in &agent_output {
             details {
-                summary { (say.agent_printed(&it.op, &it.node, &render_time(it.at_s, "short"))) }
+                summary { (locale.agent_printed(&it.op, &it.node, &render_time(it.at_s, "short"))) }
                 pre.said dir="auto" tabindex="0" { (it.lines.join("\n")) }
             }
         }
@@ -127,26 +127,26 @@ pub(super) fn render_detail(now: &mut PageContext, id: &str) -> Result<PageConte
     let configuration = cib.configuration().map(|all| text_about(all, &whole));
     let configuration = html! { pre { (configuration.unwrap_or_default()) } };
     let left = html! {
-        (super::load_balancer::render_tiles(say, &LoadBalancerStates::within(facts, found)))
-        (tile("why", say.why_here(), "", &why))
-        (tile("did", say.what_happened_to_it(), "", &did))
+        (super::load_balancer::render_tiles(locale, &LoadBalancerStates::within(facts, found)))
+        (tile("why", locale.placement(), "", &why))
+        (tile("did", locale.resource_events(), "", &history))
     };
     let right = html! {
-        (tile("if-lost", say.if_its_machine_dies(), "", &render_loss_forecast(now, row, &parts)))
-        (tile("moves", say.moves_and_bans(), "", &render_moves(say, &wishes)))
-        (tile("configuration", say.configuration(), "crm configure show", &configuration))
+        (tile("if-lost", locale.if_its_node_fails(), "", &render_loss_forecast(context, row, &parts)))
+        (tile("moves", locale.moves_and_bans(), "", &render_moves(locale, &moves)))
+        (tile("configuration", locale.configuration(), "crm configure show", &configuration))
     };
-    let body = html! { (render_headline(mood.into(), crm_message(&sentence), &reason)) (two_columns(&left, &right)) };
+    let body = html! { (render_headline(health.into(), crm_message(&sentence), &reason)) (two_columns(&left, &right)) };
     Ok(PageContent::new(sentence, body))
 }
 
 /// Splits an explanation into the outcome and its reason.
-fn split_explanation(told: &str) -> (String, &str) {
-    match told.split_once(": ") {
+fn split_explanation(explanation: &str) -> (String, &str) {
+    match explanation.split_once(": ") {
         Some((what, why)) if !what.contains('`') => (format!("{what}."), why),
-        _ => match told.split_once(". ") {
+        _ => match explanation.split_once(". ") {
             Some((what, more)) if !what.contains('`') => (format!("{what}."), more),
-            _ => (told.replace('`', ""), ""),
+            _ => (explanation.replace('`', ""), ""),
         },
     }
 }
@@ -158,7 +158,7 @@ fn applicable_actions(
     is_moved: bool,
 ) -> Vec<UiActionKind> {
     let runs = row.is_some_and(|row| !row.on.is_empty());
-    let mut verbs = match runs {
+    let mut kinds = match runs {
         true => vec![
             UiActionKind::Move,
             UiActionKind::Restart,
@@ -166,38 +166,38 @@ fn applicable_actions(
         ],
         false => vec![UiActionKind::Start],
     };
-    verbs.extend(is_moved.then_some(UiActionKind::Clear));
-    verbs.extend([UiActionKind::Ban, UiActionKind::Cleanup]);
-    verbs.push(match is_in_maintenance {
-        true => UiActionKind::Care,
+    kinds.extend(is_moved.then_some(UiActionKind::Clear));
+    kinds.extend([UiActionKind::Ban, UiActionKind::Cleanup]);
+    kinds.push(match is_in_maintenance {
+        true => UiActionKind::EndMaintenance,
         false => UiActionKind::Maintenance,
     });
-    verbs
+    kinds
 }
 
 /// Renders the active moves and bans with their authors.
-fn render_moves(say: Locale, wishes: &[&Wish]) -> Markup {
+fn render_moves(locale: Locale, moves: &[&Wish]) -> Markup {
     html! {
-        @for wish in wishes {
-            @let it = &wish.what;
-            @let on = it.node.as_ref().map_or(html! { (say.some_nodes()) }, |it| node_link(it));
+        @for constraint in moves {
+            @let it = &constraint.what;
+            @let on = it.node.as_ref().map_or(html! { (locale.some_nodes()) }, |it| node_link(it));
             p {
-                @if it.ban { (say.kept_off(&on)) } @else { (say.wanted_on(&on)) }
-                @if let Some(by) = &wish.by { " \u{b7} " (say.by_whom(&isolated_name(by))) }
+                @if it.ban { (locale.banned_from(&on)) } @else { (locale.moved_to(&on)) }
+                @if let Some(by) = &constraint.by { " \u{b7} " (locale.by_user(&isolated_name(by))) }
                 " \u{b7} "
                 @match it.until_s {
-                    Some(end) => (say.ends_at(&render_time(end, "left"))),
-                    None => (say.until_ended()),
+                    Some(end) => (locale.expires(&render_time(end, "left"))),
+                    None => (locale.until_cleared()),
                 }
             }
         }
-        @if wishes.is_empty() { p { (say.no_wishes()) } }
+        @if moves.is_empty() { p { (locale.no_moves()) } }
     }
 }
 
 /// Renders the placement score of each node.
 fn render_scores(
-    say: Locale,
+    locale: Locale,
     part: &str,
     candidates: &[ScoreTableRow],
     is_one_of_several: bool,
@@ -205,7 +205,7 @@ fn render_scores(
     html! {
         table {
             @if is_one_of_several { caption { (isolated_name(part)) } }
-            thead { tr { th scope="col" { (say.node()) } th.num scope="col" { (say.score()) } th scope="col" { (say.made_from()) } } }
+            thead { tr { th scope="col" { (locale.node()) } th.num scope="col" { (locale.score()) } th scope="col" { (locale.score_reasons()) } } }
             tbody {
                 @for it in candidates {
                     tr class=[it.chosen.then_some("here")] {
@@ -214,7 +214,7 @@ fn render_scores(
                         td {
                             @if let Some(why) = it.hindrance { (crm_message(why)) br; }
                             @for (score, cause) in &it.made_of { (score) " " (crm_message(cause)) br; }
-                            @if it.hindrance.is_none() && it.made_of.is_empty() { (say.nothing_speaks()) }
+                            @if it.hindrance.is_none() && it.made_of.is_empty() { (locale.no_preference()) }
                         }
                     }
                 }
@@ -224,23 +224,28 @@ fn render_scores(
 }
 
 /// Renders the forecast for the resource and its members if any node that it runs on is lost.
-fn render_loss_forecast(now: &PageContext, row: Option<&ResourceRow>, parts: &[&str]) -> Markup {
-    let say = now.say;
-    let Some(verdicts) = &now.verdicts else {
-        return html! { p { (say.worked_out_now()) } };
+fn render_loss_forecast(
+    context: &PageContext,
+    row: Option<&ResourceRow>,
+    parts: &[&str],
+) -> Markup {
+    let locale = context.locale;
+    let Some(forecast) = &context.forecast else {
+        return html! { p { (locale.computing_forecast()) } };
     };
-    let on = |node: &String| row.is_some_and(|row| row.on.iter().any(|(there, _)| there == node));
-    let lost: Vec<_> = verdicts
+    let on =
+        |node: &String| row.is_some_and(|row| row.on.iter().any(|(location, _)| location == node));
+    let lost: Vec<_> = forecast
         .iter()
-        .filter(|verdict| verdict.failure.nodes.iter().any(on))
+        .filter(|result| result.failure.nodes.iter().any(on))
         .collect();
     html! {
-        @if lost.is_empty() { p { (say.runs_nowhere()) } }
-        @for verdict in lost {
-            p { (say.if_node_fails(&node_link(&verdict.failure.name))) }
+        @if lost.is_empty() { p { (locale.runs_nowhere()) } }
+        @for result in lost {
+            p { (locale.if_node_fails(&node_link(&result.failure.name))) }
             dl.facts {
-                @for (rsc, fate) in verdict.fates.iter().filter(|(rsc, _)| parts.contains(&rsc.as_str())) {
-                    dt { bdi { (rsc) } } dd { (render_outcome(say, fate)) (render_downtime(say, verdict, rsc)) }
+                @for (rsc, outcome) in result.fates.iter().filter(|(rsc, _)| parts.contains(&rsc.as_str())) {
+                    dt { bdi { (rsc) } } dd { (render_outcome(locale, outcome)) (render_downtime(locale, result, rsc)) }
                 }
             }
         }

@@ -29,24 +29,24 @@ const MAX_OPERATIONS: usize = 20;
 
 /// Renders one view of the readable part.
 pub(super) fn render_view(
-    now: &PageContext,
-    part: &Cib,
+    context: &PageContext,
+    readable_cib: &Cib,
     view: &View,
 ) -> Result<PageResponse, Failure> {
-    let seen = RestrictedView {
-        say: now.say,
-        now,
-        part,
+    let restricted = RestrictedView {
+        locale: context.locale,
+        now: context,
+        readable_cib,
     };
     match view {
-        View::Overview | View::Resources | View::Nodes => Ok(seen.render_overview().into()),
-        View::Resource(id) => seen.render_resource(id).map(PageResponse::from),
-        View::Node(name) => seen.render_node(name).map(PageResponse::from),
-        View::Configuration => Ok(seen.render_configuration().into()),
+        View::Overview | View::Resources | View::Nodes => Ok(restricted.render_overview().into()),
+        View::Resource(id) => restricted.render_resource(id).map(PageResponse::from),
+        View::Node(name) => restricted.render_node(name).map(PageResponse::from),
+        View::Configuration => Ok(restricted.render_configuration().into()),
         _ => {
-            let say = now.say;
-            let reason = html! { p { (message_with_commands(say.a_role_shows_it())) } };
-            let sentence = say.follows_from_all();
+            let locale = context.locale;
+            let reason = html! { p { (message_with_commands(locale.full_read_role_required())) } };
+            let sentence = locale.needs_whole_configuration();
             let body = render_headline(StatusStyle::UNKNOWN, sentence, &reason);
             let content = PageContent::new(sentence.to_owned(), body);
             Ok(PageResponse::Page(StatusCode::FORBIDDEN, content))
@@ -55,14 +55,14 @@ pub(super) fn render_view(
 }
 
 struct RestrictedView<'n> {
-    say: Locale,
+    locale: Locale,
     now: &'n PageContext,
-    part: &'n Cib,
+    readable_cib: &'n Cib,
 }
 
 impl RestrictedView<'_> {
     fn is_visible(&self, id: &str) -> bool {
-        let resources = self.part.section("resources");
+        let resources = self.readable_cib.section("resources");
         resources.is_some_and(|all| all.find_id(id).is_some())
     }
 
@@ -78,45 +78,45 @@ impl RestrictedView<'_> {
             });
             of_them.count()
         };
-        ids.iter().all(|id| self.is_visible(id)) && all(self.part) == all(self.now.cib())
+        ids.iter().all(|id| self.is_visible(id)) && all(self.readable_cib) == all(self.now.cib())
     }
 
     fn visible_nodes(&self) -> BTreeSet<&str> {
-        let nodes = self.part.section("nodes");
+        let nodes = self.readable_cib.section("nodes");
         let nodes = nodes.into_iter().flat_map(Element::children);
         nodes.filter_map(|it| it.get("uname")).collect()
     }
 
     fn render_resource_state(&self, row: &ResourceRow) -> Markup {
         match self.is_status_readable(&row.parts) {
-            true => status_badge(row.mood, self.say.does(&row.state)),
-            false => status_badge(DashboardHealth::Unsure, self.say.not_shown()),
+            true => status_badge(row.mood, self.locale.resource_state(&row.state)),
+            false => status_badge(DashboardHealth::Unsure, self.locale.hidden_by_acls()),
         }
     }
 
     fn render_locations(&self, row: &ResourceRow) -> Markup {
         let nodes = self.visible_nodes();
         let mut row = row.clone();
-        let knows = self.is_status_readable(&row.parts);
+        let is_readable = self.is_status_readable(&row.parts);
         row.on
-            .retain(|(on, _)| knows && nodes.contains(on.as_str()));
-        render_locations(self.say, &row)
+            .retain(|(on, _)| is_readable && nodes.contains(on.as_str()));
+        render_locations(self.locale, &row)
     }
 
     fn render_overview(&self) -> PageContent {
-        let say = self.say;
-        let board = &self.now.board;
-        let rows = board
+        let locale = self.locale;
+        let dashboard = &self.now.dashboard;
+        let rows = dashboard
             .resources
             .iter()
             .filter(|row| self.is_visible(&row.id));
         let rows: Vec<&ResourceRow> = rows.collect();
         let nodes = self.visible_nodes();
-        let machines = board
+        let node_rows = dashboard
             .nodes
             .iter()
             .filter(|it| nodes.contains(it.name.as_str()));
-        let machines: Vec<&NodeRow> = machines.collect();
+        let node_rows: Vec<&NodeRow> = node_rows.collect();
         let row = |row: &ResourceRow, inner: bool| {
             html! {
                 tr class=[inner.then_some("in")] {
@@ -128,7 +128,7 @@ impl RestrictedView<'_> {
         };
         let table = html! {
             table {
-                thead { tr { th scope="col" { (say.resource()) } th scope="col" { (say.state()) } th scope="col" { (say.runs_on()) } } }
+                thead { tr { th scope="col" { (locale.resource()) } th scope="col" { (locale.state()) } th scope="col" { (locale.runs_on()) } } }
                 tbody {
                     @for it in &rows {
                         (row(it, false))
@@ -141,74 +141,88 @@ impl RestrictedView<'_> {
         let down: Vec<&&ResourceRow> = down
             .filter(|row| self.is_status_readable(&row.parts))
             .collect();
-        let (mood, sentence) = match down.as_slice() {
+        let (health, sentence) = match down.as_slice() {
             _ if !self.now.status().quorate => (
                 DashboardHealth::Unsure,
-                say.cannot_decide(self.now.node_name()),
+                locale.no_quorum_headline(self.now.node_name()),
             ),
             [] if rows.iter().any(|row| !self.is_status_readable(&row.parts)) => (
                 DashboardHealth::Unsure,
-                say.nothing_shown_is_down().to_owned(),
+                locale.nothing_shown_is_down().to_owned(),
             ),
-            [] => (DashboardHealth::Ok, say.nothing_shown_is_down().to_owned()),
-            [one] => (DashboardHealth::Bad, say.one_down(&one.id)),
-            some => (DashboardHealth::Bad, say.resources_down(some.len())),
+            [] => (
+                DashboardHealth::Ok,
+                locale.nothing_shown_is_down().to_owned(),
+            ),
+            [one] => (DashboardHealth::Bad, locale.one_down(&one.id)),
+            some => (DashboardHealth::Bad, locale.resources_down(some.len())),
         };
         let reason = html! {
-            p { (say.you_see_a_part()) }
+            p { (locale.restricted_view_notice()) }
         };
         let of_nodes = html! {
             table {
-                thead { tr { th scope="col" { (say.node()) } th scope="col" { (say.state()) } } }
-                tbody { @for it in &machines { tr { th scope="row" { (node_link(&it.name)) } td { (self.render_node_state(it)) } } } }
+                thead { tr { th scope="col" { (locale.node()) } th scope="col" { (locale.state()) } } }
+                tbody { @for it in &node_rows { tr { th scope="row" { (node_link(&it.name)) } td { (self.render_node_state(it)) } } } }
             }
         };
         let body = html! {
-            (render_headline(mood.into(), &sentence, &reason))
-            @if !rows.is_empty() { (tile("services", say.resources(), &rows.len().to_string(), &table)) }
-            @if !machines.is_empty() { (tile("nodes", say.nodes(), &machines.len().to_string(), &of_nodes)) }
+            (render_headline(health.into(), &sentence, &reason))
+            @if !rows.is_empty() { (tile("services", locale.resources(), &rows.len().to_string(), &table)) }
+            @if !node_rows.is_empty() { (tile("nodes", locale.nodes(), &node_rows.len().to_string(), &of_nodes)) }
         };
         let mut content = PageContent::new(sentence, body);
         content.down = down.len();
         content
     }
 
-    fn render_node_state(&self, machine: &NodeRow) -> Markup {
-        let states = self.part.status().into_iter().flat_map(Element::children);
-        let mut known = states.filter(|it| it.get("uname") == Some(&machine.name));
-        match known.any(|it| it.has("crmd")) {
-            true => status_badge(machine.mood, self.say.fares(machine.state)),
-            false => status_badge(DashboardHealth::Unsure, self.say.not_shown()),
+    fn render_node_state(&self, node: &NodeRow) -> Markup {
+        let states = self
+            .readable_cib
+            .status()
+            .into_iter()
+            .flat_map(Element::children);
+        let mut matching = states.filter(|it| it.get("uname") == Some(&node.name));
+        match matching.any(|it| it.has("crmd")) {
+            true => status_badge(node.mood, self.locale.node_state(node.state)),
+            false => status_badge(DashboardHealth::Unsure, self.locale.hidden_by_acls()),
         }
     }
 
     fn render_operations(&self, id: &str) -> Markup {
         let mut operations = OperationEvents::new();
-        collect_operations(self.part.root(), &mut operations);
+        collect_operations(self.readable_cib.root(), &mut operations);
         let mut events: Vec<ClusterEventRecord> = operations.into_values().collect();
         events.sort();
         let about = events.iter().rev();
         let about = about.filter(|event| event.about.iter().any(|it| it == id));
         tile(
             "happened",
-            self.say.what_happened(),
+            self.locale.events(),
             "",
             &event_list(about.take(MAX_OPERATIONS), "clock"),
         )
     }
 
     fn render_resource(&self, id: &str) -> Result<PageContent, Failure> {
-        let row = self.now.board.find_row(id).filter(|_| self.is_visible(id));
+        let row = self
+            .now
+            .dashboard
+            .find_row(id)
+            .filter(|_| self.is_visible(id));
         let row = row.ok_or_else(|| not_found("resource", id))?;
-        let configuration = self.part.configuration().map(|all| text_about(all, &[id]));
+        let configuration = self
+            .readable_cib
+            .configuration()
+            .map(|all| text_about(all, &[id]));
         let reason =
             html! { p { (self.render_resource_state(row)) " " (self.render_locations(row)) } };
-        let mood = match self.is_status_readable(&row.parts) {
+        let health = match self.is_status_readable(&row.parts) {
             true => row.mood,
             false => DashboardHealth::Unsure,
         };
         let body = html! {
-            (render_headline(mood.into(), id, &reason))
+            (render_headline(health.into(), id, &reason))
             (self.render_operations(id))
             (self.configuration_tile(&configuration.unwrap_or_default()))
         };
@@ -216,25 +230,29 @@ impl RestrictedView<'_> {
     }
 
     fn render_node(&self, id: &str) -> Result<PageContent, Failure> {
-        let machine = self.now.board.nodes.iter().find(|it| it.name == id);
-        let machine = machine.filter(|_| self.visible_nodes().contains(id));
-        let machine = machine.ok_or_else(|| not_found("node", id))?;
-        let reason = html! { p { (self.render_node_state(machine)) } };
+        let node = self.now.dashboard.nodes.iter().find(|it| it.name == id);
+        let node = node.filter(|_| self.visible_nodes().contains(id));
+        let node = node.ok_or_else(|| not_found("node", id))?;
+        let reason = html! { p { (self.render_node_state(node)) } };
         let body = html! { (render_headline(DashboardHealth::Meant.into(), id, &reason)) (self.render_operations(id)) };
         Ok(PageContent::new(id.to_owned(), body))
     }
 
     fn render_configuration(&self) -> PageContent {
-        let text = self.part.configuration().map(text_of).unwrap_or_default();
-        let sentence = self.say.what_you_may_read();
-        let reason = html! { p { (message_with_commands(self.say.crm_changes_the_rest())) } };
+        let text = self
+            .readable_cib
+            .configuration()
+            .map(text_of)
+            .unwrap_or_default();
+        let sentence = self.locale.readable_configuration();
+        let reason = html! { p { (message_with_commands(self.locale.use_crm_configure())) } };
         let body = html! { (render_headline(DashboardHealth::Meant.into(), sentence, &reason)) (self.configuration_tile(&text)) };
-        PageContent::new(self.say.configuration().to_owned(), body)
+        PageContent::new(self.locale.configuration().to_owned(), body)
     }
 
     fn configuration_tile(&self, text: &str) -> Markup {
         let text = html! { pre tabindex="0" { (text) } };
-        let title = self.say.configuration();
+        let title = self.locale.configuration();
         tile("configuration", title, "crm configure show", &text)
     }
 }

@@ -10,24 +10,24 @@ use super::layout::PageContent;
 use crate::i18n::Locale;
 
 /// Renders the submitted text again, or returns `None` if there was none.
-pub(super) fn render_view(say: Locale, why: &str, sent: &FormFields) -> Option<PageContent> {
-    let written = EditorDraft {
-        text: sent.raw_text("text")?,
-        version: sent.get("version")?.to_owned(),
+pub(super) fn render_view(locale: Locale, why: &str, form: &FormFields) -> Option<PageContent> {
+    let draft = EditorDraft {
+        text: form.raw_text("text")?,
+        version: form.get("version")?.to_owned(),
         is_changed: true,
     };
-    let sentence = say.nothing_changed_no_answer();
+    let sentence = locale.nothing_changed_daemon_down();
     let reason = html! {
         p { (crm_message(why)) }
-        p { (message_with_commands(say.what_you_wrote_is_below())) }
+        p { (message_with_commands(locale.text_is_below())) }
     };
     let body = html! {
         (render_headline(StatusStyle::ALERT, sentence, &reason))
         form.tile.stack #plan-form method="post" action="/configuration/plan" {
-            input type="hidden" name="version" value=(written.version);
-            (hidden_commit_fields(sent))
-            (render_editor(say, &written, None))
-            p.row { button.do { (say.send_it_again()) } " " small { (say.plan_comes_first()) } }
+            input type="hidden" name="version" value=(draft.version);
+            (hidden_commit_fields(form))
+            (render_editor(locale, &draft, None))
+            p.row { button.do { (locale.resubmit()) } " " small { (locale.plan_comes_first()) } }
         }
     };
     let mut content = PageContent::form(sentence.to_owned(), body);

@@ -26,25 +26,25 @@ pub(super) struct PageContext {
     /// Read-only cluster access, through the same interface as `crm` uses.
     pub(super) access: ReadOnlyAccess,
     /// Resources and nodes.
-    pub(super) board: ClusterDashboard,
+    pub(super) dashboard: ClusterDashboard,
     /// The node loss forecast, if already computed.
-    pub(super) verdicts: Option<Arc<Vec<DrillResult>>>,
+    pub(super) forecast: Option<Arc<Vec<DrillResult>>>,
     /// The current user.
     pub(super) caller: Caller,
     /// The scope of the user's token, which limits their permissions.
     pub(super) scope: Scope,
     /// The readable part of the CIB, if ACLs restrict this user. Nothing else is then shown.
-    pub(super) part: Option<Cib>,
+    pub(super) readable_cib: Option<Cib>,
     /// The group whose members administer the cluster.
     pub(super) admin_group: String,
     /// The UI language.
-    pub(super) say: Locale,
+    pub(super) locale: Locale,
     /// The last known state of other clusters.
     pub(super) clusters: Vec<MonitoredCluster>,
     /// The observed events, for the views that show them.
-    pub(super) notes: Vec<EventLogEntry>,
+    pub(super) log_entries: Vec<EventLogEntry>,
     /// Opens cluster access with this user's permissions. All changes go through it.
-    pub(super) reach: AccessFactory,
+    pub(super) connect: AccessFactory,
 }
 
 /// A thread-safe factory for cluster access.
@@ -53,28 +53,28 @@ pub(super) type AccessFactory = Arc<dyn Fn() -> Box<dyn Access> + Send + Sync>;
 impl PageContext {
     /// Computes the data that all views share.
     pub(super) fn new(
-        seen: DaemonSnapshot,
-        verdicts: Option<Arc<Vec<DrillResult>>>,
+        snapshot: DaemonSnapshot,
+        forecast: Option<Arc<Vec<DrillResult>>>,
         socket: &Path,
         caller: Caller,
-        reach: AccessFactory,
+        connect: AccessFactory,
     ) -> Self {
         Self {
             caller,
             scope: Scope::Admin,
-            part: None,
-            say: Locale::default(),
+            readable_cib: None,
+            locale: Locale::default(),
             clusters: Vec::new(),
-            notes: Vec::new(),
-            reach,
-            admin_group: seen.measured.admin_group,
-            board: ClusterDashboard::build(&seen.cib, Some(&seen.status)),
+            log_entries: Vec::new(),
+            connect,
+            admin_group: snapshot.metrics.admin_group,
+            dashboard: ClusterDashboard::build(&snapshot.cib, Some(&snapshot.status)),
             access: ReadOnlyAccess {
-                cib: seen.cib,
-                status: seen.status,
+                cib: snapshot.cib,
+                status: snapshot.status,
                 socket: socket.to_owned(),
             },
-            verdicts,
+            forecast,
         }
     }
 
@@ -91,7 +91,7 @@ impl PageContext {
 
     /// Returns cluster access with the current user's permissions.
     pub(super) fn user_access(&self) -> Box<dyn Access> {
-        (self.reach)()
+        (self.connect)()
     }
 
     /// Returns the CIB.
@@ -103,7 +103,7 @@ impl PageContext {
     pub(super) fn node_name(&self) -> &str {
         let status = self.status();
         let me = status.members.iter().find(|it| it.id == status.me);
-        me.map_or(self.say.this_machine(), |it| it.name.as_str())
+        me.map_or(self.locale.this_machine(), |it| it.name.as_str())
     }
 }
 
@@ -128,10 +128,10 @@ impl Access for ReadOnlyAccess {
         if request == AdminRequest::Status {
             return Ok(AdminResponse::Status(Box::new(self.status.clone())));
         }
-        let answer = call_blocking(&self.socket, &request, REQUEST_TIMEOUT);
-        match answer.map_err(|e| Failure::new(e.exit(), e.to_string()))? {
+        let response = call_blocking(&self.socket, &request, REQUEST_TIMEOUT);
+        match response.map_err(|e| Failure::new(e.exit(), e.to_string()))? {
             AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 

@@ -20,7 +20,7 @@ use systole_admin::analysis::dashboard::ClusterDashboard;
 use systole_admin::analysis::forecast::drill_each_node;
 
 /// A hostile name, with markup and a bidirectional override.
-const ODD: &str = "<b>\"'&amp;\u{202e}gnp";
+const HOSTILE_NAME: &str = "<b>\"'&amp;\u{202e}gnp";
 
 fn op(rsc: &str, task: &str, rc: i32) -> String {
     format!(
@@ -28,7 +28,7 @@ fn op(rsc: &str, task: &str, rc: i32) -> String {
         operation_key="{rsc}_{task}_0" operation="{task}" call-id="3" rc-code="{rc}" op-status="0" interval="0"
         exec-time="7" last-rc-change="1000" transition-key="1:1:0:x" transition-magic="0:{rc};1:1:0:x"
         exit-reason="&lt;script&gt;alert(1)&lt;/script&gt; {odd}"/></lrm_resource>"#,
-        odd = ODD
+        odd = HOSTILE_NAME
             .replace("&amp;", "&amp;amp;")
             .replace('<', "&lt;")
             .replace('"', "&quot;")
@@ -55,27 +55,27 @@ fn cib(history: &str) -> Cib {
     Cib::parse(&text, &Limits::STORED).expect("the test's XML is right")
 }
 
-fn now(history: &str, quorate: bool) -> PageContext {
+fn page_context(history: &str, quorate: bool) -> PageContext {
     let (cib, status) = (
         cib(history),
         ClusterStatus {
             quorate,
-            name: ODD.into(),
+            name: HOSTILE_NAME.into(),
             ..ClusterStatus::default()
         },
     );
-    let verdicts = drill_each_node(&cib, None).expect("it can be played");
-    let measured = MetricsResponse::default();
-    let seen = DaemonSnapshot {
+    let forecast = drill_each_node(&cib, None).expect("it can be played");
+    let metrics = MetricsResponse::default();
+    let snapshot = DaemonSnapshot {
         status,
-        measured,
+        metrics,
         cib,
     };
     // No daemon listens on this socket.
     let socket = Path::new("/nonexistent/socket");
     let caller = Caller::known(0, None, "haclient");
-    let reach = Arc::new(|| connect_impersonating(socket.to_owned(), UserCredential::User(0)));
-    PageContext::new(seen, Some(Arc::new(verdicts)), socket, caller, reach)
+    let connect = Arc::new(|| connect_impersonating(socket.to_owned(), UserCredential::User(0)));
+    PageContext::new(snapshot, Some(Arc::new(forecast)), socket, caller, connect)
 }
 
 #[test]
@@ -95,25 +95,25 @@ fn headline_reports_the_most_severe_condition() {
             1,
         ),
     ] {
-        let now = now(&history, quorate);
-        let said = choose_headline(
+        let context = page_context(&history, quorate);
+        let headline = choose_headline(
             Locale::En,
-            &now.board,
+            &context.dashboard,
             quorate,
             "h1",
-            now.verdicts.as_deref(),
+            context.forecast.as_deref(),
         );
         assert_eq!(
-            (said.sentence.as_str(), said.down),
+            (headline.sentence.as_str(), headline.down),
             (expected, down),
-            "{said:?}"
+            "{headline:?}"
         );
-        assert_eq!(said.face.lit, down > 0);
+        assert_eq!(headline.style.is_alert, down > 0);
     }
     let empty = ClusterDashboard::build(&Cib::empty(), None);
-    let said = choose_headline(Locale::En, &empty, true, "h1", None);
+    let headline = choose_headline(Locale::En, &empty, true, "h1", None);
     assert_eq!(
-        said.sentence,
+        headline.sentence,
         "This cluster is new: no resources are configured yet."
     );
 }
@@ -121,8 +121,8 @@ fn headline_reports_the_most_severe_condition() {
 #[test]
 fn views_render_and_escape_user_text() {
     for view in [View::Overview, View::Resources, View::Nodes, View::WhatIf] {
-        let mut now = now(&op("web", "start", 1), true);
-        let content = view.render(&mut now).expect("a view");
+        let mut context = page_context(&op("web", "start", 1), true);
+        let content = view.render(&mut context).expect("a view");
         let html = content.body.into_string();
         assert!(html.contains("<h1"), "{view:?}: {html}");
         assert!(
@@ -131,15 +131,15 @@ fn views_render_and_escape_user_text() {
         );
         assert!(!html.contains("opensesame"), "{view:?}");
     }
-    let html = node_link(ODD).into_string();
+    let html = node_link(HOSTILE_NAME).into_string();
     let link = "/nodes/%3Cb%3E%22%27%26amp%3B%E2%80%AEgnp";
     assert!(html.contains(link) && html.contains("&lt;b&gt;"), "{html}");
 }
 
 #[test]
 fn unknown_resource_gives_the_same_error_as_crm() {
-    let mut now = now("", true);
-    let Err(failure) = View::Resource("wbe".into()).render(&mut now) else {
+    let mut context = page_context("", true);
+    let Err(failure) = View::Resource("wbe".into()).render(&mut context) else {
         panic!("there is no such resource");
     };
     let (status, content) = failure_page(&failure);
@@ -169,7 +169,15 @@ fn commands_are_rendered_as_code() {
 
 #[test]
 fn every_name_round_trips_through_a_url() {
-    for name in [ODD, "a/b", ".", "..", "%41", "plan", "\u{e4}\u{1f600}"] {
+    for name in [
+        HOSTILE_NAME,
+        "a/b",
+        ".",
+        "..",
+        "%41",
+        "plan",
+        "\u{e4}\u{1f600}",
+    ] {
         let path = format!("/resources/{}", percent_encode(name));
         assert_eq!(
             View::from_path(&path),
@@ -184,6 +192,6 @@ fn every_name_round_trips_through_a_url() {
         "/resources/a%4",
         "/more",
     ] {
-        assert_eq!(View::from_path(path), View::Nothing, "{path}");
+        assert_eq!(View::from_path(path), View::NotFound, "{path}");
     }
 }

@@ -45,9 +45,9 @@ struct Filter<'s> {
 
 impl Filter<'_> {
     fn shows(&self, it: &Incident) -> bool {
-        let mut moments = it.moments.iter();
+        let mut events = it.events.iter();
         let is_about = |about: &str| {
-            it.moments
+            it.events
                 .iter()
                 .any(|it| it.about.iter().any(|it| it == about))
         };
@@ -55,7 +55,7 @@ impl Filter<'_> {
             && self.node.is_none_or(is_about)
             && self
                 .by
-                .is_none_or(|by| moments.any(|it| it.by.as_deref() == Some(by)))
+                .is_none_or(|by| events.any(|it| it.by.as_deref() == Some(by)))
             && self.since_ms.is_none_or(|since| it.end_ms() >= since)
             && self.until_ms.is_none_or(|until| it.start_ms() <= until)
     }
@@ -63,66 +63,70 @@ impl Filter<'_> {
 
 /// Renders the view.
 pub(super) fn render_view(
-    now: &mut PageContext,
-    sent: &FormFields,
+    context: &mut PageContext,
+    form: &FormFields,
 ) -> Result<PageContent, Failure> {
-    let say = now.say;
-    let all = group_incidents(collect_events(now)?);
+    let locale = context.locale;
+    let all = group_incidents(collect_events(context)?);
     let since = |name: &str| {
-        let text = sent.get(name)?;
+        let text = form.get(name)?;
         let time = DateTime::parse(&text.replace('T', " "), DateTime::from_epoch(0));
         time.ok().map(|it| it.epoch_s() * 1000)
     };
-    let mut about: Vec<String> = sent.get("about").map(str::to_owned).into_iter().collect();
-    let parts = about.first().and_then(|id| now.board.find_row(id));
+    let mut about: Vec<String> = form.get("about").map(str::to_owned).into_iter().collect();
+    let parts = about.first().and_then(|id| context.dashboard.find_row(id));
     let parts: Vec<String> = parts.into_iter().flat_map(|it| it.parts.clone()).collect();
     about.extend(parts);
     let filter = Filter {
         about: about.iter().map(String::as_str).collect(),
-        node: sent.get("node"),
-        by: sent.get("by"),
+        node: form.get("node"),
+        by: form.get("by"),
         since_ms: since("since"),
         until_ms: since("until"),
     };
-    let people = all.iter().flat_map(|it| &it.moments);
-    let people: BTreeSet<&str> = people.filter_map(|it| it.by.as_deref()).collect();
+    let authors = all.iter().flat_map(|it| &it.events);
+    let authors: BTreeSet<&str> = authors.filter_map(|it| it.by.as_deref()).collect();
     let shown: Vec<&Incident> = all.iter().rev().filter(|it| filter.shows(it)).collect();
-    let (mood, title, sentence) = headline(say, &shown);
+    let (health, title, sentence) = headline(locale, &shown);
     let reason = html! {
-        p { (say.how_far_back()) }
+        p { (locale.timeline_coverage()) }
     };
     let more = [
-        (say.as_text(), "crm history log"),
-        (say.why_decided(), "crm explain --transition"),
+        (locale.as_text(), "crm history log"),
+        (locale.decision_reasons(), "crm explain --transition"),
     ];
     let body = html! {
-        (render_headline(mood.into(), &sentence, &reason))
-        (render_filter_form(say, &now.board, sent, &people))
-        @for it in shown.iter().take(MAX_INCIDENTS) { (render_incident(say, it)) }
-        @if shown.len() > MAX_INCIDENTS { section.tile { p { (say.more_before(shown.len() - MAX_INCIDENTS)) } } }
-        (commands_tile(say, "more", say.to_know_more(), &more))
+        (render_headline(health.into(), &sentence, &reason))
+        (render_filter_form(locale, &context.dashboard, form, &authors))
+        @for it in shown.iter().take(MAX_INCIDENTS) { (render_incident(locale, it)) }
+        @if shown.len() > MAX_INCIDENTS { section.tile { p { (locale.earlier_incidents_hidden(shown.len() - MAX_INCIDENTS)) } } }
+        (commands_tile(locale, "more", locale.more_details(), &more))
     };
     Ok(PageContent::new(title, body))
 }
 
 /// Returns the events that this process observed, plus those that the cluster has recorded.
-pub(super) fn collect_events(now: &mut PageContext) -> Result<Vec<TimelineEvent>, Failure> {
-    let say = now.say;
-    let changes = fetch_entries(&mut now.access, AdminRequest::Log { last: MAX_CHANGES })?;
-    let fencing = FencingHistoryView::of(Some(now.status()));
+pub(super) fn collect_events(context: &mut PageContext) -> Result<Vec<TimelineEvent>, Failure> {
+    let locale = context.locale;
+    let changes = fetch_entries(&mut context.access, AdminRequest::Log { last: MAX_CHANGES })?;
+    let fencing = FencingHistoryView::of(Some(context.status()));
     let mut operations = OperationEvents::new();
-    collect_operations(now.cib().root(), &mut operations);
-    for note in &now.notes {
-        if let EventLogKind::Done(key, _) = &note.what {
+    collect_operations(context.cib().root(), &mut operations);
+    for entry in &context.log_entries {
+        if let EventLogKind::Operation(key, _) = &entry.kind {
             operations.remove(key);
         }
     }
-    let known = operations.values().filter(|event| !event.routine);
-    let all = now
-        .notes
+    let recorded = operations.values().filter(|event| !event.routine);
+    let all = context
+        .log_entries
         .iter()
-        .map(|it| TimelineEvent::from_log_entry(say, it));
-    let all = all.chain(changes.iter().map(|it| TimelineEvent::from_change(say, it)));
+        .map(|it| TimelineEvent::from_log_entry(locale, it));
+    let all = all.chain(
+        changes
+            .iter()
+            .map(|it| TimelineEvent::from_change(locale, it)),
+    );
     let all = all.chain(
         fencing
             .records()
@@ -130,24 +134,24 @@ pub(super) fn collect_events(now: &mut PageContext) -> Result<Vec<TimelineEvent>
             .filter_map(TimelineEvent::from_fencing),
     );
     Ok(all
-        .chain(known.map(TimelineEvent::from_operation))
+        .chain(recorded.map(TimelineEvent::from_operation))
         .collect())
 }
 
 /// Returns the severity, page title and headline.
-fn headline(say: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Markup) {
+fn headline(locale: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Markup) {
     let Some(worst) = shown.iter().find(|it| it.has_failure()) else {
-        let (mood, told) = match shown {
-            [] => (DashboardHealth::Meant, say.nothing_fits()),
-            _ => (DashboardHealth::Ok, say.nothing_failed()),
+        let (health, text) = match shown {
+            [] => (DashboardHealth::Meant, locale.no_events_match()),
+            _ => (DashboardHealth::Ok, locale.nothing_failed()),
         };
-        return (mood, told.to_owned(), html! { (told) });
+        return (health, text.to_owned(), html! { (text) });
     };
-    let title = worst.title(say);
+    let title = worst.title(locale);
     let longest = worst.outages().max_by_key(|(_, ms)| *ms);
     let sentence = match longest {
         Some((service, ms)) => {
-            say.and_was_away(&html! { (title) }, service, &format_duration(say, ms))
+            locale.incident_with_outage(&html! { (title) }, service, &format_duration(locale, ms))
         }
         None => html! { (title) "." },
     };
@@ -158,51 +162,51 @@ fn headline(say: Locale, shown: &[&Incident]) -> (DashboardHealth, String, Marku
     )
 }
 
-fn format_duration(say: Locale, ms: i64) -> String {
-    say.format_duration(ms.max(0).unsigned_abs())
+fn format_duration(locale: Locale, ms: i64) -> String {
+    locale.format_duration(ms.max(0).unsigned_abs())
 }
 
 fn render_filter_form(
-    say: Locale,
-    board: &ClusterDashboard,
-    sent: &FormFields,
-    people: &BTreeSet<&str>,
+    locale: Locale,
+    dashboard: &ClusterDashboard,
+    form: &FormFields,
+    authors: &BTreeSet<&str>,
 ) -> Markup {
-    let rows = board.resources.iter();
+    let rows = dashboard.resources.iter();
     let rows = rows.flat_map(|row| std::iter::once(row).chain(&row.members));
-    let value = |name| sent.get(name).unwrap_or_default();
+    let value = |name| form.get(name).unwrap_or_default();
     let cluster = Locale::En.the_cluster_itself();
     html! {
-        form.tile.row #filter method="get" action="/timeline" aria-label=(say.filter()) {
-            label { (say.about()) " " input name="about" list="known" size="14" placeholder=(say.all()) value=(value("about")); }
+        form.tile.row #filter method="get" action="/timeline" aria-label=(locale.filter()) {
+            label { (locale.about()) " " input name="about" list="known" size="14" placeholder=(locale.all()) value=(value("about")); }
             datalist #known { @for row in rows { option value=(row.id) {} } }
             label {
-                (say.node()) " "
+                (locale.node()) " "
                 select name="node" {
-                    option value="" { (say.all()) }
-                    @for it in &board.nodes { option value=(it.name) selected[sent.get("node") == Some(&it.name)] { (it.name) } }
+                    option value="" { (locale.all()) }
+                    @for it in &dashboard.nodes { option value=(it.name) selected[form.get("node") == Some(&it.name)] { (it.name) } }
                 }
             }
             label {
-                (say.by()) " "
+                (locale.by()) " "
                 select name="by" {
-                    option value="" { (say.anybody()) }
-                    @for who in people { option value=(who) selected[sent.get("by") == Some(who)] { (if *who == cluster { say.the_cluster_itself() } else { *who }) } }
+                    option value="" { (locale.anybody()) }
+                    @for author in authors { option value=(author) selected[form.get("by") == Some(author)] { (if *author == cluster { locale.the_cluster_itself() } else { *author }) } }
                 }
             }
-            label { (say.since()) " " input type="datetime-local" name="since" value=(value("since")); }
-            label { (say.until()) " " input type="datetime-local" name="until" value=(value("until")); }
-            button { (say.show()) }
+            label { (locale.since()) " " input type="datetime-local" name="since" value=(value("since")); }
+            label { (locale.until()) " " input type="datetime-local" name="until" value=(value("until")); }
+            button { (locale.show()) }
             small { "UTC" }
         }
     }
 }
 
-fn render_incident(say: Locale, it: &Incident) -> Markup {
+fn render_incident(locale: Locale, it: &Incident) -> Markup {
     let (from, until) = (it.start_ms(), it.end_ms());
     // A time axis would mislead if times are known only to the second.
-    let exact = it.moments.iter().filter(|it| !it.rough).count() > 1;
-    let lasts = until - from;
+    let exact = it.events.iter().filter(|it| !it.is_approximate).count() > 1;
+    let duration_ms = until - from;
     let second = |ms: i64| DateTime::from_epoch(ms).to_string().replace(' ', "T");
     let id = format!("at-{from}");
     let link = format!(
@@ -210,68 +214,68 @@ fn render_incident(say: Locale, it: &Incident) -> Markup {
         percent_encode(second(from.div_euclid(1000)).trim_end_matches('Z')),
         percent_encode(second(until.div_euclid(1000) + 1).trim_end_matches('Z'))
     );
-    let title = match it.title(say) {
-        SourcedText::Own(text) => isolated_name(text.lines().next().unwrap_or_default()),
+    let title = match it.title(locale) {
+        SourcedText::Localized(text) => isolated_name(text.lines().next().unwrap_or_default()),
         SourcedText::Crm(text) => {
             html! { span lang="en" { (isolated_name(text.lines().next().unwrap_or_default())) } }
         }
     };
-    let change = it.moments.iter().find_map(|it| it.change);
+    let change = it.events.iter().find_map(|it| it.change);
     html! {
         section.tile #(id) aria-labelledby=(format!("{id}-h")) {
             h2 #(format!("{id}-h")) { (title) " " small { (render_time_ms(from, "day")) } }
-            @if it.moments.len() > 1 {
+            @if it.events.len() > 1 {
                 table {
                     thead {
                         tr {
-                            th scope="col" { (say.when()) }
-                            th.less scope="col" { (say.kind()) }
-                            th scope="col" { (say.what()) }
-                            @if exact { th.less.axis scope="col" { (say.course(&format_duration(say, lasts))) } }
-                            th.num scope="col" { (say.took()) }
+                            th scope="col" { (locale.when()) }
+                            th.less scope="col" { (locale.kind()) }
+                            th scope="col" { (locale.what()) }
+                            @if exact { th.less.axis scope="col" { (locale.time_axis(&format_duration(locale, duration_ms))) } }
+                            th.num scope="col" { (locale.duration()) }
                         }
                     }
                     tbody {
-                        @for moment in it.moments.iter().take(MAX_EVENTS_PER_INCIDENT) { (render_row(say, moment, exact.then_some((from, lasts)))) }
+                        @for event in it.events.iter().take(MAX_EVENTS_PER_INCIDENT) { (render_row(locale, event, exact.then_some((from, duration_ms)))) }
                     }
                 }
-                @if it.moments.len() > MAX_EVENTS_PER_INCIDENT { p { (say.and_more(it.moments.len() - MAX_EVENTS_PER_INCIDENT)) } }
+                @if it.events.len() > MAX_EVENTS_PER_INCIDENT { p { (locale.and_more(it.events.len() - MAX_EVENTS_PER_INCIDENT)) } }
             }
             p.row {
-                a href=(link) { (say.link_to_this()) }
-                @for (form, address) in report::export_links(say, it) { " " a href=(address) { (form) } }
-                @if let Some(number) = change { " " a href=(format!("/configuration/changes/{number}")) { (say.what_change_was(number)) } }
+                a href=(link) { (locale.permalink()) }
+                @for (label, address) in report::export_links(locale, it) { " " a href=(address) { (label) } }
+                @if let Some(number) = change { " " a href=(format!("/configuration/changes/{number}")) { (locale.view_change(number)) } }
             }
         }
     }
 }
 
-fn render_row(say: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> Markup {
+fn render_row(locale: Locale, it: &TimelineEvent, axis: Option<(i64, i64)>) -> Markup {
     let took = it.until_ms - it.from_ms;
     html! {
         tr {
-            td { (render_time_ms(it.from_ms, if it.rough { "clock" } else { "ms" })) }
-            td.less { (say.sort(it.sort)) }
+            td { (render_time_ms(it.from_ms, if it.is_approximate { "clock" } else { "ms" })) }
+            td.less { (locale.event_kind(it.kind)) }
             td {
-                @match it.sort {
+                @match it.kind {
                     TimelineEventKind::Decision => { @for line in it.text.text().lines() { p { (crm_message(line)) } } }
                     TimelineEventKind::Outage => strong { (it.text) },
                     _ if it.failed => (status_badge(DashboardHealth::Bad, &it.text)),
                     _ => (it.text),
                 }
             }
-            @if let Some((from, lasts)) = axis { td.less { @if !it.rough && it.sort != TimelineEventKind::Decision { (render_bar(it, from, lasts)) } } }
-            td.num { @if took > 0 { (format_duration(say, took)) } }
+            @if let Some((from, duration_ms)) = axis { td.less { @if !it.is_approximate && it.kind != TimelineEventKind::Decision { (render_bar(it, from, duration_ms)) } } }
+            td.num { @if took > 0 { (format_duration(locale, took)) } }
         }
     }
 }
 
 /// Renders an event as a bar on the incident's time axis.
-fn render_bar(it: &TimelineEvent, from: i64, lasts: i64) -> Markup {
-    let at = |ms: i64| (ms - from) * AXIS_STEPS / lasts.max(1);
+fn render_bar(it: &TimelineEvent, from: i64, duration_ms: i64) -> Markup {
+    let at = |ms: i64| (ms - from) * AXIS_STEPS / duration_ms.max(1);
     let width = (at(it.until_ms) - at(it.from_ms)).max(AXIS_STEPS / 100);
     let start = at(it.from_ms).min(AXIS_STEPS - width);
-    let class = (it.sort == TimelineEventKind::Outage).then_some("out");
+    let class = (it.kind == TimelineEventKind::Outage).then_some("out");
     html! {
         svg.course viewBox=(format!("0 0 {AXIS_STEPS} 10")) preserveAspectRatio="none" aria-hidden="true" {
             path.axis d=(format!("M0 4.5h{AXIS_STEPS}v1H0z")) {}

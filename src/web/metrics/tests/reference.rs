@@ -154,27 +154,35 @@ async fn metrics_page_is_current() {
     let mut metrics = Metrics::new(&Paths::of(Some(dir.path())));
     let found = service_states(&cib, &facts_of(&cib));
     metrics.outages.observe(Mono::now(), found, |_| None);
-    let prospect = WorstCase {
+    let worst_case = WorstCase {
         survives: true,
         away_ms: None,
     };
     metrics
-        .foresight
-        .store_result([("lb".to_owned(), prospect)].into());
+        .forecast
+        .store_result([("lb".to_owned(), worst_case)].into());
     metrics.findings = Some([0; 3]);
-    let measured = MetricsResponse {
+    let daemon_metrics = MetricsResponse {
         changed_s: Some(0),
         families: daemon_families(),
         ..MetricsResponse::default()
     };
-    let seen = DaemonSnapshot {
+    let snapshot = DaemonSnapshot {
         status: status(),
-        measured,
+        metrics: daemon_metrics,
         cib,
     };
     let settings = MetricsSettings::default();
-    let mut families = metrics.build_families(seen, Mono::now(), &settings).await;
-    families.extend(metrics.of_cib.expect("it was computed").part.families);
+    let mut families = metrics
+        .build_families(snapshot, Mono::now(), &settings)
+        .await;
+    families.extend(
+        metrics
+            .cib_metrics
+            .expect("it was computed")
+            .rendered
+            .families,
+    );
     families.extend(sbd_families(dir.path().join("disk")));
     families.extend(drbd_families());
     let mut rows: Vec<_> = families.iter().map(row).collect();

@@ -5,23 +5,23 @@ use maud::Markup;
 use crate::i18n::texts;
 
 texts! {
-    token_is_for_looking {
+    token_is_read_only {
         en "This token is read-only."
         de "Dieses Token ist zum Ansehen: Es ändert nichts."
         zh "此令牌仅供查看，不能进行更改。"
     }
-    token_fences_nothing {
+    token_cannot_fence {
         en "This token does not allow fencing."
         de "Dieses Token erlaubt kein Fencing."
         zh "此令牌不允许隔离节点。"
     }
-    no_button_led_here {
+    permission_denied {
         en "Nothing was done: permission denied."
         de "Nichts wurde getan: Das Recht dazu fehlt."
         zh "未执行任何操作：没有此权限。"
     }
 
-    you_see_a_part {
+    restricted_view_notice {
         en "ACLs restrict your view of this cluster. Plans, explanations and forecasts depend on \
              the whole configuration, so they are not shown."
         de "Zugriffslisten zeigen hier einen Teil dieses Clusters. Pläne, Gründe und Vorhersagen folgen aus dem Ganzen und fehlen deshalb."
@@ -32,23 +32,23 @@ texts! {
         de "Nichts, was hier zu sehen ist, ist ausgefallen."
         zh "您可以查看的内容均未中断。"
     }
-    not_shown { en "hidden by ACLs" de "nicht einsehbar" zh "无权查看" }
-    follows_from_all {
+    hidden_by_acls { en "hidden by ACLs" de "nicht einsehbar" zh "无权查看" }
+    needs_whole_configuration {
         en "This view depends on the whole configuration, and ACLs hide part of it from you."
         de "Das folgt aus der ganzen Konfiguration, und Zugriffslisten verbergen hier einen Teil davon."
         zh "这取决于整个配置，而访问列表对您隐藏了其中一部分。"
     }
-    a_role_shows_it {
+    full_read_role_required {
         en "It requires a role with `read xpath:/cib`."
         de "Eine Rolle mit `read xpath:/cib` zeigt es."
         zh "带有 `read xpath:/cib` 的角色可以查看。"
     }
-    what_you_may_read {
+    readable_configuration {
         en "This is the part of the configuration that you may read."
         de "So viel von der Konfiguration ist hier einsehbar."
         zh "这是您有权查看的配置。"
     }
-    crm_changes_the_rest {
+    use_crm_configure {
         en "Use `crm configure` to make the changes that your ACLs allow."
         de "`crm configure` ändert sie, soweit Zugriffslisten es erlauben."
         zh "在访问列表允许的范围内，可用 `crm configure` 更改。"
@@ -59,7 +59,7 @@ texts! {
         de "Dieselbe Seite auf {links}"
         zh "其他节点上的同一页面：{links}"
     }
-    by_another_machine(line: &Markup) -> Markup {
+    page_on_another_node(line: &Markup) -> Markup {
         en "This page is also available on another node: {line}"
         de "Ein anderer Knoten zeigt diese Seite ebenfalls: {line}"
         zh "另一个节点也提供此页面：{line}"
@@ -70,37 +70,37 @@ texts! {
         zh "也可以使用令牌，例如用于墙上的屏幕。"
     }
 
-    nothing_changed_no_answer {
+    nothing_changed_daemon_down {
         en "Nothing was changed: the daemon on this node is not responding."
         de "Nichts wurde geändert: Der Daemon auf dieser Maschine antwortet nicht."
         zh "未做任何更改：本机的守护进程没有响应。"
     }
-    what_you_wrote_is_below {
+    text_is_below {
         en "Your text is below. Start the daemon with `systemctl start systole` and resubmit, or \
              copy the text to another node's web UI."
         de "Der Text steht unten. Den Daemon starten, `systemctl start systole`, und noch einmal senden; oder in die Seite eines anderen Knotens kopieren."
         zh "您编写的内容在下方。启动守护进程 `systemctl start systole` 后重新发送，或将其复制到另一个节点的页面。"
     }
-    send_it_again { en "Resubmit" de "Noch einmal senden" zh "重新发送" }
+    resubmit { en "Resubmit" de "Noch einmal senden" zh "重新发送" }
     plan_comes_first {
         en "A preview is shown first."
         de "Zuerst erscheint, was es bewirken würde."
         zh "会先显示其影响。"
     }
     /// Shown by the script when a submission gets no response.
-    not_sent {
+    no_response_to_submit {
         en "The server did not respond, so it is unknown whether anything changed. Your text is \
              still here: resubmit it when the page is live."
         de "Niemand antwortet; ob etwas geändert wurde, ist nicht bekannt. Der Text steht noch hier: noch einmal senden, sobald die Seite aktuell ist."
         zh "没有响应，尚不清楚是否已更改。您编写的内容仍在这里：页面恢复实时更新后请重新发送。"
     }
-    login_has_ended {
+    session_expired {
         en "Your session has expired. Log in again in another tab, then resubmit: your text is \
              still here."
         de "Die Anmeldung ist abgelaufen. Neben dieser Seite neu anmelden und noch einmal senden: Der Text steht noch hier."
         zh "登录已过期。请在另一个页面重新登录，然后重新发送：您编写的内容仍在这里。"
     }
-    words_that_fit { en "Completions" de "Passende Wörter" zh "可用的词" }
+    completions { en "Completions" de "Passende Wörter" zh "可用的词" }
     tab_completes {
         en "Tab completes; Escape, then Tab leaves the field."
         de "Tab ergänzt; Escape, dann Tab verlässt das Feld."
@@ -109,7 +109,7 @@ texts! {
 
     incident_as_text { en "As text" de "Als Text" zh "文本格式" }
     incident_as_json { en "As JSON" de "Als JSON" zh "JSON 格式" }
-    what_happened { en "Events" de "Was geschah" zh "事件" }
+    events { en "Events" de "Was geschah" zh "事件" }
     cluster_seen_from(cluster: &str, node: &str) {
         en "Cluster {cluster}, seen from {node}"
         de "Cluster {cluster}, aus Sicht von {node}"

@@ -7,9 +7,9 @@ use crate::i18n::texts;
 texts! {
     clusters { en "Clusters" de "Cluster" zh "集群列表" }
     cluster { en "Cluster" de "Cluster" zh "集群" }
-    in_short { en "Status" de "Kurz gesagt" zh "概况" }
-    being_asked { en "checking" de "wird gefragt" zh "正在查询" }
-    silent_since(time: &Markup) -> Markup {
+    cluster_status { en "Status" de "Kurz gesagt" zh "概况" }
+    checking { en "checking" de "wird gefragt" zh "正在查询" }
+    not_responding_since(time: &Markup) -> Markup {
         en "not responding since {time}"
         de "antwortet nicht seit {time}"
         zh "自 {time} 起没有响应"
@@ -19,7 +19,7 @@ texts! {
         de "In den Einstellungen stehen keine anderen Cluster."
         zh "设置中没有指定其他集群。"
     }
-    clusters_are_well(all: usize) {
+    no_cluster_down(all: usize) {
         en { all: 1 => "The cluster is not down.", _ => "None of the {all} clusters is down." }
         de { all: 1 => "Der eine Cluster ist nicht ausgefallen.", _ => "Keiner von {all} Clustern ist ausgefallen." }
         zh "{all} 个集群均未中断。"
@@ -34,22 +34,22 @@ texts! {
         de "Der eine Cluster braucht sofort Hilfe."
         zh "该集群需要立即处理。"
     }
-    the_cluster_is_silent {
+    cluster_not_responding {
         en "The cluster is not responding."
         de "Der eine Cluster ist nicht zu hören."
         zh "该集群没有响应。"
     }
-    clusters_are_silent(silent: usize, all: usize) {
-        en { silent: 1 => "1 of {all} clusters is not responding.", _ => "{silent} of {all} clusters are not responding." }
-        de { silent: 1 => "Von {all} Clustern ist 1 nicht zu hören.", _ => "Von {all} Clustern sind {silent} nicht zu hören." }
-        zh "{all} 个集群中有 {silent} 个没有响应。"
+    clusters_not_responding(unreachable: usize, all: usize) {
+        en { unreachable: 1 => "1 of {all} clusters is not responding.", _ => "{unreachable} of {all} clusters are not responding." }
+        de { unreachable: 1 => "Von {all} Clustern ist 1 nicht zu hören.", _ => "Von {all} Clustern sind {unreachable} nicht zu hören." }
+        zh "{all} 个集群中有 {unreachable} 个没有响应。"
     }
-    let_it_be_asked {
+    create_read_only_token {
         en "On a node of that cluster, create a read-only token:"
         de "Auf einer Maschine jenes Clusters ein Token zum Lesen erzeugen:"
         zh "在该集群的一台机器上创建只读令牌："
     }
-    name_it_here {
+    add_cluster_to_settings {
         en "Copy the file to this host, and add it to /etc/systole/systole.toml:"
         de "Die Datei hierher kopieren und in /etc/systole/systole.toml nennen:"
         zh "将文件复制到本机，并在 /etc/systole/systole.toml 中指定："

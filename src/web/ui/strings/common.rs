@@ -8,9 +8,9 @@ texts! {
     node { en "Node" de "Knoten" zh "节点" }
     state { en "State" de "Zustand" zh "状态" }
     runs_on { en "Running on" de "Auf" zh "所在节点" }
-    what_changes { en "Configuration diff" de "Was sich ändert" zh "更改内容" }
+    configuration_diff { en "Configuration diff" de "Was sich ändert" zh "更改内容" }
     /// Joins the last two names of a list.
-    two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
+    join_two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
     /// The number of items that are not shown.
     and_more(count: usize) {
         en "And {count} more."
@@ -42,7 +42,7 @@ impl Locale {
         match names {
             [] => String::new(),
             [one] => one.clone(),
-            [some @ .., last] => self.two(&some.join(self.list_separator()), last),
+            [some @ .., last] => self.join_two(&some.join(self.list_separator()), last),
         }
     }
 
@@ -69,23 +69,23 @@ mod tests {
 
     #[test]
     fn formats_numbers_and_lists_per_language() {
-        let told = |say: Locale| {
+        let text = |locale: Locale| {
             let names = ["a", "b", "c"].map(str::to_owned);
             (
-                say.format_list(&names),
-                say.format_duration(1_540),
-                say.and_more(1),
+                locale.format_list(&names),
+                locale.format_duration(1_540),
+                locale.and_more(1),
             )
         };
         let expected = |row: &str, time: &str, more: &str| (row.into(), time.into(), more.into());
         assert_eq!(
-            told(Locale::En),
+            text(Locale::En),
             expected("a, b and c", "1.5\u{a0}s", "And 1 more.")
         );
         let german = expected("a, b und c", "1,5\u{a0}s", "Und ein weiterer Eintrag.");
-        assert_eq!(told(Locale::De), german);
+        assert_eq!(text(Locale::De), german);
         assert_eq!(
-            told(Locale::Zh),
+            text(Locale::Zh),
             expected("a、b 和 c", "1.5\u{a0}s", "另有 1 项。")
         );
     }

@@ -11,16 +11,16 @@ texts! {
     server_quorum { en "Quorum" de "Quorum" zh "法定数量" }
     has_quorum { en "yes" de "ja" zh "有" }
     no_quorum_of_servers { en "no" de "nein" zh "无" }
-    sorry_serves(at: &str) { en "no, using sorry server {at}" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
+    using_sorry_server(at: &str) { en "no, using sorry server {at}" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
     vrrp_state(state: &str, time: &str, priority: u8) {
         en "{state} for {time}, priority {priority}"
         de "{state} seit {time}, Priorität {priority}"
         zh "{state}，已持续 {time}，优先级 {priority}"
     }
     vrrp_master { en "Master" de "Master" zh "主路由器" }
-    with_priority(who: &str, priority: u8) {
-        en "{who}, priority {priority}"
-        de "{who}, Priorität {priority}"
-        zh "{who}，优先级 {priority}"
+    with_priority(address: &str, priority: u8) {
+        en "{address}, priority {priority}"
+        de "{address}, Priorität {priority}"
+        zh "{address}，优先级 {priority}"
     }
 }

@@ -17,16 +17,16 @@ pub(crate) enum StoppedServices<'s> {
 }
 
 texts! {
-    cannot_decide(node: &str) {
+    no_quorum_headline(node: &str) {
         en "No quorum: {node} cannot reach a majority of the voters."
         de "Nichts kann entschieden werden: {node} hört zu wenige der anderen Knoten."
         zh "无法做出任何决定：{node} 能联系到的其他节点太少。"
     }
-    votes_here(there: usize, all: usize, node: &str) {
-        en "{there} of {all} votes are reachable. The state of the other nodes is unknown; if \
+    votes_reachable(online: usize, all: usize, node: &str) {
+        en "{online} of {all} votes are reachable. The state of the other nodes is unknown; if \
              their web UI responds, only {node} is partitioned."
-        de "{there} von {all} Stimmen sind hier. Was andere ausführen, ist nicht bekannt; antwortet deren Seite, ist nur {node} abgeschnitten."
-        zh "此处有 {there}/{all} 票。不知道其他节点在运行什么；如果它们的页面有响应，则只有 {node} 被隔断。"
+        de "{online} von {all} Stimmen sind hier. Was andere ausführen, ist nicht bekannt; antwortet deren Seite, ist nur {node} abgeschnitten."
+        zh "此处有 {online}/{all} 票。不知道其他节点在运行什么；如果它们的页面有响应，则只有 {node} 被隔断。"
     }
     one_down(service: &str) { en "{service} is not running." de "{service} läuft nicht." zh "{service} 未运行。" }
     some_down(services: &str) { en "{services} are not running." de "{services} laufen nicht." zh "{services} 未运行。" }
@@ -42,7 +42,7 @@ texts! {
         de "Dieser Cluster ist neu: Noch läuft nichts."
         zh "这是一个新集群：还没有运行任何服务。"
     }
-    none_meant { en "No services are set to run." de "Es soll nichts laufen." zh "没有需要运行的服务。" }
+    no_services_enabled { en "No services are set to run." de "Es soll nichts laufen." zh "没有需要运行的服务。" }
     one_runs(service: &str) { en "{service} is running." de "{service} läuft." zh "{service} 运行中。" }
     all_run(count: usize) {
         en "All {count} services are running."
@@ -50,42 +50,42 @@ texts! {
         zh "全部 {count} 个服务运行中。"
     }
     /// The headline for a service in a warning state.
-    service_does(service: &str, does: &str) { en "{service} {does}." de "{service} {does}." zh "{service} {does}。" }
-    being_worked_out {
+    service_with_state(service: &str, state: &str) { en "{service} {state}." de "{service} {state}." zh "{service} {state}。" }
+    computing_failure_forecast {
         en "Computing the node failure forecast."
         de "Was der nächste Ausfall bewirken würde, wird gerade berechnet."
         zh "正在推演下一次故障的影响。"
     }
 
     /// The node that would have to fail, for [`Locale::if_it_fails`].
-    machine_named(node: &str) { en "{node}" de "{node}" zh " {node} " }
-    one_more_machine { en "one more node" de "ein weiterer Knoten" zh "再有一个节点" }
-    one_of_machines(count: usize) {
+    named_node(node: &str) { en "{node}" de "{node}" zh " {node} " }
+    one_more_node { en "one more node" de "ein weiterer Knoten" zh "再有一个节点" }
+    one_of_nodes(count: usize) {
         en "one of {count} nodes"
         de "einer von {count} Knoten"
         zh " {count} 个节点中有一个"
     }
-    if_it_fails(machine: &str, stopped: StoppedServices<'_>) {
+    if_it_fails(node: &str, stopped: StoppedServices<'_>) {
         en { stopped:
-            StoppedServices::One(service) => "If {machine} fails, {service} stops.",
-            StoppedServices::Some(services) => "If {machine} fails, {services} stop.",
-            StoppedServices::Many(count) => "If {machine} fails, {count} of them stop.",
-            StoppedServices::All => "If {machine} fails, they all stop.",
+            StoppedServices::One(service) => "If {node} fails, {service} stops.",
+            StoppedServices::Some(services) => "If {node} fails, {services} stop.",
+            StoppedServices::Many(count) => "If {node} fails, {count} of them stop.",
+            StoppedServices::All => "If {node} fails, they all stop.",
         }
         de { stopped:
-            StoppedServices::One(service) => "Wenn {machine} ausfällt, steht {service} still.",
-            StoppedServices::Some(services) => "Wenn {machine} ausfällt, stehen {services} still.",
-            StoppedServices::Many(count) => "Wenn {machine} ausfällt, stehen {count} davon still.",
-            StoppedServices::All => "Wenn {machine} ausfällt, stehen alle still.",
+            StoppedServices::One(service) => "Wenn {node} ausfällt, steht {service} still.",
+            StoppedServices::Some(services) => "Wenn {node} ausfällt, stehen {services} still.",
+            StoppedServices::Many(count) => "Wenn {node} ausfällt, stehen {count} davon still.",
+            StoppedServices::All => "Wenn {node} ausfällt, stehen alle still.",
         }
         zh { stopped:
-            StoppedServices::One(service) => "如果{machine}发生故障，{service} 将停止。",
-            StoppedServices::Some(services) => "如果{machine}发生故障，{services} 将停止。",
-            StoppedServices::Many(count) => "如果{machine}发生故障，其中 {count} 个将停止。",
-            StoppedServices::All => "如果{machine}发生故障，它们将全部停止。",
+            StoppedServices::One(service) => "如果{node}发生故障，{service} 将停止。",
+            StoppedServices::Some(services) => "如果{node}发生故障，{services} 将停止。",
+            StoppedServices::Many(count) => "如果{node}发生故障，其中 {count} 个将停止。",
+            StoppedServices::All => "如果{node}发生故障，它们将全部停止。",
         }
     }
-    any_may_fail {
+    tolerates_one_failure {
         en "The cluster tolerates any single node failure."
         de "Ein beliebiger Knoten darf ausfallen."
         zh "任意一个节点发生故障都不会影响服务。"
@@ -95,42 +95,42 @@ texts! {
         de "Am längsten stünde dann {service} still, etwa {time}."
         zh "届时中断最久的是 {service}，约 {time}。"
     }
-    but_it_needs_you(what: &str) {
+    one_needs_attention(what: &str) {
         en "{what} needs attention."
         de "Aber {what} braucht Hilfe."
         zh "但 {what} 需要处理。"
     }
-    but_things_need_you(count: usize) {
+    problems_need_attention(count: usize) {
         en "{count} problems need attention."
         de "Aber {count} Dinge sind zu tun."
         zh "但有 {count} 项需要处理。"
     }
     what_if_one_fails { en "What if a node fails?" de "Was, wenn einer ausfällt?" zh "如果有节点故障会怎样？" }
 
-    needs_you { en "Needs attention" de "Zu tun" zh "需要处理" }
+    needs_attention { en "Needs attention" de "Zu tun" zh "需要处理" }
     the_cluster { en "The cluster" de "Der Cluster" zh "集群" }
-    look_further { en "Details:" de "Mehr dazu:" zh "进一步查看：" }
+    details_prefix { en "Details:" de "Mehr dazu:" zh "进一步查看：" }
 
     services { en "Services" de "Dienste" zh "服务" }
     service { en "Service" de "Dienst" zh "服务" }
-    count_runs(count: usize) { en { count: 1 => "1 running", _ => "{count} running" } de { count: 1 => "1 läuft", _ => "{count} laufen" } zh "{count} 个运行中" }
+    count_running(count: usize) { en { count: 1 => "1 running", _ => "{count} running" } de { count: 1 => "1 läuft", _ => "{count} laufen" } zh "{count} 个运行中" }
     count_down(count: usize) {
         en "{count} down"
         de { count: 1 => "1 ausgefallen", _ => "{count} ausgefallen" }
         zh "{count} 个中断"
     }
-    count_off(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich aus" zh "{count} 个按计划停止" }
-    more_of_them(count: usize) {
+    count_stopped(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich aus" zh "{count} 个按计划停止" }
+    more_services(count: usize) {
         en "And {count} more:"
         de { count: 1 => "Und eine weitere:", _ => "Und {count} weitere:" }
         zh "另有 {count} 个："
     }
     all_resources { en "all resources" de "alle Ressourcen" zh "全部资源" }
 
-    lately { en "Recent events" de "Zuletzt" zh "最近事件" }
-    all_that_happened { en "All events" de "Alles, was geschah" zh "全部事件" }
+    recent_events { en "Recent events" de "Zuletzt" zh "最近事件" }
+    all_events { en "All events" de "Alles, was geschah" zh "全部事件" }
 
-    before_takeover {
+    protection {
         en "Protection"
         de "Bevor andere übernehmen"
         zh "其他节点接管之前"
@@ -140,41 +140,41 @@ texts! {
         de "Beleg für den Ausfall: {proof}"
         zh "失联证据：{proof}"
     }
-    votes_there(there: usize, all: usize) {
-        en "Votes: {there} of {all} online."
-        de "Stimmen: {there} von {all} sind da."
-        zh "投票：{there}/{all} 在线。"
+    votes_online(online: usize, all: usize) {
+        en "Votes: {online} of {all} online."
+        de "Stimmen: {online} von {all} sind da."
+        zh "投票：{online}/{all} 在线。"
     }
-    nodes_there(there: usize, all: usize) { en "{there} of {all} online" de "{there} von {all} da" zh "{there}/{all} 在线" }
+    nodes_online(online: usize, all: usize) { en "{online} of {all} online" de "{online} von {all} da" zh "{online}/{all} 在线" }
 
-    to_begin { en "Getting started" de "Erste Schritte" zh "开始使用" }
-    let_in_two {
+    getting_started { en "Getting started" de "Erste Schritte" zh "开始使用" }
+    add_two_nodes {
         en "Add two more nodes"
         de "Zwei weitere Maschinen aufnehmen"
         zh "加入另外两台机器"
     }
-    with_three {
+    three_nodes_help {
         en "A cluster of three tolerates the loss of any one node. Each new node needs its own \
              token:"
         de "Von dreien darf eine beliebige ausfallen. Jede braucht ein eigenes Token:"
         zh "有三台机器时，任意一台都可以失效。每台机器需要各自的令牌："
     }
-    on_the_new_one {
+    run_on_new_node {
         en "On the new node, use the printed token:"
         de "Auf der neuen Maschine, mit dem, was ausgegeben wurde:"
         zh "在新机器上，使用刚才输出的令牌："
     }
-    say_what_fences {
+    configure_fencing {
         en "Configure fencing"
         de "Festlegen, was eine verlorene Maschine ausschaltet"
         zh "指定如何关闭失联的机器"
     }
-    or_that_nothing_does {
+    or_disable_fencing {
         en "Or, if no data is shared, disable fencing:"
         de "Oder, wo keine Daten geteilt werden, dass nichts es tut:"
         zh "如果没有共享数据，也可以不关闭："
     }
-    begin_with_address {
+    add_virtual_ip {
         en "Add a virtual IP address"
         de "Mit einer Adresse beginnen"
         zh "从一个 IP 地址开始"
@@ -188,6 +188,6 @@ impl Locale {
         service: &str,
         state: &DashboardResourceState,
     ) -> String {
-        self.service_does(service, &self.does(state))
+        self.service_with_state(service, &self.resource_state(state))
     }
 }

@@ -8,26 +8,26 @@ texts! {
     /// The subject of the preview sentence for a configuration change.
     this { en "This" de "Das" zh "此更改" }
 
-    changes_nothing(deed: &Markup) -> Markup { en "{deed} changes nothing." de "{deed} ändert nichts." zh "{deed}不会改变任何内容。" }
-    interrupts_nothing(deed: &Markup) -> Markup {
-        en "{deed} causes no downtime."
-        de "{deed} unterbricht nichts."
-        zh "{deed}不会中断任何服务。"
+    changes_nothing(subject: &Markup) -> Markup { en "{subject} changes nothing." de "{subject} ändert nichts." zh "{subject}不会改变任何内容。" }
+    interrupts_nothing(subject: &Markup) -> Markup {
+        en "{subject} causes no downtime."
+        de "{subject} unterbricht nichts."
+        zh "{subject}不会中断任何服务。"
     }
-    stops(deed: &Markup, services: &str) -> Markup {
-        en "{deed} leaves {services} stopped."
-        de "{deed} stoppt {services}."
-        zh "{deed}会停止 {services}。"
+    stops(subject: &Markup, services: &str) -> Markup {
+        en "{subject} leaves {services} stopped."
+        de "{subject} stoppt {services}."
+        zh "{subject}会停止 {services}。"
     }
-    interrupts(deed: &Markup, services: &str, time: &str) -> Markup {
-        en "{deed} interrupts {services} {time}."
-        de "{deed} unterbricht {services} {time}."
-        zh "{deed}会中断 {services}，{time}。"
+    interrupts(subject: &Markup, services: &str, time: &str) -> Markup {
+        en "{subject} interrupts {services} {time}."
+        de "{subject} unterbricht {services} {time}."
+        zh "{subject}会中断 {services}，{time}。"
     }
-    stops_and_interrupts(deed: &Markup, stopped: &str, services: &str, time: &str) -> Markup {
-        en "{deed} leaves {stopped} stopped, and interrupts {services} {time}."
-        de "{deed} stoppt {stopped} und unterbricht {services} {time}."
-        zh "{deed}会停止 {stopped}，并中断 {services}，{time}。"
+    stops_and_interrupts(subject: &Markup, stopped: &str, services: &str, time: &str) -> Markup {
+        en "{subject} leaves {stopped} stopped, and interrupts {services} {time}."
+        de "{subject} stoppt {stopped} und unterbricht {services} {time}."
+        zh "{subject}会停止 {stopped}，并中断 {services}，{time}。"
     }
     some_resources(count: usize) { en "{count} resources" de "{count} Ressourcen" zh "{count} 个资源" }
     for_about(time: &str) { en "for about {time}" de "für etwa {time}" zh "约 {time}" }
@@ -38,15 +38,15 @@ texts! {
         zh "时长尚不清楚"
     }
 
-    think_first { en "Warnings" de "Vorher bedenken" zh "请先确认" }
-    will_be_done { en "Planned actions" de "Was getan wird" zh "将执行的操作" }
+    warnings { en "Warnings" de "Vorher bedenken" zh "请先确认" }
+    planned_actions { en "Planned actions" de "Was getan wird" zh "将执行的操作" }
     nothing_done { en "None." de "Nichts." zh "无。" }
     only_monitors {
         en "Nothing is started, stopped or moved; some monitors change."
         de "Nichts wird gestartet, gestoppt oder verschoben; einige Überwachungen ändern sich."
         zh "不会启动、停止或移动任何资源；仅部分监控操作会变化。"
     }
-    busy_anyway {
+    actions_already_due {
         en "The cluster is busy: some of these actions will happen regardless of this change."
         de "Der Cluster arbeitet gerade: Einiges davon geschieht ohnehin."
         zh "集群正忙：其中一部分操作无论如何都会执行。"
@@ -60,13 +60,13 @@ texts! {
     with_fencing(time: &str) { en "{time} plus fencing" de "{time} und Fencing" zh "{time}，外加隔离时间" }
     promoted { en "promoted" de "führend" zh "主角色" }
 
-    nobody_saw_it {
+    plan_not_reviewed {
         en "The plan for this change has not been reviewed."
         de "Noch niemand hat gesehen, was das bewirken würde."
         zh "还没有人查看过此操作的影响。"
     }
-    look_first { en "Preview it first." de "Erst ansehen." zh "请先查看。" }
-    think_was_due {
+    preview_first { en "Preview it first." de "Erst ansehen." zh "请先查看。" }
+    warnings_not_acknowledged {
         en "Nothing was changed: the warnings must be acknowledged first."
         de "Nichts wurde geändert: Erst ist noch etwas zu bedenken."
         zh "未做任何更改：有事项需要先确认。"

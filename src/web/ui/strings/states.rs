@@ -7,7 +7,7 @@ use systole_admin::analysis::dashboard::{
 
 texts! {
     /// A resource's state, worded to follow its name.
-    does(state: &DashboardResourceState) {
+    resource_state(state: &DashboardResourceState) {
         en { state:
             DashboardResourceState::Unknown => "unknown",
             DashboardResourceState::Removed => "is running but no longer configured",
@@ -48,22 +48,22 @@ texts! {
             DashboardResourceState::Waits => "等待票据",
         }
     }
-    made_of(make: &DashboardResourceType) {
-        en { make:
+    resource_type(kind: &DashboardResourceType) {
+        en { kind:
             DashboardResourceType::Agent(agent) => "{agent}",
             DashboardResourceType::Group(members) => "group of {members}",
             DashboardResourceType::Clone(agent) => "clone of {agent}",
             DashboardResourceType::Promotable(agent) => "promotable clone of {agent}",
             DashboardResourceType::Bundle => "bundle",
         }
-        de { make:
+        de { kind:
             DashboardResourceType::Agent(agent) => "{agent}",
             DashboardResourceType::Group(members) => "Gruppe aus {members}",
             DashboardResourceType::Clone(agent) => "Klon von {agent}",
             DashboardResourceType::Promotable(agent) => "Klon mit Rollen von {agent}",
             DashboardResourceType::Bundle => "Bundle",
         }
-        zh { make:
+        zh { kind:
             DashboardResourceType::Agent(agent) => "{agent}",
             DashboardResourceType::Group(members) => "组（{members} 个成员）",
             DashboardResourceType::Clone(agent) => "{agent} 的克隆",
@@ -72,8 +72,8 @@ texts! {
         }
     }
     /// A node's state.
-    fares(place: DashboardNodeState) {
-        en { place:
+    node_state(state: DashboardNodeState) {
+        en { state:
             DashboardNodeState::Lost => "unclean (lost, not proven off)",
             DashboardNodeState::Unclean => "unclean (fencing required)",
             DashboardNodeState::Gone => "offline",
@@ -84,7 +84,7 @@ texts! {
             DashboardNodeState::Maintenance => "maintenance",
             DashboardNodeState::There => "online",
         }
-        de { place:
+        de { state:
             DashboardNodeState::Lost => "verloren, nicht sicher aus",
             DashboardNodeState::Unclean => "Fencing nötig",
             DashboardNodeState::Gone => "nicht da",
@@ -95,7 +95,7 @@ texts! {
             DashboardNodeState::Maintenance => "in Wartung",
             DashboardNodeState::There => "da",
         }
-        zh { place:
+        zh { state:
             DashboardNodeState::Lost => "已失联，尚未确认关机",
             DashboardNodeState::Unclean => "需要隔离",
             DashboardNodeState::Gone => "离线",
@@ -107,17 +107,17 @@ texts! {
             DashboardNodeState::There => "在线",
         }
     }
-    leads { en "promoted" de "führt" zh "主" }
-    follows { en "unpromoted" de "folgt" zh "从" }
+    role_promoted { en "promoted" de "führt" zh "主" }
+    role_unpromoted { en "unpromoted" de "folgt" zh "从" }
 }
 
 impl Locale {
     /// Returns a resource's role on a node, if the role differs between nodes.
-    pub(crate) fn role_label(self, part: DashboardRole) -> Option<&'static str> {
-        match part {
+    pub(crate) fn role_label(self, role: DashboardRole) -> Option<&'static str> {
+        match role {
             DashboardRole::Same => None,
-            DashboardRole::Leads => Some(self.leads()),
-            DashboardRole::Follows => Some(self.follows()),
+            DashboardRole::Leads => Some(self.role_promoted()),
+            DashboardRole::Follows => Some(self.role_unpromoted()),
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::i18n::texts;
 use crate::ui::incident::TimelineEventKind;
 
 texts! {
-    how_far_back {
+    timeline_coverage {
         en "Outages and millisecond times are available since the web server started. Earlier \
              history includes decisions with their reasons, the last operation of each kind, \
              configuration changes and fencing."
@@ -18,16 +18,16 @@ texts! {
         de "Als Text"
         zh "文本形式"
     }
-    why_decided { en "Reasons for a decision" de "Warum so entschieden wurde" zh "决定的原因" }
-    to_know_more { en "More details" de "Mehr erfahren" zh "了解更多" }
-    more_before(count: usize) {
+    decision_reasons { en "Reasons for a decision" de "Warum so entschieden wurde" zh "决定的原因" }
+    more_details { en "More details" de "Mehr erfahren" zh "了解更多" }
+    earlier_incidents_hidden(count: usize) {
         en "{count} earlier incidents are not shown: use the filter to find them."
         de "Davor geschah noch mehr ({count}): Der Filter zeigt es."
         zh "更早还有 {count} 项：请使用筛选查看。"
     }
-    nothing_fits { en "No events match the filter." de "Nichts Passendes ist geschehen." zh "没有符合条件的事件。" }
+    no_events_match { en "No events match the filter." de "Nichts Passendes ist geschehen." zh "没有符合条件的事件。" }
     nothing_failed { en "No recent failures." de "Zuletzt ist nichts fehlgeschlagen." zh "近期没有故障。" }
-    and_was_away(incident: &Markup, service: &str, time: &str) -> Markup {
+    incident_with_outage(incident: &Markup, service: &str, time: &str) -> Markup {
         en "{incident}; {service} was down for {time}."
         de "{incident}; {service} war {time} lang weg."
         zh "{incident}；{service} 中断 {time}。"
@@ -42,30 +42,30 @@ texts! {
     show { en "Show" de "Anzeigen" zh "显示" }
 
     kind { en "Type" de "Art" zh "类型" }
-    course(time: &str) { en "Timeline, 0 to {time}" de "Ablauf, 0 bis {time}" zh "过程，0 至 {time}" }
-    took { en "Duration" de "Dauer" zh "用时" }
-    link_to_this { en "Permalink" de "Link hierauf" zh "此事件的链接" }
-    what_change_was(change: u64) {
+    time_axis(time: &str) { en "Timeline, 0 to {time}" de "Ablauf, 0 bis {time}" zh "过程，0 至 {time}" }
+    duration { en "Duration" de "Dauer" zh "用时" }
+    permalink { en "Permalink" de "Link hierauf" zh "此事件的链接" }
+    view_change(change: u64) {
         en "View change {change}"
         de "Was Änderung {change} war"
         zh "查看更改 {change}"
     }
-    sort(sort: TimelineEventKind) {
-        en { sort:
+    event_kind(kind: TimelineEventKind) {
+        en { kind:
             TimelineEventKind::Change => "Change",
             TimelineEventKind::Trigger => "Trigger",
             TimelineEventKind::Decision => "Decision",
             TimelineEventKind::Action => "Action",
             TimelineEventKind::Outage => "Outage",
         }
-        de { sort:
+        de { kind:
             TimelineEventKind::Change => "Änderung",
             TimelineEventKind::Trigger => "Auslöser",
             TimelineEventKind::Decision => "Entscheidung",
             TimelineEventKind::Action => "Aktion",
             TimelineEventKind::Outage => "Unterbrechung",
         }
-        zh { sort:
+        zh { kind:
             TimelineEventKind::Change => "更改",
             TimelineEventKind::Trigger => "触发",
             TimelineEventKind::Decision => "决定",
@@ -79,12 +79,12 @@ texts! {
         de "{user} hat die Konfiguration geändert"
         zh "{user} 更改了配置"
     }
-    changed_it_for(user: &str, comment: &str) {
+    changed_with_comment(user: &str, comment: &str) {
         en "{user} changed the configuration: {comment}"
         de "{user} hat die Konfiguration geändert: {comment}"
         zh "{user} 更改了配置：{comment}"
     }
-    changed_these(user: &str, objects: &str) {
+    changed_objects(user: &str, objects: &str) {
         en "{user} changed {objects}"
         de "{user} hat {objects} geändert"
         zh "{user} 更改了 {objects}"
@@ -94,13 +94,13 @@ texts! {
         de "{user} hat {count} Objekte geändert"
         zh "{user} 更改了 {count} 个对象"
     }
-    fell_silent(node: &str) {
+    node_declared_lost(node: &str) {
         en "{node} stopped responding and was declared lost"
         de "{node} verstummte und galt dann als verloren"
         zh "{node} 失去响应，随后被判定为失联"
     }
-    is_there(node: &str) { en "{node} came online" de "{node} ist da" zh "{node} 已上线" }
-    was_away(service: &str) { en "{service} was down" de "{service} war weg" zh "{service} 中断" }
+    node_came_online(node: &str) { en "{node} came online" de "{node} ist da" zh "{node} 已上线" }
+    service_was_down(service: &str) { en "{service} was down" de "{service} war weg" zh "{service} 中断" }
     were_lost(nodes: &str, count: usize) {
         en { count: 1 => "{nodes} was lost", _ => "{nodes} were lost" }
         de { count: 1 => "{nodes} ist ausgefallen", _ => "{nodes} sind ausgefallen" }

@@ -8,30 +8,30 @@ use systole_admin::analysis::forecast::Interruption;
 
 texts! {
     same_as_text { en "As text" de "Dasselbe als Text" zh "文本形式" }
-    several_at_once { en "Failure of a site" de "Mehrere zugleich" zh "同时多个" }
-    for_real { en "Real drill" de "Im Ernst" zh "实际演练" }
-    try_it_yourself { en "Run a drill" de "Selbst ausprobieren" zh "自行演练" }
-    takes_longer {
+    site_failure { en "Failure of a site" de "Mehrere zugleich" zh "同时多个" }
+    real_drill { en "Real drill" de "Im Ernst" zh "实际演练" }
+    run_a_drill { en "Run a drill" de "Selbst ausprobieren" zh "自行演练" }
+    forecast_timed_out {
         en "The forecast did not finish in time."
         de "Das dauert länger, als eine Seite darf."
         zh "推演所需时间超出了页面的限制。"
     }
-    nothing_to_lose {
+    no_services_running {
         en "No services are running."
         de "Es läuft nichts, was ausfallen könnte."
         zh "没有可能中断的服务在运行。"
     }
-    any_loss_hurts {
+    any_failure_loses_services {
         en "Services are lost if any node fails."
         de "Welcher Knoten auch ausfällt, Dienste gehen verloren."
         zh "无论哪个节点故障，都会有服务中断。"
     }
-    one_loss_hurts(node: &str) {
+    one_failure_loses_services(node: &str) {
         en "If {node} fails, services are lost."
         de "Wenn {node} ausfällt, gehen Dienste verloren."
         zh "如果 {node} 故障，会有服务中断。"
     }
-    some_losses_hurt(nodes: &str) {
+    some_failures_lose_services(nodes: &str) {
         en "Services are lost if any of {nodes} fails."
         de "Dienste gehen verloren mit {nodes}."
         zh "{nodes} 故障时会有服务中断。"
@@ -42,13 +42,13 @@ texts! {
         zh "表格，可横向滚动"
     }
     fails(node: &str) { en "{node} fails" de "{node} fällt aus" zh "{node} 故障" }
-    worked_out_on_copy {
+    forecast_method {
         en "Simulated on a copy of the live state. Times are based on this cluster's \
              measurements."
         de "Berechnet an einer Kopie des aktuellen Zustands. Die Zeiten wurden hier schon gemessen."
         zh "基于当前状态的副本推演。时间取自此前在本集群的测量。"
     }
-    each_loss { en "Effect of each node failure" de "Was jeder Ausfall bewirken würde" zh "每种故障的影响" }
+    effect_of_each_failure { en "Effect of each node failure" de "Was jeder Ausfall bewirken würde" zh "每种故障的影响" }
 
     survives { en "survives" de "läuft weiter" zh "继续运行" }
     survives_on(nodes: &str, left: usize, before: usize) {
@@ -72,12 +72,12 @@ texts! {
         zh "中断：在 {nodes} 上运行，但没有主角色"
     }
     lost_because(why: &Markup) -> Markup { en "LOST: {why}" de "VERLOREN: {why}" zh "中断：{why}" }
-    away_for(time: &str) {
+    downtime_expected(time: &str) {
         en "{time} after the loss is proven"
         de "{time} nach dem Beleg des Ausfalls"
         zh "确认失联后 {time}"
     }
-    away_at_most(time: &str) {
+    downtime_at_most(time: &str) {
         en "at most {time} after the loss is proven (by its timeouts)"
         de "höchstens {time} nach dem Beleg des Ausfalls (laut Timeouts)"
         zh "确认失联后最多 {time}（按超时计算）"
@@ -87,12 +87,12 @@ texts! {
 impl Locale {
     /// Returns the predicted downtime, if it can be estimated.
     pub(crate) fn predicted_downtime(self, it: &Interruption) -> Option<String> {
-        let told = match it.known {
-            true => self.away_for(&span::readable(it.ms?)),
+        let text = match it.known {
+            true => self.downtime_expected(&span::readable(it.ms?)),
             false => it
                 .ms
-                .map(|_| self.away_at_most(&span::readable(it.worst_ms)))?,
+                .map(|_| self.downtime_at_most(&span::readable(it.worst_ms)))?,
         };
-        Some(told)
+        Some(text)
     }
 }
