@@ -126,21 +126,21 @@ impl<'a> Cluster<'a> {
     }
 
     /// Runs `systole WORDS --dir DIR` on a host and returns its standard output.
-    pub fn systole(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
+    pub fn systole(&self, host: &str, args: &[&str]) -> Result<String, ClusterError> {
         let program = self.program_path("systole");
         let dir = self.lab.disk(host);
-        let mut argv = vec![program.as_str(), words.first().copied().unwrap_or("help")];
+        let mut argv = vec![program.as_str(), args.first().copied().unwrap_or("help")];
         let dir = dir.to_string_lossy();
         argv.extend(["--dir", &dir]);
-        argv.extend(words.iter().skip(1));
+        argv.extend(args.iter().skip(1));
         self.run_checked(host, &argv)
     }
 
     /// Runs the crm shell on a host and returns its standard output.
-    pub fn crm(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
+    pub fn crm(&self, host: &str, args: &[&str]) -> Result<String, ClusterError> {
         let program = self.program_path("crm");
         let argv: Vec<&str> = std::iter::once(program.as_str())
-            .chain(words.iter().copied())
+            .chain(args.iter().copied())
             .collect();
         self.run_checked(host, &argv)
     }
@@ -179,11 +179,11 @@ impl<'a> Cluster<'a> {
 
     fn with_retries(
         &self,
-        what: impl Fn() -> Result<String, ClusterError>,
+        attempt: impl Fn() -> Result<String, ClusterError>,
     ) -> Result<String, ClusterError> {
         let until = Mono::now().plus(15_000);
         loop {
-            match what() {
+            match attempt() {
                 Err(ClusterError::Command { .. }) if Mono::now() < until => {
                     thread::sleep(Duration::from_millis(100));
                 }
@@ -249,12 +249,12 @@ impl<'a> Cluster<'a> {
     }
 
     /// Runs the crm shell on the first host that succeeds, retrying for up to 20 s.
-    pub fn anywhere(&self, words: &[&str]) -> Result<String, ClusterError> {
+    pub fn anywhere(&self, args: &[&str]) -> Result<String, ClusterError> {
         let until = Mono::now().plus(20_000);
         loop {
             let mut last = None;
             for host in self.lab.names().iter().filter(|name| self.lab.is_on(name)) {
-                match self.crm(host, words) {
+                match self.crm(host, args) {
                     Ok(out) => return Ok(out),
                     Err(e) => last = Some(e),
                 }
@@ -341,10 +341,10 @@ impl<'a> Cluster<'a> {
         &self,
         what: &str,
         limit_ms: u64,
-        is_so: impl Fn() -> bool,
+        condition: impl Fn() -> bool,
     ) -> Result<(), ClusterError> {
         let until = Mono::now().plus(limit_ms);
-        while !is_so() {
+        while !condition() {
             if Mono::now() >= until {
                 self.check_daemons()?;
                 let on = self

@@ -72,8 +72,8 @@ impl DiskFreezer {
             clippy::disallowed_methods,
             reason = "re-executes this binary, not an agent"
         )]
-        let mut keeper = Command::new("/proc/self/exe");
-        keeper
+        let mut freezer = Command::new("/proc/self/exe");
+        freezer
             .args(env::args_os().skip(1))
             .env(ROLE_ENV, FREEZER_ROLE)
             .stdin(OwnedFd::from(listener))
@@ -93,34 +93,34 @@ impl DiskFreezer {
 
 /// An active disk stall, which lasts until its time is up or this is dropped.
 pub(super) struct ActiveStall {
-    line: UnixStream,
+    connection: UnixStream,
 }
 
 impl ActiveStall {
     /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
     /// be in flight.
-    pub(super) fn request(dir: BorrowedFd<'_>, how: StallTiming) -> io::Result<Self> {
+    pub(super) fn request(dir: BorrowedFd<'_>, timing: StallTiming) -> io::Result<Self> {
         let path = env::var_os(SOCKET_ENV)
             .ok_or_else(|| io::Error::other("stalling disks requires root"))?;
-        let line = UnixStream::connect(path)?;
-        let words = format!("{} {} {}", how.stop_ms, how.go_ms, how.for_ms);
+        let connection = UnixStream::connect(path)?;
+        let payload = format!("{} {} {}", timing.stop_ms, timing.go_ms, timing.for_ms);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut control = SendAncillaryBuffer::new(&mut space);
         let fds = [dir];
         control.push(SendAncillaryMessage::ScmRights(&fds));
-        let bytes = [IoSlice::new(words.as_bytes())];
-        sendmsg(&line, &bytes, &mut control, SendFlags::empty())?;
-        Ok(Self { line })
+        let bytes = [IoSlice::new(payload.as_bytes())];
+        sendmsg(&connection, &bytes, &mut control, SendFlags::empty())?;
+        Ok(Self { connection })
     }
 
     /// Waits for the first freeze to take effect.
     pub(super) fn await_frozen(&self) -> io::Result<()> {
-        let mut answer = [0; 200];
-        let length = (&self.line).read(&mut answer)?;
-        if &answer[..length] == FROZEN_MESSAGE {
+        let mut response = [0; 200];
+        let length = (&self.connection).read(&mut response)?;
+        if &response[..length] == FROZEN_MESSAGE {
             return Ok(());
         }
-        let why = String::from_utf8_lossy(&answer[..length]);
+        let why = String::from_utf8_lossy(&response[..length]);
         Err(io::Error::other(format!(
             "failed to freeze the disk: {why}"
         )))
@@ -129,18 +129,18 @@ impl ActiveStall {
     /// Whether the stall has ended.
     pub(super) fn is_over(&self) -> bool {
         let mut one = [0; 1];
-        let looked = self.line.set_nonblocking(true);
-        let read = (&self.line).read(&mut one);
-        let _ = self.line.set_nonblocking(false);
-        looked.is_ok() && matches!(read, Ok(0))
+        let nonblocking = self.connection.set_nonblocking(true);
+        let read = (&self.connection).read(&mut one);
+        let _ = self.connection.set_nonblocking(false);
+        nonblocking.is_ok() && matches!(read, Ok(0))
     }
 }
 
 impl Drop for ActiveStall {
     /// Blocks until the disk is thawed.
     fn drop(&mut self) {
-        let _ = self.line.shutdown(Shutdown::Write);
-        let _ = (&self.line).read_to_end(&mut Vec::new());
+        let _ = self.connection.shutdown(Shutdown::Write);
+        let _ = (&self.connection).read_to_end(&mut Vec::new());
     }
 }
 
@@ -154,12 +154,12 @@ pub(super) fn run_freezer() -> io::Result<()> {
     let stalls = Arc::new(RwLock::new(()));
     let all = Arc::clone(&stalls);
     thread::spawn(move || {
-        for line in listener.incoming().flatten() {
+        for connection in listener.incoming().flatten() {
             let stalls = Arc::clone(&stalls);
             thread::spawn(move || {
                 let _one = stalls.read().unwrap_or_else(PoisonError::into_inner);
-                if let Err(e) = serve(&line) {
-                    drop((&line).write_all(e.to_string().as_bytes()));
+                if let Err(e) = serve(&connection) {
+                    drop((&connection).write_all(e.to_string().as_bytes()));
                 }
             });
         }
@@ -169,37 +169,42 @@ pub(super) fn run_freezer() -> io::Result<()> {
     path.map_or(Ok(()), fs::remove_file)
 }
 
-fn serve(line: &UnixStream) -> io::Result<()> {
-    let (dir, how) = recv_request(line)?;
-    let end = Mono::now().plus(how.for_ms);
-    let mut told = false;
+fn serve(connection: &UnixStream) -> io::Result<()> {
+    let (dir, timing) = recv_request(connection)?;
+    let end = Mono::now().plus(timing.for_ms);
+    let mut confirmed = false;
     loop {
         freeze("--freeze", &dir)?;
-        if !told {
-            let _ = (&*line).write_all(FROZEN_MESSAGE);
-            told = true;
+        if !confirmed {
+            let _ = (&*connection).write_all(FROZEN_MESSAGE);
+            confirmed = true;
         }
         let left_ms = end.since(Mono::now());
-        let gone = hung_up(line, how.stop_ms.min(left_ms));
+        let cancelled = hung_up(connection, timing.stop_ms.min(left_ms));
         thaw(&dir);
-        if gone || Mono::now() >= end || hung_up(line, how.go_ms) {
+        if cancelled || Mono::now() >= end || hung_up(connection, timing.go_ms) {
             return Ok(());
         }
     }
 }
 
-fn recv_request(line: &UnixStream) -> io::Result<(OwnedFd, StallTiming)> {
+fn recv_request(connection: &UnixStream) -> io::Result<(OwnedFd, StallTiming)> {
     let mut bytes = [0; 100];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut parts = [IoSliceMut::new(&mut bytes)];
-    let got = recvmsg(line, &mut parts, &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    let got = recvmsg(
+        connection,
+        &mut parts,
+        &mut control,
+        RecvFlags::CMSG_CLOEXEC,
+    )?;
     let dir = control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
         _ => None,
     });
-    let words = String::from_utf8_lossy(&bytes[..got.bytes]).into_owned();
-    let numbers: Vec<u64> = words
+    let payload = String::from_utf8_lossy(&bytes[..got.bytes]).into_owned();
+    let numbers: Vec<u64> = payload
         .split(' ')
         .filter_map(|word| word.parse().ok())
         .collect();
@@ -217,12 +222,12 @@ fn recv_request(line: &UnixStream) -> io::Result<(OwnedFd, StallTiming)> {
 }
 
 /// Waits up to `wait_ms`. Returns whether the requester disconnected or cancelled the stall.
-fn hung_up(line: &UnixStream, wait_ms: u64) -> bool {
+fn hung_up(connection: &UnixStream, wait_ms: u64) -> bool {
     let wait = Duration::from_millis(wait_ms.max(1));
-    if line.set_read_timeout(Some(wait)).is_err() {
+    if connection.set_read_timeout(Some(wait)).is_err() {
         return true;
     }
-    let read = (&*line).read(&mut [0; 1]);
+    let read = (&*connection).read(&mut [0; 1]);
     !read.is_err_and(|e| {
         matches!(
             e.kind(),

@@ -34,42 +34,48 @@ const RELEASE_TIMEOUT_MS: u64 = 10_000;
 pub(super) struct Disks {
     all: BTreeMap<String, Arc<Disk>>,
     /// Reason why no disks were created.
-    refused: String,
+    unavailable_reason: String,
 }
 
 impl Disks {
-    pub(super) fn create(runtime: &Runtime, plan: &LabConfig, lab: &Path) -> io::Result<Self> {
-        let refused = |why: &str| Self {
+    pub(super) fn create(runtime: &Runtime, config: &LabConfig, lab: &Path) -> io::Result<Self> {
+        let unavailable = |why: &str| Self {
             all: BTreeMap::new(),
-            refused: why.to_owned(),
+            unavailable_reason: why.to_owned(),
         };
-        let Some(dir) = &plan.disks else {
-            return Ok(refused("the hosts' disks are in memory"));
+        let Some(dir) = &config.disks else {
+            return Ok(unavailable("the hosts' disks are in memory"));
         };
-        let names = (1..=plan.hosts).map(|number| format!("host{number}"));
-        let places: Vec<_> = names
+        let names = (1..=config.hosts).map(|number| format!("host{number}"));
+        let mount_points: Vec<_> = names
             .map(|name| (lab.join(&name).join("disk"), name))
             .collect();
-        let real = places.iter().map(|(at, name)| {
-            fs::create_dir_all(at)?;
-            Ok((name.clone(), Arc::new(Disk::create(runtime, dir, at)?)))
+        let real = mount_points.iter().map(|(mount_point, name)| {
+            fs::create_dir_all(mount_point)?;
+            Ok((
+                name.clone(),
+                Arc::new(Disk::create(runtime, dir, mount_point)?),
+            ))
         });
         let none: Option<&str> = None;
         match real.collect::<io::Result<_>>() {
             Ok(all) => {
                 // Propagate later mounts and unmounts to running hosts.
                 mount(none, "/run", none, MsFlags::MS_SHARED, none)?;
-                let refused = String::new();
-                Ok(Self { all, refused })
+                let unavailable = String::new();
+                Ok(Self {
+                    all,
+                    unavailable_reason: unavailable,
+                })
             }
             Err(e) => {
-                for (at, name) in places {
+                for (mount_point, name) in mount_points {
                     let plain = dir.join(name).join("disk");
                     fs::create_dir_all(&plain)?;
-                    fs::create_dir_all(&at)?;
-                    mount(Some(&plain), &at, none, MsFlags::MS_BIND, none)?;
+                    fs::create_dir_all(&mount_point)?;
+                    mount(Some(&plain), &mount_point, none, MsFlags::MS_BIND, none)?;
                 }
-                Ok(refused(&format!(
+                Ok(unavailable(&format!(
                     "this requires root, a free loop device per host, and e2fsprogs: {e}"
                 )))
             }
@@ -84,23 +90,24 @@ impl Disks {
 impl Lab {
     /// Checks that each host has its own file system. The error gives the reason if not.
     pub fn file_systems(&self) -> Result<(), LabError> {
-        let refused = match self.disks.refused.as_str() {
+        let unavailable = match self.disks.unavailable_reason.as_str() {
             "" => Ok(()),
             why => Err(io::Error::other(why.to_owned())),
         };
-        with_lab_context("give each host a file system of its own", refused)
+        with_lab_context("give each host a file system of its own", unavailable)
     }
 
     /// Stalls the disks of these hosts simultaneously, once or intermittently. Returns when all are
     /// frozen.
-    pub fn stop_disks(&self, hosts: &[String], how: StallTiming) -> Result<(), LabError> {
+    pub fn stop_disks(&self, hosts: &[String], timing: StallTiming) -> Result<(), LabError> {
         self.file_systems()?;
         let disks: Vec<Arc<Disk>> = hosts
             .iter()
             .filter_map(|host| self.disks.for_host(host))
             .collect();
-        let asked = disks.iter().try_for_each(|disk| disk.start_stall(how));
-        let stopped = asked.and_then(|()| disks.iter().try_for_each(|disk| disk.await_stalled()));
+        let requested = disks.iter().try_for_each(|disk| disk.start_stall(timing));
+        let stopped =
+            requested.and_then(|()| disks.iter().try_for_each(|disk| disk.await_stalled()));
         with_lab_context("stall disks", stopped)
     }
 
@@ -147,21 +154,21 @@ pub(super) struct Disk {
     device: PathBuf,
     /// Keeps the loop device alive; it is removed once it is neither open nor mounted.
     _open: File,
-    at: PathBuf,
+    mount_point: PathBuf,
     stall: Mutex<Option<ActiveStall>>,
 }
 
 impl Disk {
     /// Creates an empty disk with its backing file in `dir`, to be mounted at `at`.
-    pub(super) fn create(runtime: &Runtime, dir: &Path, at: &Path) -> io::Result<Self> {
+    pub(super) fn create(runtime: &Runtime, dir: &Path, mount_point: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let image = dir.join(format!("systole-lab-{}.img", crate::clock::boot_us()));
-        let made = Self::create_on_image(runtime, &image, at);
+        let created = Self::create_on_image(runtime, &image, mount_point);
         drop(fs::remove_file(&image));
-        made
+        created
     }
 
-    fn create_on_image(runtime: &Runtime, image: &Path, at: &Path) -> io::Result<Self> {
+    fn create_on_image(runtime: &Runtime, image: &Path, mount_point: &Path) -> io::Result<Self> {
         File::create_new(image)?.set_len(DISK_SIZE)?;
         let name = image.to_string_lossy();
         let format = ["-q", "-F", "-m", "0", "-J", "size=16", &name];
@@ -173,7 +180,7 @@ impl Disk {
         Ok(Self {
             device: PathBuf::from(device.trim()),
             _open: held?,
-            at: at.to_owned(),
+            mount_point: mount_point.to_owned(),
             stall: Mutex::default(),
         })
     }
@@ -181,13 +188,13 @@ impl Disk {
     /// Mounts the disk at power-on, with the data that had reached it.
     pub(super) fn mount(&self) -> io::Result<()> {
         self.await_release()?;
-        let how = Some("errors=remount-ro");
+        let options = Some("errors=remount-ro");
         mount(
             Some(&self.device),
-            &self.at,
+            &self.mount_point,
             Some("ext4"),
             MsFlags::empty(),
-            how,
+            options,
         )?;
         Ok(())
     }
@@ -221,14 +228,14 @@ impl Disk {
 
     /// Unmounts the disk after the host has lost power and all its processes are gone.
     pub(super) fn unmount(&self) -> io::Result<()> {
-        Ok(umount2(&self.at, MntFlags::MNT_DETACH)?)
+        Ok(umount2(&self.mount_point, MntFlags::MNT_DETACH)?)
     }
 
     /// Requests a stall. [`Disk::await_stalled`] waits until it takes effect.
-    pub(super) fn start_stall(&self, how: StallTiming) -> io::Result<()> {
+    pub(super) fn start_stall(&self, timing: StallTiming) -> io::Result<()> {
         self.end_stall();
-        let root = File::open(&self.at)?;
-        *self.lock_stall() = Some(ActiveStall::request(root.as_fd(), how)?);
+        let root = File::open(&self.mount_point)?;
+        *self.lock_stall() = Some(ActiveStall::request(root.as_fd(), timing)?);
         Ok(())
     }
 

@@ -26,7 +26,7 @@ pub(super) struct PowerSwitch {
     /// processes are gone.
     killing: Mutex<()>,
     /// Time (microseconds since boot) at which each killed host had no processes left.
-    deaths: Mutex<Vec<(u64, String)>>,
+    power_offs: Mutex<Vec<(u64, String)>>,
     delay: Duration,
     service_network: bool,
 }
@@ -51,7 +51,7 @@ impl PowerSwitch {
             power: Mutex::default(),
             log: Mutex::default(),
             killing: Mutex::default(),
-            deaths: Mutex::default(),
+            power_offs: Mutex::default(),
             delay,
             service_network,
         });
@@ -89,21 +89,23 @@ impl PowerSwitch {
                 }
             };
             kill_and_wait(pid, || on_disk(Disk::fail_writes));
-            let death = (clock::boot_us(), name.to_owned());
-            self.lock_power_offs().push(death);
+            let power_off = (clock::boot_us(), name.to_owned());
+            self.lock_power_offs().push(power_off);
             on_disk(Disk::unmount);
         }
     }
 
     /// Returns the time of the host's last power-off at or before `by_us`.
     pub(super) fn last_power_off(&self, name: &str, by_us: u64) -> Option<u64> {
-        let deaths = self.lock_power_offs();
-        let mut all = deaths.iter().rev().filter(|(_, host)| host == name);
+        let power_offs = self.lock_power_offs();
+        let mut all = power_offs.iter().rev().filter(|(_, host)| host == name);
         all.find(|(at, _)| *at <= by_us).map(|(at, _)| *at)
     }
 
     fn lock_power_offs(&self) -> std::sync::MutexGuard<'_, Vec<(u64, String)>> {
-        self.deaths.lock().unwrap_or_else(PoisonError::into_inner)
+        self.power_offs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_hosts(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Option<PoweredHost>>> {
@@ -123,7 +125,7 @@ impl PowerSwitch {
         let mut words = line.split_whitespace();
         let (action, host) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         let state = self.lock_hosts().get(host).map(Option::is_some);
-        let answer = match (action, state) {
+        let response = match (action, state) {
             ("list", _) => {
                 let names: Vec<String> = self
                     .lock_hosts()
@@ -161,7 +163,7 @@ impl PowerSwitch {
             ("on", Some(_)) => "ok".to_owned(),
             _ => format!("error unknown action '{action}'"),
         };
-        drop(writeln!(stream, "{answer}"));
+        drop(writeln!(stream, "{response}"));
     }
 }
 
@@ -202,22 +204,22 @@ pub(super) fn fence_agent_main(words: &[&str]) -> u8 {
     } else if io::stdin().read_to_string(&mut input).is_err() {
         return 2;
     }
-    let given: BTreeMap<&str, &str> = input
+    let options: BTreeMap<&str, &str> = input
         .lines()
         .filter_map(|line| line.trim().split_once('='))
         .map(|(name, value)| (name.trim(), value.trim()))
         .collect();
-    let action = given
+    let action = options
         .get("action")
-        .or(given.get("option"))
+        .or(options.get("option"))
         .copied()
         .unwrap_or("off");
-    let plug = given
+    let plug = options
         .get("plug")
-        .or(given.get("port"))
-        .or(given.get("nodename"))
+        .or(options.get("port"))
+        .or(options.get("nodename"))
         .copied();
-    let dir = PathBuf::from(given.get("dir").copied().unwrap_or(DEFAULT_DIR));
+    let dir = PathBuf::from(options.get("dir").copied().unwrap_or(DEFAULT_DIR));
     let result = match (action, plug) {
         ("metadata" | "meta-data", _) => return print_output(METADATA),
         ("monitor" | "list" | "validate-all", _) => request_switch(&dir, "list", ""),
@@ -245,14 +247,14 @@ fn request_switch(dir: &Path, action: &str, plug: &str) -> Result<String, String
     let failed = |e: io::Error| format!("cannot reach the power switch at {}: {e}", path.display());
     let mut stream = UnixStream::connect(&path).map_err(failed)?;
     writeln!(stream, "{action} {plug}").map_err(failed)?;
-    let mut answer = String::new();
+    let mut response = String::new();
     BufReader::new(&stream)
-        .read_line(&mut answer)
+        .read_line(&mut response)
         .map_err(failed)?;
-    match answer.trim().strip_prefix("error ") {
+    match response.trim().strip_prefix("error ") {
         Some(why) => Err(why.to_owned()),
-        None if answer.is_empty() => Err("the power switch closed the connection".to_owned()),
-        None => Ok(answer.trim().to_owned()),
+        None if response.is_empty() => Err("the power switch closed the connection".to_owned()),
+        None => Ok(response.trim().to_owned()),
     }
 }
 

@@ -62,7 +62,8 @@ pub(super) enum HostCommand {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HostEvent {
     /// The init process was created, with this PID in the lab's namespace.
-    Born { pid: i32 },
+    #[serde(rename = "Born")]
+    Spawned { pid: i32 },
     /// Setup is complete and the host accepts commands.
     Ready,
     /// An `Address` command completed.
@@ -74,7 +75,8 @@ pub(super) enum HostEvent {
     /// An address was added or removed. The time is in microseconds since boot.
     Address {
         ip: Ipv4Addr,
-        here: bool,
+        #[serde(rename = "here")]
+        is_added: bool,
         at_us: u64,
     },
     /// A command failed.
@@ -114,7 +116,7 @@ fn spawn_init(name: &str, lab: &str) -> io::Result<()> {
     )]
     let mut inside = Command::new("/proc/self/exe");
     let mut child = inside.args(["lab-host", name, lab, "inside"]).spawn()?;
-    emit_event(&HostEvent::Born {
+    emit_event(&HostEvent::Spawned {
         pid: child.id().cast_signed(),
     });
     child.wait().map(drop)
@@ -142,8 +144,8 @@ fn run_init(name: &str, lab: &Path) -> io::Result<()> {
     thread::spawn(move || reap(&reaped));
     emit_event(&HostEvent::Ready);
     for line in io::stdin().lock().lines() {
-        let order: HostCommand = serde_json::from_str(&line?)?;
-        handle_command(order, &runtime, &children);
+        let command: HostCommand = serde_json::from_str(&line?)?;
+        handle_command(command, &runtime, &children);
     }
     Ok(())
 }
@@ -203,8 +205,8 @@ fn set_up_host(name: &str, lab: &Path) -> io::Result<()> {
 
 type Children = Arc<Mutex<BTreeMap<i32, u64>>>;
 
-fn handle_command(order: HostCommand, runtime: &tokio::runtime::Runtime, children: &Children) {
-    match order {
+fn handle_command(command: HostCommand, runtime: &tokio::runtime::Runtime, children: &Children) {
+    match command {
         HostCommand::Address { link, ip, prefix } => {
             let set = async { LinkManager::connect()?.add_address(&link, ip, prefix).await };
             emit_event(&match runtime.block_on(set) {
@@ -224,10 +226,10 @@ fn handle_command(order: HostCommand, runtime: &tokio::runtime::Runtime, childre
         } => {
             // Hold the lock until the child is registered, so that the reaper does not see an
             // unknown PID.
-            let mut known = children.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut running = children.lock().unwrap_or_else(PoisonError::into_inner);
             emit_event(&match start(&argv, &env, &out, &err) {
                 Ok(pid) => {
-                    known.insert(pid, key);
+                    running.insert(pid, key);
                     HostEvent::Started { key, pid }
                 }
                 Err(e) => HostEvent::Failed {
@@ -237,8 +239,8 @@ fn handle_command(order: HostCommand, runtime: &tokio::runtime::Runtime, childre
             });
         }
         HostCommand::Signal { key, signal } => {
-            let known = children.lock().unwrap_or_else(PoisonError::into_inner);
-            let pid = known
+            let running = children.lock().unwrap_or_else(PoisonError::into_inner);
+            let pid = running
                 .iter()
                 .find(|(_, k)| **k == key)
                 .and_then(|(pid, _)| Pid::from_raw(*pid));
@@ -281,13 +283,13 @@ fn reap(children: &Children) {
             thread::sleep(Duration::from_millis(5)); // no children
             continue;
         }
-        let mut known = children.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = children.lock().unwrap_or_else(PoisonError::into_inner);
         while let Ok(Some((pid, status))) = rustix::process::wait(WaitOptions::NOHANG) {
             let code = status
                 .exit_status()
                 .or_else(|| status.terminating_signal().map(|signal| 128 + signal))
                 .unwrap_or(255);
-            if let Some(key) = known.remove(&pid.as_raw_nonzero().get()) {
+            if let Some(key) = running.remove(&pid.as_raw_nonzero().get()) {
                 emit_event(&HostEvent::Ended { key, code });
             }
         }
@@ -299,7 +301,7 @@ fn serve_echo(socket: &UdpSocket, name: &str) {
     let mut buffer = [0u8; 64];
     let mut control = nix::cmsg_space!(nix::libc::in_pktinfo);
     loop {
-        let (question, from, asked) = {
+        let (length, from, packet_info) = {
             let mut parts = [IoSliceMut::new(&mut buffer)];
             let received = recvmsg::<SockaddrIn>(
                 socket.as_raw_fd(),
@@ -308,23 +310,23 @@ fn serve_echo(socket: &UdpSocket, name: &str) {
                 MsgFlags::empty(),
             );
             let Ok(message) = received else { continue };
-            let asked = message.cmsgs().ok().and_then(|mut all| {
+            let packet_info = message.cmsgs().ok().and_then(|mut all| {
                 all.find_map(|c| match c {
                     ControlMessageOwned::Ipv4PacketInfo(info) => Some(info),
                     _ => None,
                 })
             });
-            (message.bytes, message.address, asked)
+            (message.bytes, message.address, packet_info)
         };
-        let (Some(from), Some(asked)) = (from, asked) else {
+        let (Some(from), Some(packet_info)) = (from, packet_info) else {
             continue;
         };
         let source = nix::libc::in_pktinfo {
             ipi_ifindex: 0,
-            ipi_spec_dst: asked.ipi_addr,
-            ..asked
+            ipi_spec_dst: packet_info.ipi_addr,
+            ..packet_info
         };
-        let mut reply = buffer[..question.min(buffer.len())].to_vec();
+        let mut reply = buffer[..length.min(buffer.len())].to_vec();
         reply.extend(name.as_bytes());
         let _ = sendmsg(
             socket.as_raw_fd(),
@@ -366,13 +368,17 @@ fn watch_addresses() {
         let Ok(message) = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&bytes) else {
             continue;
         };
-        let (address, here) = match message.payload {
+        let (address, is_added) = match message.payload {
             NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewAddress(a)) => (a, true),
             NetlinkPayload::InnerMessage(RouteNetlinkMessage::DelAddress(a)) => (a, false),
             _ => continue,
         };
         if let Some(ip) = local_ipv4(&address) {
-            emit_event(&HostEvent::Address { ip, here, at_us });
+            emit_event(&HostEvent::Address {
+                ip,
+                is_added,
+                at_us,
+            });
         }
     }
 }
@@ -385,8 +391,8 @@ fn local_ipv4(address: &AddressMessage) -> Option<Ipv4Addr> {
 }
 
 /// Writes one event as a line. Lines from different threads do not interleave.
-fn emit_event(news: &HostEvent) {
-    if let Ok(line) = serde_json::to_string(news) {
+fn emit_event(event: &HostEvent) {
+    if let Ok(line) = serde_json::to_string(event) {
         drop(writeln!(io::stdout().lock(), "{line}"));
     }
 }

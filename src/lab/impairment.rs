@@ -74,42 +74,44 @@ impl fmt::Display for Impairment {
 
 /// Applies an impairment to each frame in turn.
 struct FrameScheduler {
-    how: Impairment,
-    dice: StdRng,
+    impairment: Impairment,
+    rng: StdRng,
     /// Time at which the rate limiter's queue will be empty.
-    free_us: u64,
+    queue_empty_us: u64,
 }
 
 impl FrameScheduler {
-    fn new(how: Impairment, seed: u64) -> Self {
+    fn new(impairment: Impairment, seed: u64) -> Self {
         Self {
-            how,
-            dice: StdRng::seed_from_u64(seed),
-            free_us: 0,
+            impairment,
+            rng: StdRng::seed_from_u64(seed),
+            queue_empty_us: 0,
         }
     }
 
     /// Returns the delivery times (none, one or two) of a frame received now.
     fn delivery_times(&mut self, now_us: u64, bytes: usize) -> [Option<u64>; 2] {
-        let drawn = self.dice.random_range(0..100);
-        match self.how {
+        let drawn = self.rng.random_range(0..100);
+        match self.impairment {
             Impairment::Lost { percent } => [(drawn >= percent).then_some(now_us), None],
             Impairment::Twice { percent } => [Some(now_us), (drawn < percent).then_some(now_us)],
             Impairment::Late { ahead_percent, .. } if drawn < ahead_percent => [Some(now_us), None],
             Impairment::Late { ms, spread_ms, .. } => {
                 let (least, most) = (ms.saturating_sub(spread_ms), ms + spread_ms);
-                let late_us = self.dice.random_range(least * 1000..=most * 1000);
+                let late_us = self.rng.random_range(least * 1000..=most * 1000);
                 [Some(now_us + late_us), None]
             }
             Impairment::Narrow { kbit } => {
                 let us = |bits: u64| bits * 1000 / kbit.max(1);
-                let rested = self.free_us.max(now_us.saturating_sub(us(BURST_BITS)));
-                let through = rested + us(bytes as u64 * 8);
-                if through > now_us + MAX_QUEUE_DELAY_US {
+                let available_us = self
+                    .queue_empty_us
+                    .max(now_us.saturating_sub(us(BURST_BITS)));
+                let sent_us = available_us + us(bytes as u64 * 8);
+                if sent_us > now_us + MAX_QUEUE_DELAY_US {
                     return [None, None];
                 }
-                self.free_us = through;
-                [Some(through.max(now_us)), None]
+                self.queue_empty_us = sent_us;
+                [Some(sent_us.max(now_us)), None]
             }
         }
     }
@@ -117,7 +119,7 @@ impl FrameScheduler {
 
 /// An installed impairment.
 pub(super) struct InstalledImpairment {
-    carrier: JoinHandle<()>,
+    forwarder: JoinHandle<()>,
 }
 
 impl InstalledImpairment {
@@ -125,77 +127,81 @@ impl InstalledImpairment {
     pub(super) async fn install(
         lan: &str,
         host: &str,
-        how: Impairment,
+        impairment: Impairment,
         seed: u64,
     ) -> io::Result<Self> {
-        let wires = LinkManager::connect()?;
+        let links = LinkManager::connect()?;
         let [into, out, bridge] = ["in", "out", "br"].map(|end| format!("{host}.{end}"));
         let (entry, exit) = (open_tap(&into)?, open_tap(&out)?);
-        wires.create_bridge(&bridge).await?;
+        links.create_bridge(&bridge).await?;
         let plugged = async {
-            wires.attach_and_bring_up(&bridge, &out).await?;
-            wires.attach_and_bring_up(lan, &into).await?;
-            wires.attach(&bridge, host).await
+            links.attach_and_bring_up(&bridge, &out).await?;
+            links.attach_and_bring_up(lan, &into).await?;
+            links.attach(&bridge, host).await
         };
         if let Err(e) = plugged.await {
-            wires.remove(&bridge).await?;
+            links.remove(&bridge).await?;
             return Err(e);
         }
-        let carrier = tokio::spawn(forward_frames(entry, exit, FrameScheduler::new(how, seed)));
-        Ok(Self { carrier })
+        let forwarder = tokio::spawn(forward_frames(
+            entry,
+            exit,
+            FrameScheduler::new(impairment, seed),
+        ));
+        Ok(Self { forwarder })
     }
 
     /// Removes the impairment and reattaches the host's link, if it still exists, to the bridge.
     pub(super) async fn remove(self, lan: &str, host: &str) -> io::Result<()> {
-        self.carrier.abort();
+        self.forwarder.abort();
         // The tap devices are removed when the task ends.
-        drop(self.carrier.await);
-        let wires = LinkManager::connect()?;
-        match wires.attach(lan, host).await {
+        drop(self.forwarder.await);
+        let links = LinkManager::connect()?;
+        match links.attach(lan, host).await {
             // The host lost power, and the link was removed with its network namespace.
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             done => done?,
         }
-        wires.remove(&format!("{host}.br")).await
+        links.remove(&format!("{host}.br")).await
     }
 }
 
 fn open_tap(name: &str) -> io::Result<Tun> {
-    let made = Tun::builder().name(name).tap().up().build();
-    let made =
-        made.map_err(|e| io::Error::other(format!("failed to create device {name}: {e}")))?;
+    let created = Tun::builder().name(name).tap().up().build();
+    let created =
+        created.map_err(|e| io::Error::other(format!("failed to create device {name}: {e}")))?;
     let none = || {
         io::Error::other(format!(
             "failed to create device {name}: no device was returned"
         ))
     };
-    made.into_iter().next().ok_or_else(none)
+    created.into_iter().next().ok_or_else(none)
 }
 
 /// A queued frame: delivery time, sequence number and contents.
 type QueuedFrame = Reverse<(u64, u64, Vec<u8>)>;
 
-async fn forward_frames(entry: Tun, exit: Tun, mut fate: FrameScheduler) {
-    let mut waiting: BinaryHeap<QueuedFrame> = BinaryHeap::new();
+async fn forward_frames(entry: Tun, exit: Tun, mut scheduler: FrameScheduler) {
+    let mut queue: BinaryHeap<QueuedFrame> = BinaryHeap::new();
     let mut count = 0;
     let (mut to_host, mut from_host) = (vec![0; 65_536], vec![0; 65_536]);
     loop {
         let now = clock::boot_us();
-        while let Some(Reverse((at, _, frame))) = waiting.peek()
+        while let Some(Reverse((at, _, frame))) = queue.peek()
             && *at <= now
         {
             // If the device is full or gone, the frame is lost, as on a real link.
             let _ = exit.send(frame).await;
-            waiting.pop();
+            queue.pop();
         }
-        let next_us = waiting.peek().map(|Reverse((at, _, _))| at - now);
+        let next_us = queue.peek().map(|Reverse((at, _, _))| at - now);
         tokio::select! {
             read = entry.recv(&mut to_host) => {
                 let Ok(bytes) = read else { return };
                 let frame = &to_host[..bytes];
-                for at in fate.delivery_times(clock::boot_us(), bytes).into_iter().flatten() {
+                for at in scheduler.delivery_times(clock::boot_us(), bytes).into_iter().flatten() {
                     count += 1;
-                    waiting.push(Reverse((at, count, frame.to_vec())));
+                    queue.push(Reverse((at, count, frame.to_vec())));
                 }
             }
             read = exit.recv(&mut from_host) => {
@@ -216,11 +222,11 @@ mod tests {
     use super::*;
 
     /// Sends one frame per millisecond for a second, and returns the send and delivery times.
-    fn second(how: Impairment, bytes: usize) -> Vec<(u64, u64)> {
-        let mut fate = FrameScheduler::new(how, 7);
+    fn send_for_one_second(impairment: Impairment, bytes: usize) -> Vec<(u64, u64)> {
+        let mut scheduler = FrameScheduler::new(impairment, 7);
         let sent = (0..1000).map(|ms| 10_000_000 + ms * 1000);
         sent.flat_map(|us| {
-            let times = fate.delivery_times(us, bytes);
+            let times = scheduler.delivery_times(us, bytes);
             times.into_iter().flatten().map(move |at| (us, at))
         })
         .collect()
@@ -228,20 +234,20 @@ mod tests {
 
     #[test]
     fn drops_and_duplicates_the_given_percentage() {
-        let lost = 1000 - second(Impairment::Lost { percent: 30 }, 100).len();
+        let lost = 1000 - send_for_one_second(Impairment::Lost { percent: 30 }, 100).len();
         assert!((250..350).contains(&lost), "{lost}");
-        let twice = second(Impairment::Twice { percent: 20 }, 100).len() - 1000;
+        let twice = send_for_one_second(Impairment::Twice { percent: 20 }, 100).len() - 1000;
         assert!((150..250).contains(&twice), "{twice}");
     }
 
     #[test]
     fn delayed_frames_are_reordered() {
-        let how = Impairment::Late {
+        let impairment = Impairment::Late {
             ms: 50,
             spread_ms: 20,
             ahead_percent: 25,
         };
-        let all = second(how, 100);
+        let all = send_for_one_second(impairment, 100);
         assert_eq!(all.len(), 1000);
         let late = |(sent, at): &(u64, u64)| at - sent;
         let ahead = all.iter().filter(|it| late(it) == 0).count();
@@ -254,13 +260,13 @@ mod tests {
     #[test]
     fn rate_limit_caps_throughput_and_drops_on_queue_overflow() {
         // 1,000 frames of 1,000 bytes are 8 Mbit.
-        let all = second(Impairment::Narrow { kbit: 1000 }, 1000);
+        let all = send_for_one_second(Impairment::Narrow { kbit: 1000 }, 1000);
         let bits = all.len() as u64 * 8000;
         let most = 1_000_000 + BURST_BITS + MAX_QUEUE_DELAY_US;
         assert!((1_000_000..=most).contains(&bits), "{bits}");
         assert!(all.iter().all(|(sent, at)| at - sent <= MAX_QUEUE_DELAY_US));
         assert!(all.windows(2).all(|two| two[0].1 <= two[1].1), "in order");
-        let wide = second(Impairment::Narrow { kbit: 100_000 }, 1000);
+        let wide = send_for_one_second(Impairment::Narrow { kbit: 100_000 }, 1000);
         assert!(wide.iter().all(|(sent, at)| sent == at) && wide.len() == 1000);
     }
 }

@@ -116,20 +116,20 @@ pub struct AddressOverlap {
 /// A set of simulated hosts with their network and power switch.
 pub struct Lab {
     dir: PathBuf,
-    plan: LabConfig,
+    config: LabConfig,
     runtime: tokio::runtime::Runtime,
     hosts: BTreeMap<String, Host>,
     switch: Arc<PowerSwitch>,
     pub(super) disks: Disks,
     /// Active network impairments, by host.
-    rough: Mutex<BTreeMap<String, InstalledImpairment>>,
+    impairments: Mutex<BTreeMap<String, InstalledImpairment>>,
     next_key: Mutex<u64>,
 }
 
 struct Host {
     number: u8,
     state: Arc<(Mutex<HostState>, Condvar)>,
-    orders: Mutex<Option<ChildStdin>>,
+    stdin: Mutex<Option<ChildStdin>>,
 }
 
 #[derive(Default)]
@@ -147,7 +147,7 @@ struct HostState {
 impl Lab {
     /// Creates the switch and the client, and boots all hosts. [`super::enclose::enclose`] must
     /// have been called.
-    pub fn build(plan: LabConfig) -> Result<Self, LabError> {
+    pub fn build(config: LabConfig) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
         with_lab_context("create the lab directory", fs::create_dir_all(&dir))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -156,22 +156,22 @@ impl Lab {
             .build();
         let runtime = with_lab_context("start a runtime", runtime)?;
         let built = runtime.block_on(async {
-            let wires = LinkManager::connect()?;
-            wires.add_address("lo", Ipv4Addr::LOCALHOST, 8).await?;
-            wires.create_bridge(LAN_BRIDGE).await?;
-            if plan.service_network {
-                wires.create_bridge(SERVICE_BRIDGE).await?;
+            let links = LinkManager::connect()?;
+            links.add_address("lo", Ipv4Addr::LOCALHOST, 8).await?;
+            links.create_bridge(LAN_BRIDGE).await?;
+            if config.service_network {
+                links.create_bridge(SERVICE_BRIDGE).await?;
             }
             Ok(())
         });
         with_lab_context("build the network", built)?;
         let switch = with_lab_context(
             "start the power switch",
-            PowerSwitch::start(&dir, plan.fence_delay, plan.service_network),
+            PowerSwitch::start(&dir, config.fence_delay, config.service_network),
         )?;
         let disks = with_lab_context(
             "create the hosts' disks",
-            Disks::create(&runtime, &plan, &dir),
+            Disks::create(&runtime, &config, &dir),
         )?;
         let mut lab = Self {
             dir,
@@ -179,12 +179,12 @@ impl Lab {
             disks,
             hosts: BTreeMap::new(),
             switch,
-            rough: Mutex::default(),
+            impairments: Mutex::default(),
             next_key: Mutex::new(1),
-            plan,
+            config,
         };
         lab.install()?;
-        for number in 1..=lab.plan.hosts {
+        for number in 1..=lab.config.hosts {
             lab.add_host(&format!("host{number}"), number)?;
         }
         lab.add_host(CLIENT, 250)?;
@@ -200,7 +200,7 @@ impl Lab {
         let host = Host {
             number,
             state: Arc::default(),
-            orders: Mutex::new(None),
+            stdin: Mutex::new(None),
         };
         self.hosts.insert(name.to_owned(), host);
         self.boot(name)
@@ -216,7 +216,10 @@ impl Lab {
         };
         // Bind-mount the binary, because hosts do not see all directories of this machine.
         let program = &self.program();
-        with_lab_context("install programs", bind_mount(&self.plan.program, program))?;
+        with_lab_context(
+            "install programs",
+            bind_mount(&self.config.program, program),
+        )?;
         for name in ["systole", "crm", "fence_netns"] {
             with_lab_context("install programs", link(program, self.bin().join(name)))?;
         }
@@ -337,23 +340,23 @@ impl Lab {
             clippy::disallowed_methods,
             reason = "a host re-executes this binary, not an agent"
         )]
-        let mut power = Command::new(&self.plan.program);
-        power.arg("lab-host").arg(name).arg(&self.dir);
-        let mut power = with_lab_context(
+        let mut init = Command::new(&self.config.program);
+        init.arg("lab-host").arg(name).arg(&self.dir);
+        let mut init = with_lab_context(
             "start a host",
-            power.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn(),
+            init.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn(),
         )?;
-        *lock(&host.orders) = power.stdin.take();
-        let news = power.stdout.take();
+        *lock(&host.stdin) = init.stdin.take();
+        let output = init.stdout.take();
         let state = Arc::clone(&host.state);
         thread::spawn(move || {
-            for line in BufReader::new(news.expect("standard output is piped")).lines() {
+            for line in BufReader::new(output.expect("standard output is piped")).lines() {
                 match line.ok().and_then(|line| serde_json::from_str(&line).ok()) {
-                    Some(news) => record_event(&state, news),
+                    Some(output) => record_event(&state, output),
                     None => break,
                 }
             }
-            drop(power.wait());
+            drop(init.wait());
             record_power_cut(&state);
         });
         // Either message may come first.
@@ -361,29 +364,29 @@ impl Lab {
             state.pid.filter(|_| state.ready)
         })?;
         self.smooth(name)?;
-        let mut cards = vec![(
+        let mut interfaces = vec![(
             LAN_BRIDGE,
             name.to_owned(),
             "eth0",
             Ipv4Addr::new(10, 77, 0, host.number),
         )];
-        if self.plan.service_network {
+        if self.config.service_network {
             let ip = Ipv4Addr::new(10, 78, 0, host.number);
-            cards.push((SERVICE_BRIDGE, format!("{name}.svc"), "eth1", ip));
+            interfaces.push((SERVICE_BRIDGE, format!("{name}.svc"), "eth1", ip));
         }
-        for (net, (bridge, port, card, ip)) in cards.into_iter().enumerate() {
+        for (net, (bridge, port, interface, ip)) in interfaces.into_iter().enumerate() {
             let mac = [2, 0x77, 0, 0, net as u8, host.number];
-            let cabled = self.runtime.block_on(async {
+            let connected = self.runtime.block_on(async {
                 LinkManager::connect()?
-                    .create_veth(bridge, &port, card, mac, pid)
+                    .create_veth(bridge, &port, interface, mac, pid)
                     .await
             });
-            with_lab_context(&format!("connect {name} to the network"), cabled)?;
+            with_lab_context(&format!("connect {name} to the network"), connected)?;
             let done = lock(&host.state.0).done;
             self.send_command(
                 name,
                 &HostCommand::Address {
-                    link: card.to_owned(),
+                    link: interface.to_owned(),
                     ip,
                     prefix: 24,
                 },
@@ -414,7 +417,7 @@ impl Lab {
     /// Unplugs all of the host's cables at the switch. The host keeps running.
     pub fn cut(&self, name: &str) -> Result<(), LabError> {
         self.set_port_up(name, false)?;
-        if self.plan.service_network {
+        if self.config.service_network {
             self.set_port_up(&format!("{name}.svc"), false)
         } else {
             Ok(())
@@ -430,7 +433,7 @@ impl Lab {
     /// Reconnects all of the host's cables.
     pub fn heal(&self, name: &str) -> Result<(), LabError> {
         self.set_port_up(name, true)?;
-        if self.plan.service_network {
+        if self.config.service_network {
             self.set_port_up(&format!("{name}.svc"), true)
         } else {
             Ok(())
@@ -449,22 +452,23 @@ impl Lab {
     ///
     /// # Errors
     /// Fails if no tap device can be created because `/dev/net/tun` is missing or inaccessible.
-    pub fn roughen(&self, name: &str, how: Impairment, seed: u64) -> Result<(), LabError> {
+    pub fn roughen(&self, name: &str, impairment: Impairment, seed: u64) -> Result<(), LabError> {
         self.smooth(name)?;
-        let laid = self
-            .runtime
-            .block_on(InstalledImpairment::install(LAN_BRIDGE, name, how, seed));
-        let laid = with_lab_context(&format!("add a network impairment for {name}"), laid)?;
-        lock(&self.rough).insert(name.to_owned(), laid);
+        let installed = self.runtime.block_on(InstalledImpairment::install(
+            LAN_BRIDGE, name, impairment, seed,
+        ));
+        let installed =
+            with_lab_context(&format!("add a network impairment for {name}"), installed)?;
+        lock(&self.impairments).insert(name.to_owned(), installed);
         Ok(())
     }
 
     /// Removes the impairment added by [`Lab::roughen`], if any.
     pub fn smooth(&self, name: &str) -> Result<(), LabError> {
-        let Some(laid) = lock(&self.rough).remove(name) else {
+        let Some(installed) = lock(&self.impairments).remove(name) else {
             return Ok(());
         };
-        let done = self.runtime.block_on(laid.remove(LAN_BRIDGE, name));
+        let done = self.runtime.block_on(installed.remove(LAN_BRIDGE, name));
         with_lab_context(&format!("remove the network impairment for {name}"), done)
     }
 
@@ -521,7 +525,7 @@ impl Lab {
             *next += 1;
             *next
         };
-        let order = HostCommand::Start {
+        let command = HostCommand::Start {
             key,
             argv: argv.iter().map(|&word| word.to_owned()).collect(),
             env: env
@@ -531,7 +535,7 @@ impl Lab {
             out,
             err,
         };
-        self.send_command(name, &order)?;
+        self.send_command(name, &command)?;
         let what = format!("start {}", argv.join(" "));
         let failure = self.wait_for(name, &what, BOOT_TIMEOUT, |state| {
             let failed = state.failed.iter().find(|(k, _)| *k == Some(key));
@@ -622,9 +626,9 @@ impl Lab {
             return Vec::new();
         };
         let mut all: Vec<AddressHold> = Vec::new();
-        for &(event, here, at_us) in &lock(&host.state.0).addresses {
+        for &(event, is_added, at_us) in &lock(&host.state.0).addresses {
             let open = all.last_mut().filter(|held| held.until_us.is_none());
-            match (event, here, open) {
+            match (event, is_added, open) {
                 (Some(it), true, None) if it == ip => {
                     all.push(AddressHold {
                         from_us: at_us,
@@ -696,11 +700,11 @@ impl Lab {
             .ok_or_else(|| LabError::Off(name.to_owned()))
     }
 
-    fn send_command(&self, name: &str, order: &HostCommand) -> Result<(), LabError> {
-        let line = serde_json::to_string(order).map_err(io::Error::other);
+    fn send_command(&self, name: &str, command: &HostCommand) -> Result<(), LabError> {
+        let line = serde_json::to_string(command).map_err(io::Error::other);
         let line = with_lab_context("encode a command", line)?;
-        let mut orders = lock(&self.host(name)?.orders);
-        let pipe = orders
+        let mut stdin = lock(&self.host(name)?.stdin);
+        let pipe = stdin
             .as_mut()
             .ok_or_else(|| LabError::Off(name.to_owned()))?;
         with_lab_context(
@@ -742,15 +746,19 @@ fn bind_mount(file: &Path, at: &Path) -> io::Result<()> {
     Ok(mount(Some(file), at, none, MsFlags::MS_BIND, none)?)
 }
 
-fn record_event(state: &(Mutex<HostState>, Condvar), news: HostEvent) {
+fn record_event(state: &(Mutex<HostState>, Condvar), event: HostEvent) {
     let mut guard = lock(&state.0);
-    match news {
-        HostEvent::Born { pid } => guard.pid = Some(pid),
+    match event {
+        HostEvent::Spawned { pid } => guard.pid = Some(pid),
         HostEvent::Ready => guard.ready = true,
         HostEvent::Done => guard.done += 1,
         HostEvent::Started { key, pid } => drop(guard.started.insert(key, pid)),
         HostEvent::Ended { key, code } => drop(guard.ended.insert(key, code)),
-        HostEvent::Address { ip, here, at_us } => guard.addresses.push((Some(ip), here, at_us)),
+        HostEvent::Address {
+            ip,
+            is_added,
+            at_us,
+        } => guard.addresses.push((Some(ip), is_added, at_us)),
         HostEvent::Failed { key, why } => guard.failed.push((key, why)),
     }
     state.1.notify_all();

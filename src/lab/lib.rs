@@ -34,12 +34,12 @@ mod suspicions;
 /// if the arguments select one, and returns its exit status. Must be called before any thread is
 /// started.
 pub fn called_as(args: &[String]) -> Option<u8> {
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    let fence_agent = words
+    let argv: Vec<&str> = args.iter().map(String::as_str).collect();
+    let fence_agent = argv
         .first()
         .is_some_and(|name| name.ends_with("fence_netns"));
-    match words.as_slice() {
-        _ if fence_agent => Some(fence::fence_agent_main(&words[1..])),
+    match argv.as_slice() {
+        _ if fence_agent => Some(fence::fence_agent_main(&argv[1..])),
         [_, "agent", "fence_netns", rest @ ..] => Some(fence::fence_agent_main(rest)),
         [_, "demo", rest @ ..] => Some(run::main(rest)),
         [_, "lab", "chaos", rest @ ..] => Some(chaos::main(rest)),

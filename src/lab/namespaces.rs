@@ -49,12 +49,12 @@ pub enum NamespaceError {
 /// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
 /// Call this first in `main`, because creating a user namespace requires a single-threaded process.
 pub fn enclose() -> Result<NamespaceSide, NamespaceError> {
-    let part = env::var_os(ROLE_ENV);
-    if part.as_ref().is_some_and(|part| part == FREEZER_ROLE) {
+    let role = env::var_os(ROLE_ENV);
+    if role.as_ref().is_some_and(|role| role == FREEZER_ROLE) {
         disk_freezer::run_freezer()?;
         return Ok(NamespaceSide::Outside(0));
     }
-    if part.is_some() {
+    if role.is_some() {
         // If the outer process is killed, this process (PID 1) is killed too, and with it the whole
         // namespace.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
@@ -62,19 +62,19 @@ pub fn enclose() -> Result<NamespaceSide, NamespaceError> {
         mount_run_and_proc()?;
         return Ok(NamespaceSide::Inside);
     }
-    let spaces = CloneFlags::CLONE_NEWNS
+    let namespaces = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
     let root = rustix::process::geteuid().is_root();
-    let keeper = root.then(DiskFreezer::start).transpose()?;
-    if !(root && unshare(spaces).is_ok()) {
+    let freezer = root.then(DiskFreezer::start).transpose()?;
+    if !(root && unshare(namespaces).is_ok()) {
         let (uid, gid) = (
             rustix::process::geteuid().as_raw(),
             rustix::process::getegid().as_raw(),
         );
-        unshare(spaces | CloneFlags::CLONE_NEWUSER).map_err(NamespaceError::Namespaces)?;
+        unshare(namespaces | CloneFlags::CLONE_NEWUSER).map_err(NamespaceError::Namespaces)?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("0 {uid} 1"))?;
         fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;
@@ -83,13 +83,13 @@ pub fn enclose() -> Result<NamespaceSide, NamespaceError> {
         clippy::disallowed_methods,
         reason = "re-executes this binary, not an agent"
     )]
-    let mut again = Command::new("/proc/self/exe");
-    let status = again
+    let mut child = Command::new("/proc/self/exe");
+    let status = child
         .args(env::args_os().skip(1))
         .env(ROLE_ENV, "1")
-        .envs(keeper.iter().map(DiskFreezer::socket_env))
+        .envs(freezer.iter().map(DiskFreezer::socket_env))
         .status()?;
-    drop(keeper);
+    drop(freezer);
     let code = status
         .code()
         .unwrap_or_else(|| 128 + status.signal().unwrap_or(0));

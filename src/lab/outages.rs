@@ -149,23 +149,23 @@ impl OutageStats {
     fn from_rounds(rounds: &[&Round]) -> Self {
         let mut all: Vec<f64> = rounds.iter().map(|round| round.outage_ms).collect();
         all.sort_by(f64::total_cmp);
-        let part = |percent: usize| {
+        let percentile = |percent: usize| {
             let rank = (all.len() * percent).div_ceil(100).max(1);
             all.get(rank - 1).copied().unwrap_or_default()
         };
         Self {
             lost: rounds.len(),
             not_back: rounds.iter().filter(|round| !round.back).count(),
-            median_ms: part(50),
-            p95_ms: part(95),
-            max_ms: part(100),
+            median_ms: percentile(50),
+            p95_ms: percentile(95),
+            max_ms: percentile(100),
         }
     }
 }
 
 impl Report {
     fn from_rounds(args: &Args, rounds: Vec<Round>) -> Self {
-        let led = |leader| {
+        let by_role = |leader| {
             rounds
                 .iter()
                 .filter(|r| r.leader == leader)
@@ -180,8 +180,8 @@ impl Report {
             stall_ms: args.stall,
             busy_disk: args.busy_disk,
             seed: args.seed,
-            leaders: OutageStats::from_rounds(&led(true)),
-            followers: OutageStats::from_rounds(&led(false)),
+            leaders: OutageStats::from_rounds(&by_role(true)),
+            followers: OutageStats::from_rounds(&by_role(false)),
             leases_lost: count(|harm| matches!(harm, Harm::LeaseLost(_))),
             daemons_ended: count(|harm| matches!(harm, Harm::DaemonEnded(_))),
             fenced: count(|harm| matches!(harm, Harm::Fenced(_))),
@@ -229,8 +229,8 @@ impl Report {
 }
 
 /// Entry point of `systole lab outages`. Returns the exit status.
-pub(super) fn main(words: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab outages").chain(words)) {
+pub(super) fn main(argv: &[&str]) -> u8 {
+    let args = match Args::try_parse_from(std::iter::once(&"systole lab outages").chain(argv)) {
         Ok(args) => args,
         Err(e) => {
             drop(e.print());
@@ -269,18 +269,18 @@ fn run_outages(args: &Args) -> Result<bool, HarnessError> {
     if args.no_fencing {
         cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
     }
-    let mut watch = OutageTest::new(&lab, &cluster, args.busy_disk)?;
-    let mut dice = StdRng::seed_from_u64(args.seed);
+    let mut test = OutageTest::new(&lab, &cluster, args.busy_disk)?;
+    let mut rng = StdRng::seed_from_u64(args.seed);
     let mut rounds = Vec::new();
     for number in 0..2 * args.rounds {
-        let stall_ms = dice.random_range(0..=args.stall);
-        let round = watch.run_round(number, number % 2 == 0, stall_ms);
+        let stall_ms = rng.random_range(0..=args.stall);
+        let round = test.run_round(number, number % 2 == 0, stall_ms);
         // On error, still report the rounds measured so far.
         let round = match round {
             Ok(round) => round,
             Err(e) => {
                 writeln!(io::stderr(), "systole lab outages: {e}")?;
-                watch.save_logs()?;
+                test.save_logs()?;
                 Report::from_rounds(args, rounds).print(args.json)?;
                 return Ok(false);
             }
@@ -295,11 +295,11 @@ fn run_outages(args: &Args) -> Result<bool, HarnessError> {
 
 impl std::fmt::Display for Round {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let part = if self.leader { "leader" } else { "follower" };
+        let role = if self.leader { "leader" } else { "follower" };
         let back = if self.back { "" } else { ", NOT BACK" };
         write!(
             f,
-            "{part} {} lost, disks stalled {} ms: outage {:.0} ms{back}; the other address {:.0} \
+            "{role} {} lost, disks stalled {} ms: outage {:.0} ms{back}; the other address {:.0} \
              ms; load {:.1}",
             self.lost, self.stall_ms, self.outage_ms, self.other_silence_ms, self.load
         )?;

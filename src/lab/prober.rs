@@ -74,13 +74,13 @@ impl ProbeLog {
                 continue;
             };
             let Ok(at_us) = at.parse() else { continue };
-            let heard = ProbeReply {
+            let reply = ProbeReply {
                 at_us,
                 who: (*who).to_owned(),
             };
             match *kind {
-                "answer" => record.answers.push(heard),
-                _ => record.claims.push(heard),
+                "answer" => record.answers.push(reply),
+                _ => record.claims.push(reply),
             }
         }
         record
@@ -102,7 +102,7 @@ impl ProbeLog {
             .filter(|a| (from_us..=until_us).contains(&a.at_us));
         let end = std::iter::once(None);
         for next in inside.map(Some).chain(end) {
-            let silence = ReplyGap {
+            let gap = ReplyGap {
                 from_us: last.as_ref().map_or(from_us, |a| a.at_us),
                 until_us: next.map_or(until_us, |a| a.at_us),
                 before: last.as_ref().map(|a| a.who.clone()),
@@ -110,9 +110,9 @@ impl ProbeLog {
             };
             if longest
                 .as_ref()
-                .is_none_or(|l| silence.until_us - silence.from_us > l.until_us - l.from_us)
+                .is_none_or(|l| gap.until_us - gap.from_us > l.until_us - l.from_us)
             {
-                longest = Some(silence);
+                longest = Some(gap);
             }
             last = next.cloned().or(last);
         }
@@ -133,8 +133,8 @@ impl ProbeLog {
 
     /// Describes each change of the replying or claiming host, for diagnostics.
     pub fn turns(&self) -> String {
-        let of = |kind: &str, heard: &[ProbeReply]| {
-            let turns = heard.windows(2).filter(|two| two[0].who != two[1].who);
+        let of = |kind: &str, replies: &[ProbeReply]| {
+            let turns = replies.windows(2).filter(|two| two[0].who != two[1].who);
             let words = turns.map(|two| {
                 let (from, to) = (&two[0], &two[1]);
                 let (since, at) = (from.at_us / 1000, to.at_us / 1000);
@@ -156,11 +156,11 @@ impl ProbeLog {
 }
 
 /// Counts A, B, A sequences that are too fast to be a move and a move back.
-fn count_alternations(heard: &[ProbeReply]) -> usize {
+fn count_alternations(replies: &[ProbeReply]) -> usize {
     let mut changes: Vec<&ProbeReply> = Vec::new();
     let mut found = 0;
     let mut previous: Option<&ProbeReply> = None;
-    for next in heard {
+    for next in replies {
         if let Some(last) = previous
             && last.who != next.who
         {
@@ -204,19 +204,19 @@ fn probe(ip: Ipv4Addr, interval_ms: u64, file: &Path) -> io::Result<()> {
             .append(true)
             .open(file)?,
     );
-    let note = |kind: &str, who: &str| {
+    let log = |kind: &str, who: &str| {
         let line = format!("{kind} {} {who}\n", clock::boot_us());
         if let Ok(mut file) = record.lock() {
             drop(file.write_all(line.as_bytes()));
         }
     };
     thread::scope(|scope| {
-        scope.spawn(|| listen_for_claims(ip, &note));
-        send_probes(ip, interval_ms, &note)
+        scope.spawn(|| listen_for_claims(ip, &log));
+        send_probes(ip, interval_ms, &log)
     })
 }
 
-fn send_probes(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io::Result<()> {
+fn send_probes(ip: Ipv4Addr, interval_ms: u64, log: &dyn Fn(&str, &str)) -> io::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
     let interval_us = interval_ms.max(1) * 1000;
     let mut next_us = clock::boot_us();
@@ -236,39 +236,40 @@ fn send_probes(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io:
             && length > 8
             && from.ip() == IpAddr::V4(ip)
         {
-            note("answer", &String::from_utf8_lossy(&buffer[8..length]));
+            log("answer", &String::from_utf8_lossy(&buffer[8..length]));
         }
     }
 }
 
-fn listen_for_claims(ip: Ipv4Addr, note: &dyn Fn(&str, &str)) {
+fn listen_for_claims(ip: Ipv4Addr, log: &dyn Fn(&str, &str)) {
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
     else {
         return;
     };
-    let Ok(seen) = runtime.block_on(async { RouteNetlink::connect()?.seen(None).await }) else {
+    let Ok(interfaces) = runtime.block_on(async { RouteNetlink::connect()?.seen(None).await })
+    else {
         return;
     };
     let near =
         |other: IpAddr| matches!(other, IpAddr::V4(o) if o.octets()[..3] == ip.octets()[..3]);
-    let Some(mut wire) = seen
+    let Some(mut socket) = interfaces
         .addresses
         .iter()
         .find(|a| near(a.ip))
-        .and_then(|a| PacketSocket::open(seen.link(a.link)).ok())
+        .and_then(|a| PacketSocket::open(interfaces.link(a.link)).ok())
     else {
         return;
     };
     let mut next_us = clock::boot_us();
     loop {
         if clock::boot_us() >= next_us {
-            drop(wire.ask(ip));
+            drop(socket.ask(ip));
             next_us += 20_000;
         }
-        if let Some(mac) = wire.claim(ip) {
-            note("claim", &crate::net::garp::mac_text(&mac));
+        if let Some(mac) = socket.claim(ip) {
+            log("claim", &crate::net::garp::mac_text(&mac));
         }
     }
 }
@@ -299,10 +300,10 @@ mod tests {
     #[test]
     fn outage_is_the_longest_gap() {
         let record = record("100:a 105:a 110:a 900:b 905:b 910:b");
-        let silence = record.silence(50_000, 1_000_000);
-        assert_eq!(silence.ms(), 790.0);
+        let gap = record.silence(50_000, 1_000_000);
+        assert_eq!(gap.ms(), 790.0);
         assert_eq!(
-            (silence.before.as_deref(), silence.after.as_deref()),
+            (gap.before.as_deref(), gap.after.as_deref()),
             (Some("a"), Some("b"))
         );
         assert_eq!(record.taken_over(110_000, "a").unwrap().at_us, 900_000);
@@ -311,8 +312,8 @@ mod tests {
 
     #[test]
     fn gap_extends_to_end_of_window() {
-        let silence = record("100:a 105:a").silence(90_000, 2_105_000);
-        assert_eq!((silence.ms(), silence.after), (2000.0, None));
+        let gap = record("100:a 105:a").silence(90_000, 2_105_000);
+        assert_eq!((gap.ms(), gap.after), (2000.0, None));
     }
 
     #[test]

@@ -89,12 +89,12 @@ pub(super) struct TimelineEntry {
 }
 
 /// Formats events in order, with times in milliseconds relative to the fault.
-pub(super) fn format_timeline(mut moments: Vec<TimelineEntry>, fault_us: u64) -> String {
-    moments.sort_by_key(|m| m.at_us);
+pub(super) fn format_timeline(mut entries: Vec<TimelineEntry>, fault_us: u64) -> String {
+    entries.sort_by_key(|m| m.at_us);
     let mut text = String::new();
-    for moment in moments {
-        let ms = (moment.at_us as f64 - fault_us as f64) / 1000.0;
-        text += &format!("{ms:+9.1} ms  {:8} {}\n", moment.who, moment.what);
+    for entry in entries {
+        let ms = (entry.at_us as f64 - fault_us as f64) / 1000.0;
+        text += &format!("{ms:+9.1} ms  {:8} {}\n", entry.who, entry.what);
     }
     text
 }
@@ -110,10 +110,10 @@ pub(super) fn parse_log_line(line: &str) -> Option<(i64, String)> {
 
 fn strip_colours(line: &str) -> String {
     let mut plain = String::new();
-    let mut letters = line.chars();
-    while let Some(c) = letters.next() {
+    let mut characters = line.chars();
+    while let Some(c) = characters.next() {
         if c == '\u{1b}' {
-            letters.by_ref().find(char::is_ascii_alphabetic);
+            characters.by_ref().find(char::is_ascii_alphabetic);
         } else {
             plain.push(c);
         }
@@ -137,16 +137,13 @@ mod tests {
 
     #[test]
     fn timeline_is_relative_to_the_fault() {
-        let moment = |at_us, who: &str, what: &str| TimelineEntry {
+        let entry = |at_us, who: &str, what: &str| TimelineEntry {
             at_us,
             who: who.into(),
             what: what.into(),
         };
         let text = format_timeline(
-            vec![
-                moment(1500, "host2", "later"),
-                moment(900, "host1", "fault"),
-            ],
+            vec![entry(1500, "host2", "later"), entry(900, "host1", "fault")],
             900,
         );
         assert_eq!(

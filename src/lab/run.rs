@@ -141,8 +141,8 @@ impl Fault {
     }
 }
 
-pub(super) fn main(words: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole demo").chain(words)) {
+pub(super) fn main(argv: &[&str]) -> u8 {
+    let args = match Args::try_parse_from(std::iter::once(&"systole demo").chain(argv)) {
         Ok(args) => args,
         Err(e) => {
             drop(e.print());
@@ -189,17 +189,17 @@ struct DemoContext<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
     prober: &'a Prober<'a>,
-    voice: &'a ProgressOutput,
+    progress: &'a ProgressOutput,
 }
 
 /// Runs the demo. Returns `true` if every round ended with a host replying and two hosts never held
 /// the address at once.
 fn run_demo(args: &Args) -> Result<bool, HarnessError> {
-    let voice = ProgressOutput { json: args.json };
+    let progress = ProgressOutput { json: args.json };
     super::service::check(args.example.name())?;
     let program = std::env::current_exe()?;
-    let begun = clock::boot_us();
-    voice.print(&format!(
+    let started = clock::boot_us();
+    progress.print(&format!(
         "Building {} hosts, a client and a switch as network namespaces.",
         args.hosts
     ))?;
@@ -214,14 +214,14 @@ fn run_demo(args: &Args) -> Result<bool, HarnessError> {
         if args.stall > 0 || args.busy_disk {
             return Err(e.into());
         }
-        voice.print(&format!("Disks are directories in {}: {e}.", dir.display()))?;
+        progress.print(&format!("Disks are directories in {}: {e}.", dir.display()))?;
     }
     super::service::prepare(&lab, args.example.name())?;
-    let shown = run_rounds(args, &voice, &lab, begun);
-    if shown.is_err() {
+    let result = run_rounds(args, &progress, &lab, started);
+    if result.is_err() {
         print_log_tails(&lab)?;
     }
-    shown
+    result
 }
 
 /// Prints the tail of every daemon's log, to help diagnose a failure.
@@ -241,16 +241,16 @@ fn print_log_tails(lab: &Lab) -> io::Result<()> {
 
 fn run_rounds(
     args: &Args,
-    voice: &ProgressOutput,
+    progress: &ProgressOutput,
     lab: &Lab,
-    begun: u64,
+    started: u64,
 ) -> Result<bool, HarnessError> {
     let cluster = Cluster::found(lab, args.profile.as_deref())?;
     cluster.await_all_online(20_000)?;
-    voice.print(&format!(
+    progress.print(&format!(
         "Cluster of {} created, {:.1} s.",
         lab.names().join(", "),
-        elapsed_s(begun)
+        elapsed_s(started)
     ))?;
     cluster.load(args.example.configuration())?;
     if args.no_fencing {
@@ -268,30 +268,30 @@ fn run_rounds(
     }
     let prober = Prober::start(lab, VIP)?;
     let active = prober.await_answer(30_000)?;
-    voice.print(&format!(
+    progress.print(&format!(
         "{VIP} answers from {active}, {:.1} s.\n",
-        elapsed_s(begun)
+        elapsed_s(started)
     ))?;
-    voice.print(&cluster.crm(&active, &["status"])?)?;
+    progress.print(&cluster.crm(&active, &["status"])?)?;
 
-    let show = DemoContext {
+    let demo = DemoContext {
         args,
         lab,
         cluster: &cluster,
         prober: &prober,
-        voice,
+        progress,
     };
     let idle = if args.idle > 0 {
-        measure_idle_usage(&show)?
+        measure_idle_usage(&demo)?
     } else {
         Vec::new()
     };
     let mut rounds = Vec::new();
     for number in 1..=args.repeat {
         if number > 1 {
-            restore(&show)?;
+            restore(&demo)?;
         }
-        rounds.push(run_round(&show)?);
+        rounds.push(run_round(&demo)?);
     }
     let good = rounds
         .iter()
@@ -300,23 +300,23 @@ fn run_rounds(
     if args.json {
         writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&summary)?)?;
     } else {
-        print_summary(voice, &summary)?;
+        print_summary(progress, &summary)?;
     }
     if args.keep {
-        keep_lab_open(&show)?;
+        keep_lab_open(&demo)?;
     }
     Ok(good)
 }
 
-fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
-    let (lab, cluster, prober) = (show.lab, show.cluster, show.prober);
-    let fault = show.args.fault;
-    let active = choose_victim(show)?;
-    super::service::before_fault(lab, show.args.example.name())?;
+fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
+    let (lab, cluster, prober) = (demo.lab, demo.cluster, demo.prober);
+    let fault = demo.args.fault;
+    let active = choose_victim(demo)?;
+    super::service::before_fault(lab, demo.args.example.name())?;
     let leader = cluster.leader(&active);
     // Random delay, so that the fault is not in phase with any timer.
     thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
-    show.voice.print(&format!(
+    demo.progress.print(&format!(
         "Fault: {} of {active}{}.",
         fault.name(),
         if leader.as_ref() == Some(&active) {
@@ -326,12 +326,12 @@ fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
         }
     ))?;
     let others: Vec<String> = lab.names().into_iter().filter(|h| *h != active).collect();
-    if show.args.stall > 0 {
-        lab.stop_disks(&others, StallTiming::once(show.args.stall))?;
+    if demo.args.stall > 0 {
+        lab.stop_disks(&others, StallTiming::once(demo.args.stall))?;
     }
     let wall_us = clock::wall_ms() * 1000;
     let fault_us = clock::boot_us();
-    inject(show, &active)?;
+    inject(demo, &active)?;
     let moved = !matches!(fault, Fault::KillDaemon | Fault::Cold);
     let waited = cluster.wait("a host to reply", 60_000, || {
         let record = prober.record();
@@ -356,7 +356,7 @@ fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
     let end_us = clock::boot_us();
     let record = prober.record();
     // Include the steady period just before the fault, which shows the normal gap between replies.
-    let silence = record.silence(fault_us - 100_000, end_us);
+    let gap = record.silence(fault_us - 100_000, end_us);
     let takeover = record.taken_over(fault_us, &active).filter(|_| moved);
     let fenced = lab
         .switch_log()
@@ -369,18 +369,18 @@ fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
             .last()
             .filter(|a| a.at_us + 500_000 > end_us)
             .map(|a| a.who.clone()),
-        outage_ms: silence.ms(),
+        outage_ms: gap.ms(),
         takeover_ms: takeover.map(|a| (a.at_us - fault_us) as f64 / 1000.0),
         fenced_ms: fenced.map(|(at, _)| (at - fault_us) as f64 / 1000.0),
         heard_twice: record.seen_twice(),
         held_twice_ms: lab.held_twice_us(VIP) as f64 / 1000.0,
         active,
     };
-    show.voice.print(&format_timeline(
-        collect_timeline(show, &round, fault_us, wall_us, end_us),
+    demo.progress.print(&format_timeline(
+        collect_timeline(demo, &round, fault_us, wall_us, end_us),
         fault_us,
     ))?;
-    show.voice.print(&format!(
+    demo.progress.print(&format!(
         "Outage seen by the client: {:.0} ms; now {} answers. Simultaneous replies from two \
          hosts: {}; address held by two hosts: {:.0} ms.",
         round.outage_ms,
@@ -389,55 +389,55 @@ fn run_round(show: &DemoContext<'_>) -> Result<Round, HarnessError> {
         round.held_twice_ms,
     ))?;
     waited?;
-    if let Some(words) = super::service::after_fault(lab, show.args.example.name())? {
-        show.voice.print(&words)?;
+    if let Some(message) = super::service::after_fault(lab, demo.args.example.name())? {
+        demo.progress.print(&message)?;
     }
     Ok(round)
 }
 
 /// Returns the active host for this round, first moving the service if `--victim` requires it.
-fn choose_victim(show: &DemoContext<'_>) -> Result<String, HarnessError> {
-    let active = show.prober.await_answer(30_000)?;
-    let leader = show.cluster.leader(&active);
+fn choose_victim(demo: &DemoContext<'_>) -> Result<String, HarnessError> {
+    let active = demo.prober.await_answer(30_000)?;
+    let leader = demo.cluster.leader(&active);
     let leads = leader.as_ref() == Some(&active);
-    let wanted = match show.args.victim {
+    let wanted = match demo.args.victim {
         Victim::Leader if !leads => leader,
-        Victim::Follower if leads => show.lab.names().into_iter().find(|name| *name != active),
+        Victim::Follower if leads => demo.lab.names().into_iter().find(|name| *name != active),
         _ => None,
     };
     let Some(wanted) = wanted else {
         return Ok(active);
     };
-    let what = show.args.example.name();
-    show.cluster
+    let what = demo.args.example.name();
+    demo.cluster
         .anywhere(&["resource", "move", what, &wanted])?;
-    show.cluster.wait("the move", 20_000, || {
-        show.prober.active().as_deref() == Some(wanted.as_str())
+    demo.cluster.wait("the move", 20_000, || {
+        demo.prober.active().as_deref() == Some(wanted.as_str())
     })?;
-    show.cluster.anywhere(&["resource", "clear", what])?;
+    demo.cluster.anywhere(&["resource", "clear", what])?;
     Ok(wanted)
 }
 
-fn inject(show: &DemoContext<'_>, active: &str) -> Result<(), HarnessError> {
-    match show.args.fault {
-        Fault::Crash => show.lab.crash(active)?,
-        Fault::Cut => show.lab.cut(active)?,
-        Fault::Freeze => show.cluster.signal_daemon(active, Signal::STOP)?,
-        Fault::Standby => drop(show.cluster.crm(active, &["node", "standby", active])?),
+fn inject(demo: &DemoContext<'_>, active: &str) -> Result<(), HarnessError> {
+    match demo.args.fault {
+        Fault::Crash => demo.lab.crash(active)?,
+        Fault::Cut => demo.lab.cut(active)?,
+        Fault::Freeze => demo.cluster.signal_daemon(active, Signal::STOP)?,
+        Fault::Standby => drop(demo.cluster.crm(active, &["node", "standby", active])?),
         Fault::KillDaemon => {
-            show.cluster.signal_daemon(active, Signal::KILL)?;
+            demo.cluster.signal_daemon(active, Signal::KILL)?;
             thread::sleep(Duration::from_millis(100));
-            show.cluster.start_daemon(active)?;
+            demo.cluster.start_daemon(active)?;
         }
         Fault::Cold => {
-            for host in show.lab.names() {
-                show.lab.crash(&host)?;
+            for host in demo.lab.names() {
+                demo.lab.crash(&host)?;
             }
-            for host in show.lab.names() {
-                show.lab.boot(&host)?;
+            for host in demo.lab.names() {
+                demo.lab.boot(&host)?;
             }
-            for host in show.lab.names() {
-                show.cluster.start_daemon(&host)?;
+            for host in demo.lab.names() {
+                demo.cluster.start_daemon(&host)?;
             }
         }
     }
@@ -445,89 +445,89 @@ fn inject(show: &DemoContext<'_>, active: &str) -> Result<(), HarnessError> {
 }
 
 /// Returns all hosts to the powered-on, connected and online state.
-fn restore(show: &DemoContext<'_>) -> Result<(), HarnessError> {
-    for host in show.lab.names() {
-        show.lab.disk_goes_on(&host);
-        if show.lab.is_on(&host) {
-            show.lab.heal(&host)?;
-            show.cluster.signal_daemon(&host, Signal::CONT)?;
+fn restore(demo: &DemoContext<'_>) -> Result<(), HarnessError> {
+    for host in demo.lab.names() {
+        demo.lab.disk_goes_on(&host);
+        if demo.lab.is_on(&host) {
+            demo.lab.heal(&host)?;
+            demo.cluster.signal_daemon(&host, Signal::CONT)?;
         } else {
-            show.lab.boot(&host)?;
-            show.cluster.start_daemon(&host)?;
-            if show.args.busy_disk {
-                show.lab.keep_disk_busy(&host)?;
+            demo.lab.boot(&host)?;
+            demo.cluster.start_daemon(&host)?;
+            if demo.args.busy_disk {
+                demo.lab.keep_disk_busy(&host)?;
             }
         }
-        if show.args.fault == Fault::Standby {
-            show.cluster.anywhere(&["node", "online", &host])?;
+        if demo.args.fault == Fault::Standby {
+            demo.cluster.anywhere(&["node", "online", &host])?;
         }
     }
-    show.cluster.await_all_online(30_000)?;
-    show.prober.await_answer(30_000)?;
-    show.cluster.check_daemons()?;
+    demo.cluster.await_all_online(30_000)?;
+    demo.prober.await_answer(30_000)?;
+    demo.cluster.check_daemons()?;
     Ok(())
 }
 
 /// Collects timeline events from the power switch, the kernels, the client and the daemon logs.
 fn collect_timeline(
-    show: &DemoContext<'_>,
+    demo: &DemoContext<'_>,
     round: &Round,
     fault_us: u64,
     wall_us: i64,
     end_us: u64,
 ) -> Vec<TimelineEntry> {
-    let record = show.prober.record();
-    let moment = |at_us: u64, who: &str, what: String| TimelineEntry {
+    let record = demo.prober.record();
+    let entry = |at_us: u64, who: &str, what: String| TimelineEntry {
         at_us,
         who: who.to_owned(),
         what,
     };
-    let mut all = vec![moment(
+    let mut all = vec![entry(
         fault_us,
         "demo",
-        format!("{} of {}", show.args.fault.name(), round.active),
+        format!("{} of {}", demo.args.fault.name(), round.active),
     )];
-    for (at_us, text) in show.lab.switch_log() {
-        all.push(moment(
+    for (at_us, text) in demo.lab.switch_log() {
+        all.push(entry(
             at_us,
             "switch",
             text.trim_start_matches("switch: ").to_owned(),
         ));
     }
-    for host in show.lab.names() {
-        for held in show.lab.held(&host, VIP) {
-            all.push(moment(held.from_us, &host, format!("has {VIP}")));
+    for host in demo.lab.names() {
+        for held in demo.lab.held(&host, VIP) {
+            all.push(entry(held.from_us, &host, format!("has {VIP}")));
             if let Some(until_us) = held.until_us {
-                all.push(moment(until_us, &host, format!("no longer has {VIP}")));
+                all.push(entry(until_us, &host, format!("no longer has {VIP}")));
             }
         }
-        let log = fs::read_to_string(show.lab.log(&host, "daemon")).unwrap_or_default();
-        let told = log
+        let log = fs::read_to_string(demo.lab.log(&host, "daemon")).unwrap_or_default();
+        let log_lines = log
             .lines()
             .filter_map(parse_log_line)
             .filter(|(_, text)| !text.starts_with("DEBUG"));
-        for (at, text) in told {
+        for (at, text) in log_lines {
             let at_us = fault_us.saturating_add_signed(at - wall_us);
             let text: String = text.chars().take(150).collect();
-            all.push(moment(at_us, &host, text));
+            all.push(entry(at_us, &host, text));
         }
     }
-    let silence = record.silence(fault_us - 100_000, end_us);
-    if let Some(host) = silence.before {
-        all.push(moment(
-            silence.from_us,
+    let gap = record.silence(fault_us - 100_000, end_us);
+    if let Some(host) = gap.before {
+        all.push(entry(
+            gap.from_us,
             "client",
             format!("last answer, from {host}"),
         ));
     }
-    let last_us = match silence.after {
+    let last_us = match gap.after {
         Some(host) => {
-            all.push(moment(
-                silence.until_us,
+            all.push(entry(
+                gap.until_us,
                 "client",
                 format!("first answer, from {host}"),
             ));
-            silence.until_us + 100_000
+            gap.until_us + 100_000
         }
         None => end_us,
     };
@@ -536,9 +536,9 @@ fn collect_timeline(
 }
 
 /// Measures the memory (PSS) and CPU usage of each daemon.
-fn measure_idle_usage(show: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessError> {
+fn measure_idle_usage(demo: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessError> {
     let ticks = |host: &str, pid: i32| -> Result<u64, HarnessError> {
-        let stat = show
+        let stat = demo
             .cluster
             .run(host, &["cat", &format!("/proc/{pid}/stat")])?
             .out;
@@ -556,12 +556,12 @@ fn measure_idle_usage(show: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessE
         };
         Ok(field(11) + field(12))
     };
-    let daemons: Vec<(String, i32)> = show
+    let daemons: Vec<(String, i32)> = demo
         .lab
         .names()
         .into_iter()
         .filter_map(|host| {
-            let pid = show.lab.pid(&show.cluster.daemon(&host)?)?;
+            let pid = demo.lab.pid(&demo.cluster.daemon(&host)?)?;
             Some((host, pid))
         })
         .collect();
@@ -569,11 +569,11 @@ fn measure_idle_usage(show: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessE
     for (host, pid) in &daemons {
         before.push(ticks(host, *pid)?);
     }
-    thread::sleep(Duration::from_secs(show.args.idle));
+    thread::sleep(Duration::from_secs(demo.args.idle));
     let mut all = Vec::new();
     for ((host, pid), before) in daemons.into_iter().zip(before) {
         let used = ticks(&host, pid)? - before;
-        let rollup = show
+        let rollup = demo
             .cluster
             .run(&host, &["cat", &format!("/proc/{pid}/smaps_rollup")])?
             .out;
@@ -584,7 +584,7 @@ fn measure_idle_usage(show: &DemoContext<'_>) -> Result<Vec<IdleUsage>, HarnessE
                 .parse()
                 .ok()
         });
-        let cpu_percent = used as f64 / show.args.idle as f64; // a tick is 10 ms: 1 % of a second
+        let cpu_percent = used as f64 / demo.args.idle as f64; // a tick is 10 ms: 1 % of a second
         all.push(IdleUsage {
             host,
             pss_kib: pss.unwrap_or(0),
@@ -611,9 +611,9 @@ fn summarize(args: &Args, rounds: Vec<Round>, idle: Vec<IdleUsage>) -> Summary {
     }
 }
 
-fn print_summary(voice: &ProgressOutput, summary: &Summary) -> io::Result<()> {
+fn print_summary(progress: &ProgressOutput, summary: &Summary) -> io::Result<()> {
     if let Some(outage) = summary.outage_ms {
-        voice.print(&format!(
+        progress.print(&format!(
             "\n{} of the active host, {}: client outage {outage}.",
             summary.fault,
             if summary.fencing {
@@ -624,12 +624,12 @@ fn print_summary(voice: &ProgressOutput, summary: &Summary) -> io::Result<()> {
         ))?;
     }
     if let Some(cold) = summary.cold_start_ms {
-        voice.print(&format!(
+        progress.print(&format!(
             "\nPower cut to the first answer after a cold start of all hosts: {cold}."
         ))?;
     }
     for idle in &summary.idle {
-        voice.print(&format!(
+        progress.print(&format!(
             "{} idle: {:.1} MiB (PSS), {:.2} % CPU.",
             idle.host,
             idle.pss_kib as f64 / 1024.0,
@@ -640,14 +640,14 @@ fn print_summary(voice: &ProgressOutput, summary: &Summary) -> io::Result<()> {
 }
 
 /// Opens a shell in the lab, or waits indefinitely if there is no terminal.
-fn keep_lab_open(show: &DemoContext<'_>) -> Result<(), HarnessError> {
-    let lab = show.lab;
+fn keep_lab_open(demo: &DemoContext<'_>) -> Result<(), HarnessError> {
+    let lab = demo.lab;
     let host = lab
         .names()
         .into_iter()
         .find(|host| lab.is_on(host))
         .unwrap_or_default();
-    show.voice.print(&format!(
+    demo.progress.print(&format!(
         "\nThe lab keeps running until you exit. Tools connect to {host}: try `crm status`, `crm \
          configure show`, `crm explain vip`.\nEach host's disk and log: {}/HOST.\nTo start the \
          web UI, run in another terminal: systole web --listen 127.0.0.1:9664 --dir {}\nThen open \

@@ -72,11 +72,11 @@ struct Report {
 }
 
 impl Report {
-    fn is_calm(&self) -> bool {
+    fn passed(&self) -> bool {
         self.suspicions.is_empty() && self.fencings == 0
     }
 
-    fn tell(&self, json: bool) -> Result<(), HarnessError> {
+    fn print(&self, json: bool) -> Result<(), HarnessError> {
         let mut out = io::stdout();
         if json {
             return Ok(writeln!(out, "{}", serde_json::to_string_pretty(self)?)?);
@@ -100,8 +100,8 @@ impl Report {
 }
 
 /// Entry point of `systole lab calm`. Returns the exit status.
-pub(super) fn main(words: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(words)) {
+pub(super) fn main(argv: &[&str]) -> u8 {
+    let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(argv)) {
         Ok(args) => args,
         Err(e) => {
             drop(e.print());
@@ -114,7 +114,7 @@ pub(super) fn main(words: &[&str]) -> u8 {
         Err(e) => Err(e.to_string()),
     };
     match done {
-        Ok(calm) => u8::from(!calm),
+        Ok(passed) => u8::from(!passed),
         Err(e) => {
             drop(writeln!(io::stderr(), "systole lab calm: {e}"));
             1
@@ -143,7 +143,7 @@ fn run_soak(args: &Args) -> Result<bool, HarnessError> {
     for _ in 0..busy {
         lab.start(CLIENT, "busy", &["sh", "-c", "while :; do :; done"], &[])?;
     }
-    let (begun, from_us) = (Mono::now(), clock::boot_us());
+    let (started, from_us) = (Mono::now(), clock::boot_us());
     let mut logs = LogTailer::new(&lab);
     let switched = lab.switch_log().len();
     let mut report = Report {
@@ -152,21 +152,21 @@ fn run_soak(args: &Args) -> Result<bool, HarnessError> {
         busy,
         ..Report::default()
     };
-    let until = begun.plus(args.minutes * 60_000);
+    let until = started.plus(args.minutes * 60_000);
     while Mono::now() < until {
         thread::sleep(POLL_INTERVAL);
         cluster.check_daemons()?;
         for (host, suspicion) in logs.new_suspicions() {
             let suspicion = format!("{host}: {suspicion}");
-            let at_s = Mono::now().since(begun) / 1000;
+            let at_s = Mono::now().since(started) / 1000;
             writeln!(io::stderr(), "{at_s:6} s  {suspicion}")?;
             report.suspicions.push(suspicion);
         }
     }
-    report.seconds = Mono::now().since(begun) / 1000;
+    report.seconds = Mono::now().since(started) / 1000;
     report.fencings = lab.switch_log().len() - switched;
-    let silence = prober.record().silence(from_us, clock::boot_us());
-    report.longest_silence_ms = silence.ms();
+    let gap = prober.record().silence(from_us, clock::boot_us());
+    report.longest_silence_ms = gap.ms();
     for host in lab.names() {
         let status = cluster.crm(&host, &["cluster", "status", "--json"])?;
         let status: serde_json::Value = serde_json::from_str(&status)?;
@@ -175,8 +175,8 @@ fn run_soak(args: &Args) -> Result<bool, HarnessError> {
         let pause_ms = lease["longest_pause_ms"].as_u64().unwrap_or(0);
         report.longest_pause_ms = report.longest_pause_ms.max(pause_ms);
     }
-    report.tell(args.json)?;
-    Ok(report.is_calm())
+    report.print(args.json)?;
+    Ok(report.passed())
 }
 
 #[cfg(test)]
@@ -186,8 +186,8 @@ mod tests {
     #[test]
     fn fencing_fails_the_soak_test() {
         let mut report = Report::default();
-        assert!(report.is_calm());
+        assert!(report.passed());
         report.fencings = 1;
-        assert!(!report.is_calm());
+        assert!(!report.passed());
     }
 }

@@ -54,7 +54,7 @@ impl<'a> LogTailer<'a> {
 fn find_suspicions(log: &str) -> impl Iterator<Item = String> {
     log.lines().filter_map(|line| {
         let mut kinds = SUSPICION_PATTERNS.iter();
-        let (_, what) = kinds.find(|(words, _)| line.contains(words))?;
+        let (_, what) = kinds.find(|(pattern, _)| line.contains(pattern))?;
         Some(format!("{what}: {}", line.trim()))
     })
 }
@@ -89,8 +89,8 @@ mod tests {
                 }
             }
         }
-        for (words, _) in SUSPICION_PATTERNS {
-            assert!(text.contains(words), "nobody says \"{words}\" any more");
+        for (pattern, _) in SUSPICION_PATTERNS {
+            assert!(text.contains(pattern), "nobody says \"{pattern}\" any more");
         }
     }
 }

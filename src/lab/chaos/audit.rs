@@ -65,16 +65,16 @@ impl ChaosTest<'_> {
     /// Waits for the cluster to settle. Returns a safety violation, or the condition still unmet at
     /// the timeout.
     pub(super) fn audit(&mut self, since: Mono) -> Result<Option<String>, HarnessError> {
-        if let Some(never) = self.check_safety() {
-            return Ok(Some(never));
+        if let Some(violation) = self.check_safety() {
+            return Ok(Some(violation));
         }
         let until = since.plus(SETTLE_TIMEOUT_MS);
         loop {
             self.supervise_hosts(Mono::now())?;
-            let wrong = self.check_convergence();
-            if wrong.is_none() || Mono::now() >= until || !self.report.violations.is_empty() {
+            let problem = self.check_convergence();
+            if problem.is_none() || Mono::now() >= until || !self.report.violations.is_empty() {
                 self.sample_usage();
-                return Ok(wrong.or_else(|| self.check_safety()));
+                return Ok(problem.or_else(|| self.check_safety()));
             }
             thread::sleep(Duration::from_millis(250));
         }
@@ -82,15 +82,15 @@ impl ChaosTest<'_> {
 
     /// Checks the safety invariants, which must hold under any fault.
     fn check_safety(&mut self) -> Option<String> {
-        let twice = self.lab.held_twice(VIP).into_iter();
-        if let Some(twice) = twice.max_by_key(|twice| twice.for_us / 1000)
-            && twice.for_us >= 1000
+        let overlap = self.lab.held_twice(VIP).into_iter();
+        if let Some(overlap) = overlap.max_by_key(|overlap| overlap.for_us / 1000)
+            && overlap.for_us >= 1000
         {
-            let ago_ms = clock::boot_us().saturating_sub(twice.from_us) / 1000;
+            let ago_ms = clock::boot_us().saturating_sub(overlap.from_us) / 1000;
             return Some(format!(
                 "{VIP} was on {} for {} ms, {ago_ms} ms ago",
-                twice.hosts.join(" and "),
-                twice.for_us / 1000
+                overlap.hosts.join(" and "),
+                overlap.for_us / 1000
             ));
         }
         let conflict = self.lab.dir().join("shared/count.conflict");
@@ -102,8 +102,16 @@ impl ChaosTest<'_> {
         }
         for host in self.lab.names() {
             let log = std::fs::read_to_string(self.lab.log(&host, "daemon")).unwrap_or_default();
-            let read = self.seen.logs.insert(host.clone(), log.len()).unwrap_or(0);
-            let bad = |line: &&str| BUG_LOG_PATTERNS.iter().any(|news| line.contains(news));
+            let read = self
+                .audit_state
+                .logs
+                .insert(host.clone(), log.len())
+                .unwrap_or(0);
+            let bad = |line: &&str| {
+                BUG_LOG_PATTERNS
+                    .iter()
+                    .any(|pattern| line.contains(pattern))
+            };
             if let Some(line) = log.get(read..).unwrap_or_default().lines().find(bad) {
                 return Some(format!("the daemon on {host} logged: {line}"));
             }
@@ -127,8 +135,8 @@ impl ChaosTest<'_> {
         if leaders.len() != 1 || leaders.contains(&None) {
             return Some(format!("nodes do not agree on a coordinator: {leaders:?}"));
         }
-        if let Some(wrong) = self.check_placement(&names) {
-            return Some(wrong);
+        if let Some(problem) = self.check_placement(&names) {
+            return Some(problem);
         }
         let wait = self.run_tool(&names[0], "crm_resource", &["--wait", "--timeout=20"]);
         if wait.is_none() {
@@ -158,14 +166,14 @@ impl ChaosTest<'_> {
             let held = self.lab.held(host, VIP);
             held.last().is_some_and(|held| held.until_us.is_none())
         };
-        let counts = |host: &&String| {
+        let runs_counter = |host: &&String| {
             let file = self.counter_pid_file(host);
             self.cluster
                 .run(host, &["sh", "-c", COUNTER_RUNNING_TEST, "sh", &file])
                 .is_ok_and(|o| o.code == 0)
         };
         let holders: Vec<&String> = names.iter().filter(holds).collect();
-        let counters: Vec<&String> = names.iter().filter(counts).collect();
+        let counters: Vec<&String> = names.iter().filter(runs_counter).collect();
         if holders.len() != 1 || holders != counters {
             return Some(format!(
                 "{VIP} is on {holders:?} and the counter runs on {counters:?}"
@@ -175,7 +183,7 @@ impl ChaosTest<'_> {
         let Ok(status) = parse(&text, &Limits::default()) else {
             return Some("crm_mon output is not valid XML".to_owned());
         };
-        let places = |id: &str, role: Option<&str>| -> Vec<String> {
+        let locations = |id: &str, role: Option<&str>| -> Vec<String> {
             let all = status
                 .descendants()
                 .filter(|e| e.is("resource") && e.get("id") == Some(id));
@@ -187,19 +195,19 @@ impl ChaosTest<'_> {
             on.sort();
             on
         };
-        let vip = places("vip", None);
+        let vip = locations("vip", None);
         if vip.iter().collect::<Vec<_>>() != holders {
             return Some(format!(
                 "status reports that vip is on {vip:?}, but it is on {holders:?}"
             ));
         }
         for id in ["each", "db"] {
-            let on = places(id, None);
+            let on = locations(id, None);
             if on != names {
                 return Some(format!("{id} runs on {on:?}"));
             }
         }
-        let promoted = places("db", Some("Promoted"));
+        let promoted = locations("db", Some("Promoted"));
         (promoted.len() != 1).then(|| format!("db is promoted on {promoted:?}"))
     }
 
@@ -220,8 +228,8 @@ impl ChaosTest<'_> {
             .descendants()
             .find(|e| e.is("nvpair") && e.get("name") == Some(COUNTER_PROPERTY));
         let value: u64 = pair.and_then(|e| e.get("value")?.parse().ok()).unwrap_or(0);
-        let sound = (acknowledged..=acknowledged + in_doubt).contains(&value);
-        (!sound).then(|| {
+        let is_consistent = (acknowledged..=acknowledged + in_doubt).contains(&value);
+        (!is_consistent).then(|| {
             format!(
                 "{acknowledged} writes were acknowledged and {in_doubt} are in doubt, but the \
                  counter is {value}"
@@ -230,11 +238,11 @@ impl ChaosTest<'_> {
     }
 
     /// Runs a tool and returns its output, or `None` if it failed.
-    fn run_tool(&self, host: &str, name: &str, words: &[&str]) -> Option<String> {
+    fn run_tool(&self, host: &str, name: &str, args: &[&str]) -> Option<String> {
         let program = self.lab.disk(host).join("tools").join(name);
         let program = program.to_string_lossy();
         let argv: Vec<&str> = std::iter::once(&*program)
-            .chain(words.iter().copied())
+            .chain(args.iter().copied())
             .collect();
         let output = self.cluster.run(host, &argv).ok()?;
         (output.code == 0).then_some(output.out)

@@ -121,21 +121,21 @@ impl Fault {
     }
 
     /// Returns the network impairment for this fault, if any. `part` is the severity, out of 100.
-    pub(super) fn impairment(self, part: u64) -> Option<Impairment> {
+    pub(super) fn impairment(self, severity: u64) -> Option<Impairment> {
         Some(match self {
             Self::Loss => Impairment::Lost {
-                percent: 1 + part * 3 / 10,
+                percent: 1 + severity * 3 / 10,
             },
             Self::Delay => Impairment::Late {
-                ms: 5 + part,
-                spread_ms: part / 2,
+                ms: 5 + severity,
+                spread_ms: severity / 2,
                 ahead_percent: 25,
             },
             Self::Duplicate => Impairment::Twice {
-                percent: 1 + part / 2,
+                percent: 1 + severity / 2,
             },
             Self::Slow => Impairment::Narrow {
-                kbit: 100 + 20 * part,
+                kbit: 100 + 20 * severity,
             },
             _ => return None,
         })
@@ -157,21 +157,26 @@ impl ChaosTest<'_> {
         let fault = self.pick_fault();
         let names = self.lab.names();
         let host = names[self.random_below(names.len() as u64) as usize].clone();
-        let long_ms = 200 + self.random_below(7_800);
-        let part = self.random_below(100);
+        let duration_ms = 200 + self.random_below(7_800);
+        let severity = self.random_below(100);
         let busy = |(_, _, at): &(Mono, Fault, String)| *at == host;
         let stopped = self.lab.disk_is_stopped(&host);
-        if !self.is_healthy(&host) || stopped || self.lasting.iter().any(busy) {
+        if !self.is_healthy(&host) || stopped || self.active_faults.iter().any(busy) {
             return Ok(());
         }
-        let rough = fault.impairment(part);
-        let words = rough.map(|rough| rough.to_string()).unwrap_or_default();
+        let impairment = fault.impairment(severity);
+        let description = impairment
+            .map(|impairment| impairment.to_string())
+            .unwrap_or_default();
         self.print_progress(&match fault {
             Fault::Blackout => "blackout".to_owned(),
             Fault::PowerOff | Fault::KillDaemon | Fault::FailResource => {
                 format!("{}: {host}", fault.name())
             }
-            _ => format!("{}: {host} for {long_ms} ms {words}", fault.name()),
+            _ => format!(
+                "{}: {host} for {duration_ms} ms {description}",
+                fault.name()
+            ),
         })?;
         *self.report.faults.entry(fault.name()).or_default() += 1;
         match fault {
@@ -182,7 +187,7 @@ impl ChaosTest<'_> {
                 }
             }
             Fault::KillDaemon => {
-                self.on_purpose.insert(host.clone());
+                self.killed_by_test.insert(host.clone());
                 self.signal(&host, Signal::KILL)?;
             }
             Fault::Pause => self.signal(&host, Signal::STOP)?,
@@ -193,23 +198,23 @@ impl ChaosTest<'_> {
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 let seed = self.random_below(u64::MAX);
                 // The host may be losing power, and with it its link, at this moment.
-                if let Some(rough) = rough
-                    && let Err(e) = self.lab.roughen(&host, rough, seed)
+                if let Some(impairment) = impairment
+                    && let Err(e) = self.lab.roughen(&host, impairment, seed)
                 {
                     self.print_progress(&e.to_string())?;
                 }
             }
             Fault::DiskFull => self.fill_disk(&host)?,
             Fault::ReadOnly => {
-                self.on_purpose.insert(host.clone());
+                self.killed_by_test.insert(host.clone());
                 self.signal(&host, Signal::KILL)?;
                 self.set_disk_read_only(&host, true)?;
             }
-            Fault::DiskStall => self.stall_disks(std::slice::from_ref(&host), long_ms, 0)?,
-            Fault::StorageStall => self.stall_disks(&names, long_ms, 0)?,
+            Fault::DiskStall => self.stall_disks(std::slice::from_ref(&host), duration_ms, 0)?,
+            Fault::StorageStall => self.stall_disks(&names, duration_ms, 0)?,
             Fault::DiskSlow => {
-                let stop_ms = 10 + part * 2;
-                self.stall_disks(std::slice::from_ref(&host), stop_ms, long_ms)?;
+                let stop_ms = 10 + severity * 2;
+                self.stall_disks(std::slice::from_ref(&host), stop_ms, duration_ms)?;
             }
             Fault::DiskBusy => {
                 let writer = self.lab.keep_disk_busy(&host)?;
@@ -217,7 +222,7 @@ impl ChaosTest<'_> {
             }
             Fault::DiskError => self.lab.break_disk(&host)?,
             Fault::Clock => {
-                let ahead_s = (part as i64 - 50) * 1_728;
+                let ahead_s = (severity as i64 - 50) * 1_728;
                 std::fs::write(self.cluster.clock(&host), ahead_s.to_string())?;
             }
             Fault::FailResource => {
@@ -231,13 +236,14 @@ impl ChaosTest<'_> {
             fault,
             Fault::PowerOff | Fault::Blackout | Fault::KillDaemon | Fault::FailResource
         ) {
-            self.lasting.push((now.plus(long_ms), fault, host));
+            self.active_faults
+                .push((now.plus(duration_ms), fault, host));
         }
         Ok(())
     }
 
     fn pick_fault(&mut self) -> Fault {
-        let all = self.possible.clone();
+        let all = self.supported_faults.clone();
         let total: u64 = all.iter().map(|fault| fault.weight()).sum();
         let mut at = self.random_below(total);
         for fault in &all {
@@ -255,7 +261,7 @@ impl ChaosTest<'_> {
         let lab = self.lab;
         let disks = self.args.disks.is_some();
         let all = Fault::value_variants().iter().copied();
-        let asked: Vec<Fault> = match self.args.only.as_slice() {
+        let requested: Vec<Fault> = match self.args.only.as_slice() {
             [] => all.filter(|it| disks || !it.needs_file_system()).collect(),
             some => some.to_vec(),
         };
@@ -263,13 +269,15 @@ impl ChaosTest<'_> {
             it if it.needs_file_system() => lab.file_systems().is_ok(),
             Fault::Deaf => lab.deafen(CLIENT, true) && lab.deafen(CLIENT, false),
             _ => match fault.impairment(1) {
-                Some(rough) => lab.roughen(CLIENT, rough, 1).is_ok(),
+                Some(impairment) => lab.roughen(CLIENT, impairment, 1).is_ok(),
                 None => true,
             },
         };
-        self.possible = asked.iter().copied().filter(works).collect();
+        self.supported_faults = requested.iter().copied().filter(works).collect();
         self.lab.smooth(CLIENT)?;
-        let left_out = asked.iter().filter(|fault| !self.possible.contains(fault));
+        let left_out = requested
+            .iter()
+            .filter(|fault| !self.supported_faults.contains(fault));
         let left_out: Vec<String> = left_out.map(|fault| fault.name()).collect();
         if !left_out.is_empty() {
             self.print_progress(&format!(
@@ -278,7 +286,7 @@ impl ChaosTest<'_> {
                 left_out.join(", ")
             ))?;
         }
-        if self.possible.is_empty() {
+        if self.supported_faults.is_empty() {
             return Err(
                 io::Error::other("none of the faults can be injected on this machine").into(),
             );
@@ -331,16 +339,16 @@ impl ChaosTest<'_> {
 
     /// Remounts a host's disk read-only or read-write. The remount fails while an exiting process
     /// still has a file open.
-    fn set_disk_read_only(&self, host: &str, sealed: bool) -> Result<(), HarnessError> {
+    fn set_disk_read_only(&self, host: &str, read_only: bool) -> Result<(), HarnessError> {
         let disk = self.lab.disk(host);
-        let only = if sealed {
+        let access_flag = if read_only {
             MsFlags::MS_RDONLY
         } else {
             MsFlags::empty()
         };
         for _ in 0..50 {
             let none: Option<&str> = None;
-            match mount(none, &disk, none, MsFlags::MS_REMOUNT | only, none) {
+            match mount(none, &disk, none, MsFlags::MS_REMOUNT | access_flag, none) {
                 Err(nix::Error::EBUSY) => std::thread::sleep(std::time::Duration::from_millis(10)),
                 done => return done.map_err(HarnessError::Disk),
             }
@@ -353,14 +361,14 @@ impl ChaosTest<'_> {
     /// Stalls disks once, or repeatedly for `for_ms`. A host that has just lost power has no disk
     /// to stall.
     fn stall_disks(&self, hosts: &[String], stop_ms: u64, for_ms: u64) -> Result<(), HarnessError> {
-        let how = StallTiming {
+        let timing = StallTiming {
             stop_ms,
             go_ms: 20,
             for_ms: for_ms.max(stop_ms),
         };
         let on = hosts.iter().filter(|host| self.lab.is_on(host));
         let on: Vec<String> = on.cloned().collect();
-        match self.lab.stop_disks(&on, how) {
+        match self.lab.stop_disks(&on, timing) {
             Err(e) => Ok(self.print_progress(&e.to_string())?),
             Ok(()) => Ok(()),
         }

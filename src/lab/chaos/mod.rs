@@ -180,8 +180,8 @@ impl Report {
 }
 
 /// Entry point of `systole lab chaos`. Returns the exit status.
-pub(super) fn main(words: &[&str]) -> u8 {
-    let args = match Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(words)) {
+pub(super) fn main(argv: &[&str]) -> u8 {
+    let args = match Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(argv)) {
         Ok(args) => args,
         Err(e) => {
             drop(e.print());
@@ -250,16 +250,16 @@ fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
         lab: &lab,
         cluster: &cluster,
         client: &client,
-        dice: StdRng::seed_from_u64(args.seed),
-        begun: Mono::now(),
+        rng: StdRng::seed_from_u64(args.seed),
+        started: Mono::now(),
         off_since: BTreeMap::new(),
-        gone_since: BTreeMap::new(),
-        disk_spoilt_at: BTreeMap::new(),
-        on_purpose: BTreeSet::new(),
-        possible: Vec::new(),
-        lasting: Vec::new(),
+        exited_since: BTreeMap::new(),
+        disk_failed_at: BTreeMap::new(),
+        killed_by_test: BTreeSet::new(),
+        supported_faults: Vec::new(),
+        active_faults: Vec::new(),
         writers: BTreeMap::new(),
-        seen: AuditState::default(),
+        audit_state: AuditState::default(),
         report: Report {
             seed: args.seed,
             hosts: args.hosts,
@@ -274,8 +274,8 @@ fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
 }
 
 /// Prints a timestamped progress line.
-fn print_progress_line(json: bool, begun: Mono, text: &str) -> io::Result<()> {
-    let at_s = Mono::now().since(begun) as f64 / 1000.0;
+fn print_progress_line(json: bool, started: Mono, text: &str) -> io::Result<()> {
+    let at_s = Mono::now().since(started) as f64 / 1000.0;
     let line = format!("{at_s:9.3}  {text}");
     if json {
         writeln!(io::stderr(), "{line}")
@@ -289,29 +289,29 @@ struct ChaosTest<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
     client: &'a WorkloadClient<'a>,
-    dice: StdRng,
-    begun: Mono,
+    rng: StdRng,
+    started: Mono,
     /// Powered-off hosts, with the time each was first seen off.
     off_since: BTreeMap<String, Mono>,
     /// Hosts whose daemon exited, with the time that was first seen.
-    gone_since: BTreeMap<String, Mono>,
+    exited_since: BTreeMap<String, Mono>,
     /// Last time each host's disk was seen to reject writes.
-    disk_spoilt_at: BTreeMap<String, Mono>,
+    disk_failed_at: BTreeMap<String, Mono>,
     /// Hosts whose daemon the test killed.
-    on_purpose: BTreeSet<String>,
+    killed_by_test: BTreeSet<String>,
     /// Faults that this machine supports.
-    possible: Vec<Fault>,
+    supported_faults: Vec<Fault>,
     /// Active faults, with the time at which each is healed.
-    lasting: Vec<(Mono, Fault, String)>,
+    active_faults: Vec<(Mono, Fault, String)>,
     /// Background writers on the hosts' disks.
     writers: BTreeMap<String, Job>,
-    seen: AuditState,
+    audit_state: AuditState,
     report: Report,
 }
 
 impl ChaosTest<'_> {
     fn print_progress(&self, text: &str) -> io::Result<()> {
-        print_progress_line(self.args.json, self.begun, text)
+        print_progress_line(self.args.json, self.started, text)
     }
 
     fn record_violation(&mut self, what: String) -> io::Result<()> {
@@ -321,15 +321,15 @@ impl ChaosTest<'_> {
     }
 
     fn random_below(&mut self, n: u64) -> u64 {
-        self.dice.random_range(0..n)
+        self.rng.random_range(0..n)
     }
 
     fn run(&mut self) -> Result<(), HarnessError> {
-        let end = self.begun.plus(self.args.minutes * 60_000);
+        let end = self.started.plus(self.args.minutes * 60_000);
         while Mono::now() < end && self.report.should_continue(self.args.rounds) {
             self.run_round()?;
         }
-        self.report.seconds = Mono::now().since(self.begun) / 1000;
+        self.report.seconds = Mono::now().since(self.started) / 1000;
         Ok(())
     }
 
@@ -340,7 +340,7 @@ impl ChaosTest<'_> {
         thread::scope(|scope| {
             let writer = scope.spawn(|| client.run(&stop));
             let mut next = Mono::now().plus(500 + self.random_below(2_000));
-            let broken = loop {
+            let injected = loop {
                 let now = Mono::now();
                 if now >= until {
                     break Ok(());
@@ -360,7 +360,7 @@ impl ChaosTest<'_> {
             let wrote = writer
                 .join()
                 .map_err(|_| io::Error::other("the client panicked"));
-            broken.and_then(|()| Ok(wrote?))
+            injected.and_then(|()| Ok(wrote?))
         })?;
         self.settle()?;
         self.report.rounds += 1;
@@ -370,7 +370,7 @@ impl ChaosTest<'_> {
     /// Heals all faults, waits for the cluster to recover fully, and audits it.
     fn settle(&mut self) -> Result<(), HarnessError> {
         let since = Mono::now();
-        for (_, fault, host) in std::mem::take(&mut self.lasting) {
+        for (_, fault, host) in std::mem::take(&mut self.active_faults) {
             self.heal(fault, &host)?;
         }
         while self.lab.names().iter().any(|host| !self.is_healthy(host)) {
@@ -378,13 +378,13 @@ impl ChaosTest<'_> {
             thread::sleep(TICK);
         }
         self.client.revert_operator_commands()?;
-        let wrong = self.audit(since);
+        let problem = self.audit(since);
         let took_ms = Mono::now().since(since);
         self.report.slowest_settling_ms = self.report.slowest_settling_ms.max(took_ms);
         let number = self.report.rounds + 1;
-        match wrong? {
-            Some(wrong) => {
-                self.record_violation(format!("round {number}: {wrong}"))?;
+        match problem? {
+            Some(problem) => {
+                self.record_violation(format!("round {number}: {problem}"))?;
                 self.dump_logs()?;
             }
             None => self.print_progress(&format!(
@@ -405,19 +405,19 @@ impl ChaosTest<'_> {
     fn supervise_hosts(&mut self, now: Mono) -> Result<(), HarnessError> {
         for host in self.lab.names() {
             if self.has_disk_fault(&host) {
-                self.disk_spoilt_at.insert(host, now);
+                self.disk_failed_at.insert(host, now);
             }
         }
-        let (due, rest) = std::mem::take(&mut self.lasting)
+        let (due, rest) = std::mem::take(&mut self.active_faults)
             .into_iter()
             .partition(|(end, ..)| *end <= now);
-        self.lasting = rest;
+        self.active_faults = rest;
         for (_, fault, host) in due {
             self.heal(fault, &host)?;
         }
         for host in self.lab.names() {
             if !self.lab.is_on(&host) {
-                self.gone_since.remove(&host);
+                self.exited_since.remove(&host);
                 let since = *self.off_since.entry(host.clone()).or_insert(now);
                 if now.since(since) >= 1_500 {
                     self.off_since.remove(&host);
@@ -429,13 +429,13 @@ impl ChaosTest<'_> {
                     self.start(&host)?;
                 }
             } else if !self.is_healthy(&host) {
-                let wanted = self.on_purpose.contains(&host);
-                if !self.gone_since.contains_key(&host) && !wanted {
+                let was_killed = self.killed_by_test.contains(&host);
+                if !self.exited_since.contains_key(&host) && !was_killed {
                     self.classify_daemon_exit(now, &host)?;
                 }
-                let since = *self.gone_since.entry(host.clone()).or_insert(now);
+                let since = *self.exited_since.entry(host.clone()).or_insert(now);
                 // Same restart delay as in our systemd unit.
-                if now.since(since) >= if wanted { 100 } else { 1_000 } {
+                if now.since(since) >= if was_killed { 100 } else { 1_000 } {
                     self.start(&host)?;
                 }
             }
@@ -452,8 +452,8 @@ impl ChaosTest<'_> {
             return self.print_progress(&format!("{host}: the guard killed the daemon"));
         }
         // The daemon takes a moment to exit, so the disk may be healed before the exit is seen.
-        let spoilt = self.disk_spoilt_at.get(host);
-        if spoilt.is_some_and(|at| now.since(*at) < 2_000) {
+        let failed_at = self.disk_failed_at.get(host);
+        if failed_at.is_some_and(|at| now.since(*at) < 2_000) {
             return self.print_progress(&format!(
                 "{host}: the daemon exited because disk writes failed"
             ));
@@ -462,8 +462,8 @@ impl ChaosTest<'_> {
     }
 
     fn start(&mut self, host: &str) -> Result<(), HarnessError> {
-        self.gone_since.remove(host);
-        self.on_purpose.remove(host);
+        self.exited_since.remove(host);
+        self.killed_by_test.remove(host);
         match self.cluster.start_daemon(host) {
             // The host lost power again in the meantime.
             Err(_) if !self.lab.is_on(host) => Ok(()),
@@ -472,8 +472,8 @@ impl ChaosTest<'_> {
     }
 
     fn has_disk_fault(&self, host: &str) -> bool {
-        let mut lasting = self.lasting.iter();
-        lasting.any(|(_, fault, at)| fault.fails_disk_writes() && at == host)
+        let mut active = self.active_faults.iter();
+        active.any(|(_, fault, at)| fault.fails_disk_writes() && at == host)
     }
 
     fn log_tail(&self, host: &str, lines: usize) -> String {
@@ -485,23 +485,23 @@ impl ChaosTest<'_> {
     /// Prints the tail of each host's log and saves the full logs, because the cause may be much
     /// earlier.
     fn dump_logs(&self) -> io::Result<()> {
-        let kept = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
-        std::fs::create_dir_all(&kept)?;
+        let log_dir = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
+        std::fs::create_dir_all(&log_dir)?;
         for host in self.lab.names() {
             let end = self.log_tail(&host, 40);
             writeln!(io::stderr(), "--- end of the log of {host}:\n{end}")?;
-            let whole = kept.join(format!("{host}.log"));
+            let whole = log_dir.join(format!("{host}.log"));
             std::fs::copy(self.lab.log(&host, "daemon"), whole)?;
         }
-        writeln!(io::stderr(), "--- full logs are in {}", kept.display())
+        writeln!(io::stderr(), "--- full logs are in {}", log_dir.display())
     }
 
     fn print_report(mut self) -> Result<bool, HarnessError> {
         let cut = |(_, text): &(u64, String)| text.ends_with("has no power");
         self.report.fenced = self.lab.switch_log().iter().filter(|one| cut(one)).count();
-        let (acknowledged, doubtful) = self.client.write_counts();
+        let (acknowledged, in_doubt) = self.client.write_counts();
         self.report.writes_acknowledged = acknowledged;
-        self.report.writes_in_doubt = doubtful;
+        self.report.writes_in_doubt = in_doubt;
         self.report.print(self.args.json)
     }
 

@@ -17,7 +17,7 @@ pub(super) const COUNTER_PROPERTY: &str = "chaos-count";
 /// Workload generator that acts as both client and operator.
 pub(super) struct WorkloadClient<'a> {
     cluster: &'a Cluster<'a>,
-    dice: Mutex<StdRng>,
+    rng: Mutex<StdRng>,
     acknowledged: AtomicU64,
     in_doubt: AtomicU64,
 }
@@ -26,7 +26,7 @@ impl<'a> WorkloadClient<'a> {
     pub(super) fn new(cluster: &'a Cluster<'a>, seed: u64) -> Self {
         Self {
             cluster,
-            dice: Mutex::new(StdRng::seed_from_u64(!seed)),
+            rng: Mutex::new(StdRng::seed_from_u64(!seed)),
             acknowledged: AtomicU64::new(0),
             in_doubt: AtomicU64::new(0),
         }
@@ -52,11 +52,11 @@ impl<'a> WorkloadClient<'a> {
     pub(super) fn run(&self, stop: &AtomicBool) {
         while !stop.load(Ordering::Relaxed) {
             let (host, what, target) = {
-                let mut dice = self.dice.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
                 let names = self.cluster.lab.names();
-                let mut pick = || names[dice.random_range(0..names.len())].clone();
+                let mut pick = || names[rng.random_range(0..names.len())].clone();
                 let (host, target) = (pick(), pick());
-                (host, dice.random_range(0..30), target)
+                (host, rng.random_range(0..30), target)
             };
             if self.cluster.lab.is_on(&host) {
                 match what {
@@ -71,9 +71,9 @@ impl<'a> WorkloadClient<'a> {
         }
     }
 
-    fn run_crm(&self, host: &str, words: &[&str]) {
+    fn run_crm(&self, host: &str, args: &[&str]) {
         // Failures are expected while faults are injected.
-        let _ = self.cluster.crm(host, words);
+        let _ = self.cluster.crm(host, args);
     }
 
     fn increment_counter(&self, host: &str) {

@@ -35,7 +35,7 @@ pub(super) struct OutageTest<'a> {
     logs: LogTailer<'a>,
     /// Powered-off hosts and hosts without a daemon, with the time each was first seen so.
     off_since: BTreeMap<String, Mono>,
-    gone_since: BTreeMap<String, Mono>,
+    exited_since: BTreeMap<String, Mono>,
     /// Harm to healthy hosts observed in this round.
     harm: Vec<Harm>,
 }
@@ -54,19 +54,19 @@ impl<'a> OutageTest<'a> {
         cluster: &'a Cluster<'a>,
         busy: bool,
     ) -> Result<Self, HarnessError> {
-        let watch = Self {
+        let test = Self {
             lab,
             cluster,
             busy,
             logs: LogTailer::new(lab),
             off_since: BTreeMap::new(),
-            gone_since: BTreeMap::new(),
+            exited_since: BTreeMap::new(),
             harm: Vec::new(),
         };
         for host in lab.names() {
-            watch.start_disk_load(&host)?;
+            test.start_disk_load(&host)?;
         }
-        Ok(watch)
+        Ok(test)
     }
 
     fn start_disk_load(&self, host: &str) -> Result<(), HarnessError> {
@@ -82,17 +82,17 @@ impl<'a> OutageTest<'a> {
         leader: bool,
         stall_ms: u64,
     ) -> Result<Round, HarnessError> {
-        let leads = self.await_leader()?;
-        let follow: Vec<String> = self
+        let current_leader = self.await_leader()?;
+        let followers: Vec<String> = self
             .lab
             .names()
             .into_iter()
-            .filter(|h| *h != leads)
+            .filter(|h| *h != current_leader)
             .collect();
         let lost = if leader {
-            leads
+            current_leader
         } else {
-            follow[number as usize / 2 % follow.len()].clone()
+            followers[number as usize / 2 % followers.len()].clone()
         };
         let others: Vec<String> = self
             .lab
@@ -101,11 +101,17 @@ impl<'a> OutageTest<'a> {
             .filter(|h| *h != lost)
             .collect();
         let other = &others[number as usize / 2 % others.len()];
-        let ours = self.create_address("lost", number, 101, &lost)?;
-        let theirs = self.create_address("other", number, 102, other)?;
-        let stay = [ours.constraint_id(), theirs.constraint_id()];
-        let words = ["-w", "configure", "delete", &stay[0], &stay[1]];
-        self.cluster.anywhere(&words)?;
+        let failing = self.create_address("lost", number, 101, &lost)?;
+        let healthy = self.create_address("other", number, 102, other)?;
+        let constraints = [failing.constraint_id(), healthy.constraint_id()];
+        let args = [
+            "-w",
+            "configure",
+            "delete",
+            &constraints[0],
+            &constraints[1],
+        ];
+        self.cluster.anywhere(&args)?;
         // Random delay, so that the fault is not in phase with any timer.
         thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
         let load = load_average();
@@ -117,8 +123,8 @@ impl<'a> OutageTest<'a> {
         }
         let fault_us = clock::boot_us();
         self.lab.crash(&lost)?;
-        let back = self.await_takeover(&ours, fault_us, stall_ms)?;
-        let outage = ours
+        let back = self.await_takeover(&failing, fault_us, stall_ms)?;
+        let outage = failing
             .prober
             .record()
             .silence(fault_us - 100_000, clock::boot_us());
@@ -127,23 +133,30 @@ impl<'a> OutageTest<'a> {
         self.start_disk_load(&lost)?;
         self.settle()?;
 
-        let silence = theirs
+        let gap = healthy
             .prober
             .record()
             .silence(fault_us - 100_000, clock::boot_us());
-        self.record_harm(&others, &ours, &theirs, fault_us);
-        let gone = [ours.id.clone(), theirs.id.clone()];
-        ours.prober.stop()?;
-        theirs.prober.stop()?;
-        let words = ["-F", "-w", "configure", "delete", &gone[0], &gone[1]];
-        self.cluster.anywhere(&words)?;
+        self.record_harm(&others, &failing, &healthy, fault_us);
+        let resources = [failing.id.clone(), healthy.id.clone()];
+        failing.prober.stop()?;
+        healthy.prober.stop()?;
+        let args = [
+            "-F",
+            "-w",
+            "configure",
+            "delete",
+            &resources[0],
+            &resources[1],
+        ];
+        self.cluster.anywhere(&args)?;
         Ok(Round {
             lost,
             leader,
             stall_ms,
             outage_ms: outage.ms(),
             back,
-            other_silence_ms: silence.ms(),
+            other_silence_ms: gap.ms(),
             harm: self.harm.clone(),
             load,
         })
@@ -152,16 +165,21 @@ impl<'a> OutageTest<'a> {
     /// Waits until all hosts agree on the leader, and returns it.
     fn await_leader(&self) -> Result<String, ClusterError> {
         let names = self.lab.names();
-        let said = || {
+        let reported_leaders = || {
             names
                 .iter()
                 .map(|host| self.cluster.leader(host))
                 .collect::<BTreeSet<_>>()
         };
-        let agreed = || said().len() == 1 && said().iter().all(Option::is_some);
+        let agreed =
+            || reported_leaders().len() == 1 && reported_leaders().iter().all(Option::is_some);
         self.cluster
             .wait("agreement on a leader", SETTLE_TIMEOUT_MS, agreed)?;
-        Ok(said().into_iter().flatten().next().unwrap_or_default())
+        Ok(reported_leaders()
+            .into_iter()
+            .flatten()
+            .next()
+            .unwrap_or_default())
     }
 
     /// Creates an address resource on a host and waits until it replies.
@@ -181,11 +199,11 @@ impl<'a> OutageTest<'a> {
             ip,
             id,
         };
-        let (id, there) = (&watched.id, watched.constraint_id());
+        let (id, constraint) = (&watched.id, watched.constraint_id());
         self.cluster.load(&format!(
             "primitive {id} ocf:systole:IPaddr2 params ip={ip} cidr_netmask=24 \
              op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor interval=10s timeout=20s\n\
-             location {there} {id} inf: {host}\n"
+             location {constraint} {id} inf: {host}\n"
         ))?;
         self.cluster
             .wait(&format!("{ip} on {host}"), SETTLE_TIMEOUT_MS, || {
@@ -197,26 +215,26 @@ impl<'a> OutageTest<'a> {
     /// Waits for the takeover. Returns whether another host replied steadily.
     fn await_takeover(
         &mut self,
-        ours: &ProbedAddress<'_>,
+        failing: &ProbedAddress<'_>,
         fault_us: u64,
         stall_ms: u64,
     ) -> Result<bool, HarnessError> {
-        let begun = Mono::now();
-        let (least, most) = (
-            begun.plus(stall_ms + STEADY_MS),
-            begun.plus(stall_ms + TAKEOVER_TIMEOUT_MS),
+        let started = Mono::now();
+        let (earliest, deadline) = (
+            started.plus(stall_ms + STEADY_MS),
+            started.plus(stall_ms + TAKEOVER_TIMEOUT_MS),
         );
         loop {
-            self.supervise_hosts(Some(&ours.host))?;
+            self.supervise_hosts(Some(&failing.host))?;
             let (now, now_us) = (Mono::now(), clock::boot_us());
-            let record = ours.prober.record();
-            let first = record.taken_over(fault_us, &ours.host);
+            let record = failing.prober.record();
+            let first = record.taken_over(fault_us, &failing.host);
             let steady = first.is_some_and(|first| now_us > first.at_us + STEADY_MS * 1000)
                 && record
                     .answers
                     .last()
                     .is_some_and(|last| now_us < last.at_us + 200_000);
-            if now >= most || (steady && now >= least) {
+            if now >= deadline || (steady && now >= earliest) {
                 return Ok(steady);
             }
             thread::sleep(TICK);
@@ -228,10 +246,11 @@ impl<'a> OutageTest<'a> {
         if self.is_settled(SETTLE_TIMEOUT_MS)? {
             return Ok(());
         }
-        let seen = self.lab.names().into_iter();
-        let seen = seen.map(|host| format!("{host} sees {}", self.cluster.online(&host).join(" ")));
+        let views = self.lab.names().into_iter();
+        let views =
+            views.map(|host| format!("{host} sees {}", self.cluster.online(&host).join(" ")));
         self.harm
-            .push(Harm::Unsettled(seen.collect::<Vec<_>>().join("; ")));
+            .push(Harm::Unsettled(views.collect::<Vec<_>>().join("; ")));
         self.save_logs()?;
         for host in self.lab.names() {
             self.lab.crash(&host)?;
@@ -270,7 +289,7 @@ impl<'a> OutageTest<'a> {
             }
             let runs = |job| self.lab.runs(&job);
             if !self.lab.is_on(&host) {
-                self.gone_since.remove(&host);
+                self.exited_since.remove(&host);
                 let since = *self.off_since.entry(host.clone()).or_insert(now);
                 if now.since(since) >= 1_500 {
                     self.off_since.remove(&host);
@@ -279,13 +298,13 @@ impl<'a> OutageTest<'a> {
                     self.start_disk_load(&host)?;
                 }
             } else if !self.cluster.daemon(&host).is_some_and(runs) {
-                let known = self.gone_since.contains_key(&host);
-                let since = *self.gone_since.entry(host.clone()).or_insert(now);
+                let known = self.exited_since.contains_key(&host);
+                let since = *self.exited_since.entry(host.clone()).or_insert(now);
                 if !known {
                     self.harm.push(Harm::DaemonEnded(host.clone()));
                 }
                 if now.since(since) >= 1_000 {
-                    self.gone_since.remove(&host);
+                    self.exited_since.remove(&host);
                     self.cluster.start_daemon(&host)?;
                 }
             }
@@ -297,16 +316,17 @@ impl<'a> OutageTest<'a> {
     fn record_harm(
         &mut self,
         others: &[String],
-        ours: &ProbedAddress<'_>,
-        theirs: &ProbedAddress<'_>,
+        failing: &ProbedAddress<'_>,
+        healthy: &ProbedAddress<'_>,
         fault_us: u64,
     ) {
-        let news = self.logs.new_suspicions().into_iter();
-        let without: BTreeSet<String> = news
+        let suspicions = self.logs.new_suspicions().into_iter();
+        let lost_lease: BTreeSet<String> = suspicions
             .filter(|(host, what)| others.contains(host) && what.starts_with(LEASE_LOST))
             .map(|(host, _)| host)
             .collect();
-        self.harm.extend(without.into_iter().map(Harm::LeaseLost));
+        self.harm
+            .extend(lost_lease.into_iter().map(Harm::LeaseLost));
         for (at_us, text) in self.lab.switch_log() {
             let cut = others
                 .iter()
@@ -315,19 +335,21 @@ impl<'a> OutageTest<'a> {
                 self.harm.push(Harm::Fenced(host.clone()));
             }
         }
-        let held = self.lab.held(&theirs.host, theirs.ip);
+        let held = self.lab.held(&healthy.host, healthy.ip);
         if held
             .iter()
             .any(|held| held.until_us.is_some_and(|until| until > fault_us))
         {
-            let here = self.lab.holders(theirs.ip) == [theirs.host.clone()];
+            let here = self.lab.holders(healthy.ip) == [healthy.host.clone()];
             let harm = if here { Harm::Stopped } else { Harm::Moved };
-            self.harm.push(harm(theirs.host.clone()));
+            self.harm.push(harm(healthy.host.clone()));
         }
-        for it in [ours, theirs] {
-            let twice = self.lab.held_twice(it.ip).into_iter();
-            for twice in twice.filter(|twice| twice.from_us > fault_us && twice.for_us >= 1000) {
-                let hosts = twice.hosts.join(" and ");
+        for it in [failing, healthy] {
+            let overlap = self.lab.held_twice(it.ip).into_iter();
+            for overlap in
+                overlap.filter(|overlap| overlap.from_us > fault_us && overlap.for_us >= 1000)
+            {
+                let hosts = overlap.hosts.join(" and ");
                 self.harm
                     .push(Harm::HeldTwice(format!("{} on {hosts}", it.ip)));
             }
@@ -336,15 +358,15 @@ impl<'a> OutageTest<'a> {
 
     /// Saves the full log of each host.
     pub(super) fn save_logs(&self) -> io::Result<()> {
-        let kept = std::env::temp_dir().join("systole-outages");
-        fs::create_dir_all(&kept)?;
+        let log_dir = std::env::temp_dir().join("systole-outages");
+        fs::create_dir_all(&log_dir)?;
         for host in self.lab.names() {
             fs::copy(
                 self.lab.log(&host, "daemon"),
-                kept.join(format!("{host}.log")),
+                log_dir.join(format!("{host}.log")),
             )?;
         }
-        writeln!(io::stderr(), "the logs so far are in {}", kept.display())
+        writeln!(io::stderr(), "the logs so far are in {}", log_dir.display())
     }
 }
 

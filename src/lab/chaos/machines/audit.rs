@@ -18,8 +18,8 @@ impl RealCluster<'_> {
             let on = self.active_on(resource);
             // Hosts are probed one at a time, so a moving resource can appear on both, but not in
             // two consecutive rounds.
-            let twice = on.len() > 1 && self.active_on(resource) == on;
-            twice.then(|| format!("{resource} is active on {}", on.join(" and ")))
+            let is_duplicated = on.len() > 1 && self.active_on(resource) == on;
+            is_duplicated.then(|| format!("{resource} is active on {}", on.join(" and ")))
         })
     }
 
@@ -32,12 +32,12 @@ impl RealCluster<'_> {
             };
             let nodes = status.child("nodes").into_iter();
             let mut nodes = nodes.flat_map(|nodes| nodes.children_named("node"));
-            let well = |node: &&Element| {
+            let is_healthy = |node: &&Element| {
                 node.get("online") == Some("true")
                     && node.get("unclean") != Some("true")
                     && node.get("standby") != Some("true")
             };
-            if let Some(node) = nodes.find(|node| !well(node)) {
+            if let Some(node) = nodes.find(|node| !is_healthy(node)) {
                 let name = node.get("name").unwrap_or_default();
                 return Some(format!(
                     "{host} does not report {name} as online and active"
@@ -45,13 +45,13 @@ impl RealCluster<'_> {
             }
         }
         let first = &self.hosts[0];
-        if let Err(why) = self.reach.run(first, &["settled"], 2 * COMMAND_TIMEOUT) {
+        if let Err(why) = self.shell.run(first, &["settled"], 2 * COMMAND_TIMEOUT) {
             return Some(format!("actions are still pending: {why}"));
         }
         let cibs = self
             .hosts
             .iter()
-            .map(|host| self.reach.run(host, &["cib"], COMMAND_TIMEOUT));
+            .map(|host| self.shell.run(host, &["cib"], COMMAND_TIMEOUT));
         let cibs: Vec<String> = match cibs.collect() {
             Ok(cibs) => cibs,
             Err(why) => return Some(why),
@@ -74,19 +74,19 @@ impl RealCluster<'_> {
             Ok(status) => status,
             Err(why) => return Some(why),
         };
-        let said = reported_locations(&status);
+        let reported = reported_locations(&status);
         self.resources.iter().find_map(|resource| {
-            let is = self.active_on(resource);
-            let said = said.get(resource).cloned().unwrap_or_default();
+            let actual = self.active_on(resource);
+            let reported = reported.get(resource).cloned().unwrap_or_default();
             // The hosts under test may be a subset of the cluster members.
-            let said: Vec<String> = said
+            let reported: Vec<String> = reported
                 .into_iter()
                 .filter(|on| self.hosts.contains(on))
                 .collect();
-            (is != said).then(|| {
+            (actual != reported).then(|| {
                 format!(
-                    "status reports that {resource} is on {said:?}, but its agent finds it on \
-                     {is:?}"
+                    "status reports that {resource} is on {reported:?}, but its agent finds it on \
+                     {actual:?}"
                 )
             })
         })
@@ -101,8 +101,8 @@ impl RealCluster<'_> {
             .descendants()
             .find(|e| e.is("nvpair") && e.get("name") == Some("chaos-count"));
         let value: u64 = pair.and_then(|e| e.get("value")?.parse().ok()).unwrap_or(0);
-        let sound = (acknowledged..=acknowledged + in_doubt).contains(&value);
-        (!sound).then(|| {
+        let is_consistent = (acknowledged..=acknowledged + in_doubt).contains(&value);
+        (!is_consistent).then(|| {
             format!(
                 "{acknowledged} writes were acknowledged and {in_doubt} are in doubt, but the \
                  counter is {value}"
@@ -145,11 +145,11 @@ impl RealCluster<'_> {
     }
 
     fn sample(&self, host: &str) -> Option<UsageSample> {
-        UsageSample::parse(&self.reach.run(host, &["sample"], COMMAND_TIMEOUT).ok()?)
+        UsageSample::parse(&self.shell.run(host, &["sample"], COMMAND_TIMEOUT).ok()?)
     }
 
     fn status(&self, host: &str) -> Result<Element, String> {
-        let text = self.reach.run(host, &["mon"], COMMAND_TIMEOUT)?;
+        let text = self.shell.run(host, &["mon"], COMMAND_TIMEOUT)?;
         parse(&text, &Limits::default())
             .map_err(|e| format!("{host}: crm_mon output is not valid XML: {e}"))
     }
@@ -157,8 +157,8 @@ impl RealCluster<'_> {
     /// Returns the hosts where the agent finds the resource active. Unreachable hosts are skipped.
     fn active_on(&self, resource: &str) -> Vec<String> {
         let active = |host: &&String| {
-            let answer = self.reach.run(host, &["active", resource], COMMAND_TIMEOUT);
-            answer.is_ok_and(|rc| ACTIVE_EXIT_CODES.contains(&rc.trim()))
+            let output = self.shell.run(host, &["active", resource], COMMAND_TIMEOUT);
+            output.is_ok_and(|rc| ACTIVE_EXIT_CODES.contains(&rc.trim()))
         };
         self.hosts.iter().filter(active).cloned().collect()
     }
@@ -168,14 +168,14 @@ impl RealCluster<'_> {
 /// fence devices.
 fn reported_locations(status: &Element) -> BTreeMap<String, Vec<String>> {
     let mut found = BTreeMap::new();
-    for part in status
+    for severity in status
         .child("resources")
         .into_iter()
         .flat_map(Element::children)
     {
-        let members: Vec<&Element> = match part.tag() {
-            "resource" => vec![part],
-            "group" => part.children_named("resource").collect(),
+        let members: Vec<&Element> = match severity.tag() {
+            "resource" => vec![severity],
+            "group" => severity.children_named("resource").collect(),
             _ => continue,
         };
         for resource in members {

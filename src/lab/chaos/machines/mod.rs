@@ -36,7 +36,7 @@ const SETTLE_TIMEOUT_MS: u64 = 600_000;
 /// An existing cluster under test.
 struct RealCluster<'a> {
     args: &'a Args,
-    reach: RemoteShell,
+    shell: RemoteShell,
     hosts: Vec<String>,
     /// Cluster communication ports, and one address per member.
     ports: String,
@@ -44,10 +44,10 @@ struct RealCluster<'a> {
     /// Single-instance resources, the targets of `fail-resource`.
     resources: Vec<String>,
     faults: Vec<Fault>,
-    dice: StdRng,
-    begun: Mono,
+    rng: StdRng,
+    started: Mono,
     /// End time of each host's current fault.
-    broken: BTreeMap<String, Mono>,
+    faulty_until: BTreeMap<String, Mono>,
     report: Report,
 }
 
@@ -74,32 +74,32 @@ impl<'a> RealCluster<'a> {
             [] => Fault::self_recovering(),
             some => some.to_vec(),
         };
-        let never: Vec<String> = faults
+        let unsupported: Vec<String> = faults
             .iter()
             .filter(|fault| !fault.supports_real_machines())
             .map(|fault| fault.name())
             .collect();
-        if !never.is_empty() {
+        if !unsupported.is_empty() {
             let all = Fault::value_variants().iter();
-            let can = all.filter(|fault| fault.supports_real_machines());
-            let can: Vec<String> = can.map(|fault| fault.name()).collect();
+            let supported = all.filter(|fault| fault.supports_real_machines());
+            let supported: Vec<String> = supported.map(|fault| fault.name()).collect();
             return Err(HarnessError::Machine(format!(
                 "these faults are only available in the lab: {}; real machines support --only {}",
-                never.join(", "),
-                can.join(",")
+                unsupported.join(", "),
+                supported.join(",")
             )));
         }
         let mut machines = Self {
             args,
-            reach: RemoteShell::new(&args.reach).map_err(HarnessError::Machine)?,
+            shell: RemoteShell::new(&args.reach).map_err(HarnessError::Machine)?,
             hosts: args.on.clone(),
             ports: String::new(),
             addresses: BTreeMap::new(),
             resources: Vec::new(),
             faults,
-            dice: StdRng::seed_from_u64(args.seed),
-            begun: Mono::now(),
-            broken: BTreeMap::new(),
+            rng: StdRng::seed_from_u64(args.seed),
+            started: Mono::now(),
+            faulty_until: BTreeMap::new(),
             report: Report {
                 seed: args.seed,
                 hosts: u8::try_from(args.on.len()).unwrap_or(u8::MAX),
@@ -114,14 +114,14 @@ impl<'a> RealCluster<'a> {
             .collect();
         programs.sort_unstable();
         programs.dedup();
-        let words: Vec<&str> = std::iter::once("look").chain(programs).collect();
+        let argv: Vec<&str> = std::iter::once("look").chain(programs).collect();
         for host in &machines.hosts {
-            machines.run_on(host, &words)?;
+            machines.run_on(host, &argv)?;
         }
         machines.discover()?;
-        if let Some(wrong) = machines.check_convergence() {
+        if let Some(problem) = machines.check_convergence() {
             return Err(HarnessError::Machine(format!(
-                "the cluster is unhealthy; refusing to inject faults: {wrong}"
+                "the cluster is unhealthy; refusing to inject faults: {problem}"
             )));
         }
         machines.report.fencing = machines.fencing_is_enabled();
@@ -145,17 +145,17 @@ impl<'a> RealCluster<'a> {
             }
         }
         self.ports = ports.into_iter().collect::<Vec<_>>().join(",");
-        let strangers = self
+        let non_members = self
             .hosts
             .iter()
             .filter(|host| !self.addresses.contains_key(*host));
-        let strangers: Vec<&str> = strangers.map(String::as_str).collect();
-        if !strangers.is_empty() {
+        let non_members: Vec<&str> = non_members.map(String::as_str).collect();
+        if !non_members.is_empty() {
             let members: Vec<&str> = self.addresses.keys().map(String::as_str).collect();
             return Err(HarnessError::Machine(format!(
                 "not a member of this cluster: {}; its members are {}; pass node names to --on, \
                  and use --reach to say how to connect",
-                strangers.join(", "),
+                non_members.join(", "),
                 members.join(", ")
             )));
         }
@@ -197,20 +197,20 @@ impl<'a> RealCluster<'a> {
     }
 
     fn print_progress(&self, text: &str) -> io::Result<()> {
-        super::print_progress_line(self.args.json, self.begun, text)
+        super::print_progress_line(self.args.json, self.started, text)
     }
 
-    fn run_on(&self, host: &str, words: &[&str]) -> Result<String, HarnessError> {
-        let answer = self.reach.run(host, words, COMMAND_TIMEOUT);
-        answer.map_err(HarnessError::Machine)
+    fn run_on(&self, host: &str, argv: &[&str]) -> Result<String, HarnessError> {
+        let output = self.shell.run(host, argv, COMMAND_TIMEOUT);
+        output.map_err(HarnessError::Machine)
     }
 
     /// Tries the command on each host in turn until one succeeds.
-    fn run_on_any_host(&self, words: &[&str]) -> Result<String, String> {
+    fn run_on_any_host(&self, argv: &[&str]) -> Result<String, String> {
         let mut last = String::new();
         for _ in 0..20 {
             for host in &self.hosts {
-                match self.reach.run(host, words, COMMAND_TIMEOUT) {
+                match self.shell.run(host, argv, COMMAND_TIMEOUT) {
                     Ok(out) => return Ok(out),
                     Err(why) => last = why,
                 }
@@ -229,31 +229,31 @@ impl<'a> RealCluster<'a> {
     }
 
     fn random_below(&mut self, n: usize) -> usize {
-        self.dice.random_range(0..n.max(1))
+        self.rng.random_range(0..n.max(1))
     }
 
     fn run(&mut self) -> Result<(), HarnessError> {
         let fenced = self.fencing_count();
-        let end = self.begun.plus(self.args.minutes * 60_000);
+        let end = self.started.plus(self.args.minutes * 60_000);
         while Mono::now() < end && self.report.should_continue(self.args.rounds) {
             self.run_round()?;
         }
         self.report.fenced = self.fencing_count().saturating_sub(fenced);
-        self.report.seconds = Mono::now().since(self.begun) / 1000;
+        self.report.seconds = Mono::now().since(self.started) / 1000;
         Ok(())
     }
 
     fn run_round(&mut self) -> Result<(), HarnessError> {
         let until = Mono::now().plus(self.args.round * 1000);
         let stop = AtomicBool::new(false);
-        let (reach, hosts) = (
+        let (shell, hosts) = (
             RemoteShell::new(&self.args.reach).map_err(HarnessError::Machine)?,
             self.hosts.clone(),
         );
-        let seed = self.dice.random();
+        let seed = self.rng.random();
         let counts = (AtomicU64::new(0), AtomicU64::new(0));
         thread::scope(|scope| {
-            scope.spawn(|| run_workload(&reach, &hosts, seed, &stop, &counts));
+            scope.spawn(|| run_workload(&shell, &hosts, seed, &stop, &counts));
             let mut next = Mono::now().plus(500);
             let mut done = Ok(());
             while done.is_ok() && Mono::now() < until {
@@ -274,26 +274,30 @@ impl<'a> RealCluster<'a> {
 
     /// Injects a random fault on a random host, provided that a majority stays healthy.
     fn inject_random_fault(&mut self, now: Mono) -> Result<(), HarnessError> {
-        self.broken.retain(|_, until| *until > now);
+        self.faulty_until.retain(|_, until| *until > now);
         let (fault, host) = (
             self.random_below(self.faults.len()),
             self.random_below(self.hosts.len()),
         );
         let (fault, host) = (self.faults[fault], self.hosts[host].clone());
-        let long_ms = 200 + self.random_below(7_800) as u64;
-        let part = self.random_below(100);
+        let duration_ms = 200 + self.random_below(7_800) as u64;
+        let severity = self.random_below(100);
         let which = self.random_below(self.resources.len());
-        if self.broken.contains_key(&host) || (self.broken.len() + 1) * 2 >= self.addresses.len() {
+        if self.faulty_until.contains_key(&host)
+            || (self.faulty_until.len() + 1) * 2 >= self.addresses.len()
+        {
             return Ok(());
         }
-        let ms = long_ms.to_string();
+        let ms = duration_ms.to_string();
         let peer = self.addresses.iter().find(|(name, _)| **name != host);
         let peer = peer.map(|(_, ip)| ip.clone()).unwrap_or_default();
         let name = fault.name();
-        let rough = fault.impairment(part as u64);
-        let shape = rough.map(|rough| rough.to_string()).unwrap_or_default();
+        let impairment = fault.impairment(severity as u64);
+        let shape = impairment
+            .map(|impairment| impairment.to_string())
+            .unwrap_or_default();
         let resource = self.resources.get(which).cloned();
-        let words: Vec<&str> = match fault {
+        let argv: Vec<&str> = match fault {
             Fault::KillDaemon | Fault::PowerOff => vec![&name],
             Fault::Cut | Fault::Deaf => vec![&name, &ms, &self.ports],
             Fault::FailResource => match &resource {
@@ -309,14 +313,14 @@ impl<'a> RealCluster<'a> {
         let for_ms = match fault {
             Fault::KillDaemon | Fault::FailResource => 2_000,
             Fault::PowerOff => 60_000,
-            _ => long_ms,
+            _ => duration_ms,
         };
         // This fails on a host that is fenced or powered off.
-        match self.reach.run(&host, &words, COMMAND_TIMEOUT) {
+        match self.shell.run(&host, &argv, COMMAND_TIMEOUT) {
             Ok(_) => {
-                self.broken.insert(host.clone(), now.plus(for_ms));
+                self.faulty_until.insert(host.clone(), now.plus(for_ms));
                 *self.report.faults.entry(name.clone()).or_default() += 1;
-                self.print_progress(&format!("{host}: {}", words.join(" ")))?;
+                self.print_progress(&format!("{host}: {}", argv.join(" ")))?;
             }
             Err(why) => self.print_progress(&format!("fault not injected: {why}"))?,
         }
@@ -329,13 +333,13 @@ impl<'a> RealCluster<'a> {
         self.revert_operator_commands()
             .map_err(HarnessError::Machine)?;
         let until = since.plus(SETTLE_TIMEOUT_MS);
-        let wrong = loop {
-            if let Some(never) = self.check_safety() {
-                break Some(never);
+        let problem = loop {
+            if let Some(violation) = self.check_safety() {
+                break Some(violation);
             }
-            let wrong = self.check_convergence();
-            if wrong.is_none() || Mono::now() >= until {
-                break wrong;
+            let problem = self.check_convergence();
+            if problem.is_none() || Mono::now() >= until {
+                break problem;
             }
             thread::sleep(Duration::from_millis(500));
         };
@@ -344,10 +348,10 @@ impl<'a> RealCluster<'a> {
         self.sample_usage();
         self.report.rounds += 1;
         let number = self.report.rounds;
-        match wrong {
-            Some(wrong) => {
-                self.print_progress(&format!("VIOLATION: round {number}: {wrong}"))?;
-                self.report.violations.push(wrong);
+        match problem {
+            Some(problem) => {
+                self.print_progress(&format!("VIOLATION: round {number}: {problem}"))?;
+                self.report.violations.push(problem);
             }
             None => self.print_progress(&format!(
                 "round {number}: settled and audited in {took_ms} ms"
@@ -360,25 +364,25 @@ impl<'a> RealCluster<'a> {
 /// Workload: a client that increments a counter, and an operator who puts nodes in standby and back
 /// online.
 fn run_workload(
-    reach: &RemoteShell,
+    shell: &RemoteShell,
     hosts: &[String],
     seed: u64,
     stop: &AtomicBool,
     (acknowledged, in_doubt): &(AtomicU64, AtomicU64),
 ) {
-    let mut dice = StdRng::seed_from_u64(seed);
+    let mut rng = StdRng::seed_from_u64(seed);
     while !stop.load(Ordering::Relaxed) {
-        let host = &hosts[dice.random_range(0..hosts.len())];
-        let target = &hosts[dice.random_range(0..hosts.len())];
-        let done = match dice.random_range(0..30) {
-            0 => reach
+        let host = &hosts[rng.random_range(0..hosts.len())];
+        let target = &hosts[rng.random_range(0..hosts.len())];
+        let done = match rng.random_range(0..30) {
+            0 => shell
                 .run(host, &["crm", "node", "standby", target], COMMAND_TIMEOUT)
                 .is_ok(),
-            1 | 2 => reach
+            1 | 2 => shell
                 .run(host, &["crm", "node", "online", target], COMMAND_TIMEOUT)
                 .is_ok(),
             _ => {
-                let done = reach.run(host, &["count"], COMMAND_TIMEOUT).is_ok();
+                let done = shell.run(host, &["count"], COMMAND_TIMEOUT).is_ok();
                 let counter = if done { acknowledged } else { in_doubt };
                 counter.fetch_add(1, Ordering::Relaxed);
                 done

@@ -16,7 +16,7 @@ const MAX_OUTPUT_BYTES: usize = 64 << 20;
 /// Remote shell command template, in which `{}` stands for the host name.
 #[derive(Debug)]
 pub(super) struct RemoteShell {
-    words: Vec<String>,
+    template: Vec<String>,
     runtime: Runtime,
 }
 
@@ -24,8 +24,8 @@ impl RemoteShell {
     /// # Errors
     /// Fails if the template has no `{}`, because every command would go to the same machine.
     pub(super) fn new(template: &str) -> Result<Self, String> {
-        let words: Vec<String> = template.split_whitespace().map(str::to_owned).collect();
-        if words.is_empty() || !words.iter().any(|word| word.contains("{}")) {
+        let parts: Vec<String> = template.split_whitespace().map(str::to_owned).collect();
+        if parts.is_empty() || !parts.iter().any(|word| word.contains("{}")) {
             return Err(format!(
                 "--reach `{template}` has no placeholder for the host name: add {{}}, as in `ssh \
                  root@{{}}`"
@@ -35,32 +35,30 @@ impl RemoteShell {
             .enable_all()
             .build()
             .map_err(|e| e.to_string())?;
-        Ok(Self { words, runtime })
+        Ok(Self {
+            template: parts,
+            runtime,
+        })
     }
 
     /// Runs a command on a machine and returns its standard output.
     ///
     /// # Errors
     /// Returns the error message from the machine or from the remote shell program.
-    pub(super) fn run(
-        &self,
-        host: &str,
-        words: &[&str],
-        limit: Duration,
-    ) -> Result<String, String> {
-        let failed = |why: String| format!("{host}: {}: {why}", words.join(" "));
+    pub(super) fn run(&self, host: &str, args: &[&str], limit: Duration) -> Result<String, String> {
+        let failed = |why: String| format!("{host}: {}: {why}", args.join(" "));
         // The remote shell program may join the arguments and pass them to a shell again.
         let plain = |c: char| c.is_ascii_alphanumeric() || "._:%=,@+-".contains(c);
-        if let Some(odd) = words.iter().find(|word| !word.chars().all(plain)) {
+        if let Some(unsafe_arg) = args.iter().find(|word| !word.chars().all(plain)) {
             return Err(failed(format!(
-                "`{odd}` contains characters that are unsafe in a shell"
+                "`{unsafe_arg}` contains characters that are unsafe in a shell"
             )));
         }
-        let mut way = self.words.iter().map(|word| word.replace("{}", host));
-        let mut spec = ProcessSpec::new(way.next().unwrap_or_default()).timeout(limit);
-        spec.args.extend(way.map(Into::into));
+        let mut command = self.template.iter().map(|word| word.replace("{}", host));
+        let mut spec = ProcessSpec::new(command.next().unwrap_or_default()).timeout(limit);
+        spec.args.extend(command.map(Into::into));
         spec.args.extend(["sh", "-s", "--"].map(Into::into));
-        spec.args.extend(words.iter().map(Into::into));
+        spec.args.extend(args.iter().map(Into::into));
         // ssh needs the environment to find its keys and its agent.
         spec.env = std::env::vars_os().collect();
         spec.stdin = Some(SCRIPT.into());
@@ -94,16 +92,16 @@ mod tests {
 
     #[test]
     fn rejects_shell_metacharacters_in_arguments() {
-        let reach = RemoteShell::new("env HOST={}").expect("it names the machine");
-        let second = Duration::from_secs(5);
-        let odd = reach.run("h1", &["fail-resource", "x;reboot"], second);
-        assert!(odd.is_err_and(|why| why.contains("`x;reboot`")));
+        let shell = RemoteShell::new("env HOST={}").expect("it names the machine");
+        let timeout = Duration::from_secs(5);
+        let result = shell.run("h1", &["fail-resource", "x;reboot"], timeout);
+        assert!(result.is_err_and(|why| why.contains("`x;reboot`")));
     }
 
     #[test]
     fn remote_error_includes_host_name() {
-        let reach = RemoteShell::new("env HOST={}").expect("it names the machine");
-        let why = reach.run("h1", &["no-such"], Duration::from_secs(5));
+        let shell = RemoteShell::new("env HOST={}").expect("it names the machine");
+        let why = shell.run("h1", &["no-such"], Duration::from_secs(5));
         assert_eq!(
             why,
             Err("h1: no-such: there is no fault no-such".to_owned())
