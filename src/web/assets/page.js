@@ -3,18 +3,18 @@
    changed, the current address is fetched again and what differs is put in place. What cannot be renewed is called old. */
 
 const root = document.documentElement;
-const LATE_MS = 2500, OLD_MS = 4000, TELL_MS = 5000;
+const LATE_MS = 2500, STALE_MS = 4000, ANNOUNCE_MS = 5000;
 /** @param {string} id */
-const by = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 root.dataset.script = "";
 
 /** Words are the server's, in the language of the page: attributes of #live. @param {string} key @param {string} value */
-const words = (key, value = "") => (document.getElementById("live")?.dataset[key] ?? "{}").replace("{}", value);
+const uiString = (key, value = "") => (document.getElementById("live")?.dataset[key] ?? "{}").replace("{}", value);
 
 /* ---- Times: the server writes UTC, people read their own. ---- */
 
-const speech = navigator.languages.find((one) => one.startsWith(root.lang)) ?? root.lang; // en-GB rather than en
-let ahead = 0; // how far this device's clock is before the server's
+const timeLocale = navigator.languages.find((one) => one.startsWith(root.lang)) ?? root.lang; // en-GB rather than en
+let clockOffset = 0; // how far this device's clock is before the server's
 
 /** @param {ParentNode} within */
 function localTimes(within) {
@@ -23,17 +23,17 @@ function localTimes(within) {
 		const then = new Date(one.dateTime), show = one.dataset.show;
 		if (isNaN(+then)) continue;
 		if (show === "left") {
-			const s = Math.max(0, Math.round((+then + ahead - Date.now()) / 1000));
+			const s = Math.max(0, Math.round((+then + clockOffset - Date.now()) / 1000));
 			const [h, m, rest] = [Math.floor(s / 3600), Math.floor(s / 60) % 60, String(s % 60).padStart(2, "0")];
-			one.textContent = words("left", h ? `${h}:${String(m).padStart(2, "0")}:${rest}` : `${m}:${rest}`);
+			one.textContent = uiString("left", h ? `${h}:${String(m).padStart(2, "0")}:${rest}` : `${m}:${rest}`);
 			if (!s && !("over" in one.dataset)) { // nothing but time has changed, so nobody tells
 				one.dataset.over = "";
-				setTimeout(renew, 1500);
+				setTimeout(refresh, 1500);
 			}
 			continue;
 		}
-		const now = new Date(Date.now() - ahead), today = then.toDateString() === now.toDateString();
-		one.textContent = new Intl.DateTimeFormat(speech, {
+		const now = new Date(Date.now() - clockOffset), today = then.toDateString() === now.toDateString();
+		one.textContent = new Intl.DateTimeFormat(timeLocale, {
 			...(show === "short" && !today ? {} : { hourCycle: "h23", hour: "2-digit", minute: "2-digit" }),
 			...(show === "clock" || show === "ms" ? { second: "2-digit" } : {}),
 			...(show === "ms" ? { fractionalSecondDigits: 3 } : {}),
@@ -58,83 +58,83 @@ function key(node) {
 	return first?.getAttribute("href") ?? first?.getAttribute("datetime") ?? "";
 }
 /** @param {Node} old @param {Node} fresh */
-function become(old, fresh) {
+function morph(old, fresh) {
 	if (old.isEqualNode(fresh)) return;
 	if (!(old instanceof Element) || !(fresh instanceof Element)) {
 		old.nodeValue = fresh.nodeValue;
 		return;
 	}
-	const theirs = old.nodeName === "DETAILS" ? "open" : ""; // opened or closed by who reads
+	const userAttribute = old.nodeName === "DETAILS" ? "open" : ""; // opened or closed by who reads
 	for (const { name } of [...old.attributes])
-		if (name !== theirs && !fresh.hasAttribute(name)) old.removeAttribute(name);
+		if (name !== userAttribute && !fresh.hasAttribute(name)) old.removeAttribute(name);
 	for (const { name, value } of fresh.attributes)
-		if (name !== theirs && old.getAttribute(name) !== value) old.setAttribute(name, value);
+		if (name !== userAttribute && old.getAttribute(name) !== value) old.setAttribute(name, value);
 
 	/** @type {Map<string, ChildNode[]>} */
 	const known = new Map();
 	/** @param {Node} child */
-	const those = (child) => {
+	const candidates = (child) => {
 		const name = `${child.nodeName} ${key(child)}`;
 		return known.get(name) ?? known.set(name, []).get(name) ?? [];
 	};
-	for (const child of old.childNodes) those(child).push(child);
-	const pairs = [...fresh.childNodes].map((child) => ({ child, found: those(child).shift() }));
+	for (const child of old.childNodes) candidates(child).push(child);
+	const pairs = [...fresh.childNodes].map((child) => ({ child, found: candidates(child).shift() }));
 	for (const gone of [...known.values()].flat()) gone.remove();
 	let at = old.firstChild;
 	for (const { child, found } of pairs) {
 		if (found && found === at) at = at.nextSibling;
 		else old.insertBefore(found ?? child, at);
-		if (found) become(found, child);
+		if (found) morph(found, child);
 	}
 }
 
-/** Fetches the main part of a page. @param {string} address @param {RequestInit} [how] */
-async function part(address, how = {}) {
-	const answer = await fetch(address, { cache: "no-store", signal: AbortSignal.timeout(30000), ...how, headers: { "X-Part": "main" } });
-	if (!writes() && (answer.status === 401 || new URL(answer.url).pathname === "/login")) location.reload();
-	const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+/** Fetches the main part of a page. @param {string} address @param {RequestInit} [init] */
+async function fetchMain(address, init = {}) {
+	const response = await fetch(address, { cache: "no-store", signal: AbortSignal.timeout(30000), ...init, headers: { "X-Part": "main" } });
+	if (!hasUnsavedText() && (response.status === 401 || new URL(response.url).pathname === "/login")) location.reload();
+	const page = new DOMParser().parseFromString(await response.text(), "text/html");
 	const main = page.getElementById("main");
-	if (!main) throw new Error(`no page: ${answer.status}`); // errors are pages, too
+	if (!main) throw new Error(`no page: ${response.status}`); // errors are pages, too
 	localTimes(main);
-	return { main, title: page.title, done: answer.redirected };
+	return { main, title: page.title, done: response.redirected };
 }
 
 /* ---- Told aloud: at most a sentence every five seconds; a service that went down at once. ---- */
 
-let toldAt = 0, toTell = "";
+let announcedAt = 0, pendingAnnouncement = "";
 /** @param {string} text */
-function tell(text) {
-	if (!toTell) setTimeout(() => {
-		by("say").textContent = toTell;
-		toTell = "";
-		toldAt = Date.now();
-	}, Math.max(0, toldAt + TELL_MS - Date.now()));
-	toTell = text;
+function announce(text) {
+	if (!pendingAnnouncement) setTimeout(() => {
+		byId("say").textContent = pendingAnnouncement;
+		pendingAnnouncement = "";
+		announcedAt = Date.now();
+	}, Math.max(0, announcedAt + ANNOUNCE_MS - Date.now()));
+	pendingAnnouncement = text;
 }
 
 /* ---- Live ---- */
 
-let heardAt = Date.now();
-let behindSince = 0; // when something changed that is not shown yet
+let lastEventAt = Date.now();
+let outdatedSince = 0; // when something changed that is not shown yet
 let fetching = false, again = false;
 
-function clockAgainst() {
-	const at = Date.parse(by("main").dataset.at ?? "");
-	if (at) ahead = Date.now() - at;
+function syncClock() {
+	const at = Date.parse(byId("main").dataset.at ?? "");
+	if (at) clockOffset = Date.now() - at;
 }
 
-async function renew() {
+async function refresh() {
 	again = true;
-	behindSince ||= Date.now();
+	outdatedSince ||= Date.now();
 	if (fetching) return;
 	fetching = true;
 	while (again) {
 		again = false;
 		try {
-			const { main, title } = await part(by("main").dataset.from ?? location.href, { signal: AbortSignal.timeout(8000) });
-			if ("live" in by("main").dataset) show(main, title);
-			else around(main);
-			if (!again) behindSince = 0;
+			const { main, title } = await fetchMain(byId("main").dataset.from ?? location.href, { signal: AbortSignal.timeout(8000) });
+			if ("live" in byId("main").dataset) show(main, title);
+			else refreshBanners(main);
+			if (!again) outdatedSince = 0;
 		} catch {
 			again = true;
 		}
@@ -145,9 +145,9 @@ async function renew() {
 }
 
 /** Where somebody writes, only what is around it is renewed. @param {HTMLElement} fresh */
-function around(fresh) {
-	const main = by("main"), [old, now] = [main, fresh].map((one) => one.querySelector("#trial"));
-	if (old && now) become(old, now);
+function refreshBanners(fresh) {
+	const main = byId("main"), [old, now] = [main, fresh].map((one) => one.querySelector("#trial"));
+	if (old && now) morph(old, now);
 	else if (now) main.prepend(now);
 	else old?.remove();
 	const moved = document.getElementById("moved");
@@ -156,36 +156,36 @@ function around(fresh) {
 
 /** @param {HTMLElement} fresh @param {string} title */
 function show(fresh, title) {
-	const main = by("main"), focus = /** @type {HTMLElement | null} */ (document.activeElement);
+	const main = byId("main"), focus = /** @type {HTMLElement | null} */ (document.activeElement);
 	const piece = main.contains(focus) ? focus?.closest("[id]")?.id : undefined;
 	const text = () => main.querySelector("h1")?.textContent ?? "";
 	const before = text(), down = Number(main.dataset.down);
-	become(main, fresh);
-	clockAgainst();
+	morph(main, fresh);
+	syncClock();
 	document.title = title;
 	if (piece && document.activeElement === document.body) {
 		const place = focus?.isConnected ? focus : document.getElementById(piece) ?? main; // if it is gone, stay near it
 		if (place !== focus) place.tabIndex = -1;
 		place.focus({ preventScroll: true });
 	}
-	if (Number(main.dataset.down) > down) by("alarm").textContent = text();
-	else if (text() !== before) tell(text());
+	if (Number(main.dataset.down) > down) byId("alarm").textContent = text();
+	else if (text() !== before) announce(text());
 }
 
-function age() {
-	const live = document.getElementById("live"), old = by("old");
-	if (!live || rests()) return;
-	const silent = Date.now() - Math.min(heardAt, behindSince || Infinity);
-	const is = silent < LATE_MS ? "live" : silent < OLD_MS ? "late" : "old";
-	const s = Math.round(silent / 1000), [unit, count] = s < 120 ? ["second", s] : ["minute", Math.round(s / 60)];
+function updateAge() {
+	const live = document.getElementById("live"), old = byId("old");
+	if (!live || isSuspended()) return;
+	const silentMs = Date.now() - Math.min(lastEventAt, outdatedSince || Infinity);
+	const is = silentMs < LATE_MS ? "live" : silentMs < STALE_MS ? "late" : "old";
+	const s = Math.round(silentMs / 1000), [unit, count] = s < 120 ? ["second", s] : ["minute", Math.round(s / 60)];
 	const span = new Intl.NumberFormat(root.lang, { style: "unit", unit: String(unit), unitDisplay: "short" }).format(Number(count));
-	const text = words(is, span);
+	const text = uiString(is, span);
 	const [sign, label] = [live.querySelector("use"), live.querySelector("span")];
 	if (label && label.textContent !== text) label.textContent = text;
 	if (is === "old") /** @type {HTMLElement} */ (old.querySelector("span")).textContent = span;
 	if (live.dataset.is === is) return;
-	if (is === "old") tell(words("tellOld"));
-	else if (root.dataset.age === "old") tell(words("tellLive"));
+	if (is === "old") announce(uiString("tellOld"));
+	else if (root.dataset.age === "old") announce(uiString("tellLive"));
 	live.dataset.is = root.dataset.age = is;
 	old.hidden = is !== "old";
 	sign?.setAttribute("href", is === "live" ? "#i-beat" : "#i-flat");
@@ -194,35 +194,35 @@ function age() {
 /** @type {EventSource | undefined} */
 let stream;
 /** Without TLS browsers have six connections to a machine, and each stream keeps one: hidden pages go without. */
-const rests = () => document.hidden && location.protocol === "http:";
+const isSuspended = () => document.hidden && location.protocol === "http:";
 
-function listen() {
+function subscribe() {
 	stream?.close();
-	if (rests()) return;
+	if (isSuspended()) return;
 	const events = stream = new EventSource("/api/v1/events");
-	const heard = () => {
-		heardAt = Date.now();
-		age();
+	const onEvent = () => {
+		lastEventAt = Date.now();
+		updateAge();
 	};
 	const changed = () => {
-		heard();
-		by("live").classList.add("beat");
-		renew();
+		onEvent();
+		byId("live").classList.add("beat");
+		refresh();
 	};
 	for (const type of ["status", "reset", "page"]) events.addEventListener(type, changed);
-	events.addEventListener("node", heard); // comes every second
+	events.addEventListener("node", onEvent); // comes every second
 	events.addEventListener("open", changed); // what was missed meanwhile
 	events.addEventListener("error", () => {
 		if (events.readyState !== EventSource.CLOSED || events !== stream) return;
-		setTimeout(listen, 5000);
+		setTimeout(subscribe, 5000);
 		// Whose login has ended is led to the next one; who writes keeps the text, and would only ask in vain.
-		if (!writes()) renew();
+		if (!hasUnsavedText()) refresh();
 	});
 }
 
 /* ---- Plans before actions: the page that a link leads to, shown beside this one. Its form is sent as any form. ---- */
 
-const dialog = /** @type {HTMLDialogElement} */ (by("dialog"));
+const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
 
 addEventListener("click", async (event) => {
 	const target = /** @type {Element} */ (event.target);
@@ -242,11 +242,11 @@ addEventListener("click", async (event) => {
 		event.preventDefault();
 		link.setAttribute("aria-busy", "true");
 		try {
-			const { main } = await part(link.href);
+			const { main } = await fetchMain(link.href);
 			main.querySelector("#trial")?.remove(); // the page below has it
 			dialog.replaceChildren(...main.childNodes);
 			dialog.showModal();
-			by("plan-title")?.focus(); // first what it means, then what can be done
+			byId("plan-title")?.focus(); // first what it means, then what can be done
 		} catch {
 			location.assign(link.href);
 		}
@@ -255,24 +255,24 @@ addEventListener("click", async (event) => {
 });
 
 /* A form with data-plan shows what it would do half a second after the last change. The server compares what was shown. */
-let waits = 0, asked = new AbortController();
+let previewTimer = 0, previewRequest = new AbortController();
 addEventListener("input", (event) => {
 	const field = /** @type {HTMLInputElement} */ (event.target);
 	const form = /** @type {HTMLFormElement | null} */ (field.closest("form[data-plan]"));
-	if (field.id === "text") number();
+	if (field.id === "text") renumberLines();
 	if (!form || field.closest("#plan")) return;
 	const plan = form.querySelector("#plan");
 	plan?.setAttribute("aria-busy", "true");
-	clearTimeout(waits);
-	asked.abort();
-	waits = setTimeout(async () => {
-		asked = new AbortController();
+	clearTimeout(previewTimer);
+	previewRequest.abort();
+	previewTimer = setTimeout(async () => {
+		previewRequest = new AbortController();
 		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
 		try {
-			const { main } = await part(form.dataset.plan ?? "", { method: "POST", body, signal: asked.signal });
+			const { main } = await fetchMain(form.dataset.plan ?? "", { method: "POST", body, signal: previewRequest.signal });
 			for (const id of ["answer", "asks", "plan"]) {
 				const [old, fresh] = [form.closest("dialog, main")?.querySelector(`#${id}`), main.querySelector(`#${id}`)];
-				if (old && fresh) become(old, fresh);
+				if (old && fresh) morph(old, fresh);
 			}
 			const wrong = [...main.querySelectorAll("#lines .bad")].map((one) => one.textContent);
 			for (const one of form.querySelectorAll("#lines li")) one.classList.toggle("bad", wrong.includes(one.textContent));
@@ -285,8 +285,8 @@ addEventListener("input", (event) => {
 
 const text = /** @type {HTMLTextAreaElement | null} */ (document.getElementById("text"));
 
-function number() {
-	const lines = by("lines"), wanted = text?.value.split("\n").length ?? 0;
+function renumberLines() {
+	const lines = byId("lines"), wanted = text?.value.split("\n").length ?? 0;
 	while (lines.children.length > wanted) lines.lastElementChild?.remove();
 	while (lines.children.length < wanted) lines.append(Object.assign(document.createElement("li"), { textContent: String(lines.children.length + 1) }));
 	if (text) text.rows = wanted;
@@ -300,81 +300,81 @@ function goTo(line, column, length) {
 }
 
 /* Tab completes, as at a prompt. Escape, then Tab leaves the field. Keys stay in it: a reader hears which word is chosen. */
-const offered = document.getElementById("words");
-let leaves = false, from = 0, asks = 0;
-const options = () => [...(offered?.children ?? [])];
+const completionList = document.getElementById("words");
+let tabLeavesField = false, from = 0, completionSerial = 0;
+const options = () => [...(completionList?.children ?? [])];
 function choose(/** @type {Element | undefined} */ one) {
 	for (const other of options()) other.setAttribute("aria-selected", String(other === one));
 	one?.scrollIntoView({ block: "nearest" });
 	if (one) text?.setAttribute("aria-activedescendant", one.id);
 	else text?.removeAttribute("aria-activedescendant");
 }
-function fold() {
-	asks++;
-	if (offered) offered.hidden = true;
+function closeCompletions() {
+	completionSerial++;
+	if (completionList) completionList.hidden = true;
 	choose(undefined);
 }
 /** @param {string} word @param {boolean} whole */
-function put(word, whole) {
+function insertCompletion(word, whole) {
 	const end = whole && !/[=:]$/.test(word) ? " " : "";
 	text?.setSelectionRange(from, text.selectionStart);
 	// Only so the browser's own "undo" knows of it.
 	if (!document.execCommand("insertText", false, word + end)) text?.setRangeText(word + end, from, text.selectionStart, "end");
-	fold();
+	closeCompletions();
 }
 async function complete() {
-	if (!text || !offered) return;
-	const at = text.selectionStart, mine = ++asks;
-	const answer = await fetch("/api/v1/completions", {
+	if (!text || !completionList) return;
+	const at = text.selectionStart, mine = ++completionSerial;
+	const response = await fetch("/api/v1/completions", {
 		method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ text: text.value, at }),
 	}).catch(() => undefined);
-	if (!answer?.ok || mine !== asks || text.selectionStart !== at) return;
-	const found = await answer.json(), /** @type {any[]} */ words = found.words;
+	if (!response?.ok || mine !== completionSerial || text.selectionStart !== at) return;
+	const found = await response.json(), /** @type {any[]} */ words = found.words;
 	from = found.from;
-	if (words.length < 2) return void (words[0] && put(words[0].text, true));
+	if (words.length < 2) return void (words[0] && insertCompletion(words[0].text, true));
 	const typed = text.value.slice(from, at);
 	let common = words[0].text;
 	for (const { text: word } of words) while (!word.startsWith(common)) common = common.slice(0, -1);
-	if (common.length > typed.length && common.startsWith(typed)) return void (put(common, false), complete());
-	offered.replaceChildren(...words.map((word, at) => {
+	if (common.length > typed.length && common.startsWith(typed)) return void (insertCompletion(common, false), complete());
+	completionList.replaceChildren(...words.map((word, at) => {
 		const one = Object.assign(document.createElement("li"), { id: `word-${at}`, role: "option" });
 		const rest = [word.help, word.default && `= ${word.default}`, word.unit].filter(Boolean).join(", ");
 		one.append(Object.assign(document.createElement("b"), { textContent: word.text }), " ", rest);
 		one.dataset.word = word.text;
 		return one;
 	}));
-	const line = text.value.slice(0, at).split("\n").length, place = /** @type {HTMLElement | undefined} */ (by("lines").children[line - 1]);
-	offered.style.top = `${(place?.offsetTop ?? 0) + (place?.offsetHeight ?? 0)}px`;
-	offered.hidden = false;
+	const line = text.value.slice(0, at).split("\n").length, place = /** @type {HTMLElement | undefined} */ (byId("lines").children[line - 1]);
+	completionList.style.top = `${(place?.offsetTop ?? 0) + (place?.offsetHeight ?? 0)}px`;
+	completionList.hidden = false;
 	choose(options()[0]);
 }
 text?.addEventListener("keydown", (event) => {
-	const open = !offered?.hidden, all = options();
+	const open = !completionList?.hidden, all = options();
 	const chosen = all.findIndex((one) => one.ariaSelected === "true");
 	const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
 	if (event.key === "Escape") {
-		leaves = true;
-		fold();
-	} else if (event.key === "Tab" && (leaves || event.shiftKey || event.ctrlKey || event.altKey)) {
-		leaves = false;
-		return fold();
+		tabLeavesField = true;
+		closeCompletions();
+	} else if (event.key === "Tab" && (tabLeavesField || event.shiftKey || event.ctrlKey || event.altKey)) {
+		tabLeavesField = false;
+		return closeCompletions();
 	} else if (open && step) choose(all[(chosen + step + all.length) % all.length]);
-	else if (open && /^(Tab|Enter)$/.test(event.key)) put(/** @type {HTMLElement} */ (all[chosen]).dataset.word ?? "", true);
+	else if (open && /^(Tab|Enter)$/.test(event.key)) insertCompletion(/** @type {HTMLElement} */ (all[chosen]).dataset.word ?? "", true);
 	else if (event.key === "Tab") complete();
-	else return void (leaves = false);
+	else return void (tabLeavesField = false);
 	event.preventDefault();
 });
-text?.addEventListener("input", fold);
-text?.addEventListener("blur", fold);
-offered?.addEventListener("mousedown", (event) => {
+text?.addEventListener("input", closeCompletions);
+text?.addEventListener("blur", closeCompletions);
+completionList?.addEventListener("mousedown", (event) => {
 	event.preventDefault(); // the field keeps the focus
 	const one = /** @type {HTMLElement | null} */ (/** @type {Element} */ (event.target).closest("[data-word]"));
-	if (one) put(one.dataset.word ?? "", true);
+	if (one) insertCompletion(one.dataset.word ?? "", true);
 });
 
 let sent = false;
 /** Whether there is a text that would be lost. */
-const writes = () => text && !sent && ("changed" in text.dataset || text.value !== text.defaultValue);
+const hasUnsavedText = () => text && !sent && ("changed" in text.dataset || text.value !== text.defaultValue);
 addEventListener("submit", async (event) => {
 	const form = /** @type {HTMLFormElement} */ (event.target), button = /** @type {HTMLButtonElement | null} */ (event.submitter);
 	if (text && form.contains(text) && button?.matches(".do") && form.dataset.plan) {
@@ -386,65 +386,65 @@ addEventListener("submit", async (event) => {
 	event.preventDefault(); // what somebody writes below stays
 	const body = new URLSearchParams(/** @type {any} */ (new FormData(form, button)));
 	button.disabled = true; // who presses twice means it once
-	const answer = await part(form.action, { method: "POST", body }).catch(() => undefined);
-	const failed = answer ? !answer.done && answer.main.dataset.failed !== undefined && answer.main.querySelector("h1")?.textContent : words("tellOld");
+	const response = await fetchMain(form.action, { method: "POST", body }).catch(() => undefined);
+	const failed = response ? !response.done && response.main.dataset.failed !== undefined && response.main.querySelector("h1")?.textContent : uiString("tellOld");
 	button.disabled = false;
-	renew();
+	refresh();
 	// Whoever pressed it must not believe that the change is kept. Whoever has gone on to another page ended the question by that, and
 	// this page is gone in a moment.
 	if (failed) setTimeout(() => alert(failed), 500);
 });
 /** @param {HTMLFormElement} form @param {HTMLButtonElement} button */
 async function commit(form, button) {
-	clearTimeout(waits);
-	asked.abort();
+	clearTimeout(previewTimer);
+	previewRequest.abort();
 	let why = "unsent";
 	button.disabled = true;
 	try {
 		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
-		const answer = await fetch(form.action, { method: "POST", body, headers: { "X-Part": "main" }, signal: AbortSignal.timeout(35000) });
-		if (answer.status === 401) why = "login";
-		if (answer.redirected) { // it was done
+		const response = await fetch(form.action, { method: "POST", body, headers: { "X-Part": "main" }, signal: AbortSignal.timeout(35000) });
+		if (response.status === 401) why = "login";
+		if (response.redirected) { // it was done
 			sent = true;
-			return location.assign(answer.url);
+			return location.assign(response.url);
 		}
-		const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+		const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
 		localTimes(fresh);
-		if (!fresh.getElementById("answer")) throw new Error(`no page: ${answer.status}`);
+		if (!fresh.getElementById("answer")) throw new Error(`no page: ${response.status}`);
 		for (const id of ["answer", "plan"]) {
-			const [old, now] = [by(id), fresh.getElementById(id)];
-			if (old && now) become(old, now);
+			const [old, now] = [byId(id), fresh.getElementById(id)];
+			if (old && now) morph(old, now);
 		}
 	} catch {
 		const title = document.querySelector("h1");
-		if (title) title.textContent = words(why);
+		if (title) title.textContent = uiString(why);
 	}
 	document.querySelector("h1")?.scrollIntoView({ block: "center" });
 	button.disabled = false;
 }
 addEventListener("beforeunload", (event) => {
-	if (writes()) event.preventDefault();
+	if (hasUnsavedText()) event.preventDefault();
 });
 
 /* ---- Begin ---- */
 
-clockAgainst();
+syncClock();
 localTimes(document);
-by("live")?.addEventListener("animationend", () => by("live").classList.remove("beat"));
+byId("live")?.addEventListener("animationend", () => byId("live").classList.remove("beat"));
 if (document.getElementById("live")) {
-	listen();
-	setInterval(age, 500);
+	subscribe();
+	setInterval(updateAge, 500);
 	setInterval(() => document.querySelector("time[data-show=left]") && localTimes(document), 1000);
-	addEventListener("pageshow", (event) => void (event.persisted && renew()));
+	addEventListener("pageshow", (event) => void (event.persisted && refresh()));
 	document.addEventListener("visibilitychange", () => {
 		if (location.protocol === "http:") {
-			if (!document.hidden) heardAt = Date.now();
-			listen();
+			if (!document.hidden) lastEventAt = Date.now();
+			subscribe();
 		}
-		age();
+		updateAge();
 	});
 	setInterval(() => { // a connection that was cut is silent, and not closed
-		if (rests()) renew();
-		else if (Date.now() - heardAt > 10000) listen();
+		if (isSuspended()) refresh();
+		else if (Date.now() - lastEventAt > 10000) subscribe();
 	}, 10000);
 }
