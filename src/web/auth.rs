@@ -1,7 +1,7 @@
 //! Authentication of web requests. Local users are identified by the kernel's owner of their TCP
-//! connection, so a user who connects with `ssh -L` is their login user on this host and needs no
-//! further login. Remote clients have passed the admission check (`remote_access/admission.rs`) and are identified by
-//! their access token.
+//! connection, so a user who connects through `ssh -L` is identified by their account on this host
+//! and needs no further login. Remote clients have passed the admission check
+//! (`remote_access/admission.rs`) and are identified by their access token.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -62,7 +62,7 @@ pub(super) struct WebRequest {
     origin: String,
     /// The requested path.
     pub(super) path: String,
-    /// Whether the script requests only the main part of the page.
+    /// Whether the page script requests only the `main` element (header `X-Part: main`).
     pub(super) main_only: bool,
     /// The colour theme that the user chose.
     pub(super) theme: Option<&'static str>,
@@ -162,8 +162,8 @@ impl WebRequest {
         self.auth.is_some()
     }
 
-    /// Rejects cross-site request forgery. API clients send no origin headers, and other sites
-    /// cannot send requests through them.
+    /// Rejects cross-site request forgery. A local request without origin headers is accepted: it
+    /// comes from a client such as curl, which another site cannot control.
     ///
     /// # Errors
     /// Why the request is rejected.
@@ -284,7 +284,7 @@ impl WebRequest {
     }
 }
 
-/// Returns whether this is a loopback host name. Any port is allowed, since a tunnel may use a
+/// Returns whether `host` is a loopback host name. Any port is allowed, since a tunnel may use a
 /// different one.
 fn is_loopback_host(host: &str) -> bool {
     let end = host.rfind(':').filter(|at| !host[*at..].contains(']'));

@@ -1,5 +1,6 @@
-//! Loads the decisions made before this process started, from every node that was the coordinator,
-//! so that upgrading the web process does not empty the timeline.
+//! Loads the policy engine's decisions from before this process started, from the transition
+//! archive of every former coordinator, so that restarting the web process does not empty the
+//! timeline.
 
 use std::path::Path;
 use std::sync::Arc;

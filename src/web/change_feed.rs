@@ -55,11 +55,11 @@ pub(super) struct ChangeFeed {
     has_gap: bool,
 }
 
-/// Retained changes up to some index, split at a subscriber's position.
+/// The retained changes, up to a requested log index, that a subscriber has not yet received.
 pub(super) struct Unsent {
     /// The changes that the subscriber lacks.
     pub(super) entries: Vec<FeedEntry>,
-    /// The serial of the last change up to that index.
+    /// Serial number of the last change up to the requested index, to pass to the next call.
     pub(super) serial: Option<u64>,
 }
 

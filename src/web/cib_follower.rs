@@ -1,5 +1,5 @@
 //! Reconstructs the CIB after every change from the daemon's change notices. Polling would miss a
-//! node that is lost and recovered from between two polls.
+//! node loss whose recovery completes between two polls.
 
 use crate::cib::{Cib, Patch};
 use crate::clock::Mono;
@@ -17,7 +17,7 @@ pub(super) struct CibFollower {
 
 impl CibFollower {
     /// Applies the notices and returns each resulting CIB. After a patch that does not apply, the
-    /// CIB is unknown until the next [`take`](Self::take).
+    /// CIB is unknown until the next [`set_cib`](Self::set_cib).
     pub(super) fn apply_notices(&mut self, notices: &[TimedNotice]) -> Vec<(Mono, Cib)> {
         let mut states = Vec::new();
         for (at, notice) in notices {

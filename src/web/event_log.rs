@@ -44,7 +44,8 @@ pub(super) enum EventLogKind {
 pub(super) struct EventLog {
     entries: VecDeque<EventLogEntry>,
     baseline: Option<CibBaseline>,
-    /// The latest event to which the cluster will react, with the CIB at that time.
+    /// Time of the latest event that triggers the policy engine, and the CIB at that time.
+    /// [`Self::record_decision`] consumes it.
     pending_trigger: Option<(Mono, Cib)>,
     /// A paired reading of both clocks, so that simultaneous events get the same timestamp.
     clock_anchor: Option<(Mono, i64)>,

@@ -2,7 +2,7 @@
 //! dashboards and rules keep working. That exporter parses the output of Pacemaker's and Corosync's
 //! tools; this module reads the same reports before they are printed.
 //!
-//! Two things are added: members of cloned groups, and resources in bundles.
+//! Unlike that exporter, it also reports members of cloned groups, and resources in bundles.
 
 use crate::cib::Cib;
 use crate::counts::MetricFamily;

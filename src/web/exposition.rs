@@ -53,8 +53,8 @@ impl ExpositionFormat {
     }
 }
 
-/// Writes the families in order, each with its series sorted. The caller appends [`ExpositionFormat::trailer`]
-/// after the last one.
+/// Writes the families in order, each with its series sorted. The caller appends
+/// [`ExpositionFormat::trailer`] after the last one.
 pub(super) fn render_families(families: &[MetricFamily], format: ExpositionFormat) -> String {
     let mut out = String::new();
     for family in families {
@@ -85,8 +85,8 @@ fn write_family(out: &mut String, family: &MetricFamily, format: ExpositionForma
         out,
         "# HELP {family_name} {help}\n# TYPE {family_name} {kind}"
     );
-    // Merge samples with equal labels: a duplicate series makes the scraper reject the whole
-    // response.
+    // Of samples with equal labels, keep the greatest: a duplicate series makes the scraper reject
+    // the whole response.
     let mut lines: BTreeMap<String, &Value> = BTreeMap::new();
     for sample in &family.samples {
         let labels = sample.labels.iter();

@@ -19,7 +19,7 @@ const SLOW_INTERVAL_MS: u64 = 3_600_000;
 /// The latest forecast and its inputs.
 #[derive(Debug, Default)]
 pub(super) struct ForecastMetrics {
-    /// The configuration version and the online nodes.
+    /// Inputs of the latest forecast: the configuration version and the online nodes.
     inputs: String,
     started: Option<Mono>,
     is_slow: bool,

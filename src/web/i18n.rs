@@ -1,6 +1,6 @@
 //! Localization of the web UI: language selection, and tables of UI strings.
 //!
-//! To add a string, put it in its view's table in `page/words/`, once per language; it becomes a
+//! To add a string, put it in its view's table in `ui/strings/`, once per language; it becomes a
 //! method of [`Locale`]. A missing translation does not compile, and an unused placeholder is a
 //! warning.
 

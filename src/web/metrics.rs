@@ -67,7 +67,7 @@ pub(super) struct Metrics {
     cib_metrics: Option<CibMetrics>,
     scrape_cache: Option<(Mono, RenderedFamilies)>,
     follower: CibFollower,
-    /// Time taken to analyse one CIB for outages.
+    /// Time that the last pass needed to analyse one CIB version for outages.
     step_ms: u64,
     outages: OutageTracker,
     /// The observed events.

@@ -38,8 +38,8 @@ struct ServiceOutageState {
 }
 
 impl OutageTracker {
-    /// Updates the state from a new observation. `heard` returns when a node was last heard, if
-    /// known.
+    /// Updates the state from a new observation. `last_heard` returns when a node was last heard
+    /// from, if known.
     pub(super) fn observe(
         &mut self,
         now: Mono,

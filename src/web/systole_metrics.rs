@@ -139,8 +139,9 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or(0.0)
 }
 
-/// Counters that are initialized to 0, so that their first increment shows as an increase. Each has
-/// its name, the label for the configured object, and a second label with its values.
+/// Counters that are initialized to 0, so that their first increment shows as an increase. Each
+/// entry is the metric name, the label that names a node or resource, a second label, and the
+/// values of the second label. An empty label is absent.
 const ZERO_INITIALIZED_COUNTERS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_fencing", "node", "result", &["success", "failed"]),
     (

@@ -15,7 +15,8 @@ use systole_admin::analysis::forecast::worst_cases;
 
 /// Delay before reconnecting to the daemon.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// Interval for checking without a change, since rate-limited work may be pending.
+/// Maximum time between passes when the CIB does not change, since a rate-limited forecast may be
+/// due.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after each pass, as a multiple of its duration, so that a large, busy cluster does not
 /// saturate a processor.
@@ -43,7 +44,8 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, hub: &SubscriberHu
     let Ok(notices) = client.subscribe().await else {
         return;
     };
-    // Changes before this response may be delivered again; none after it are missed.
+    // The subscription started before this status request, so no change after its log index is
+    // missed. Earlier changes may be delivered too.
     if let Ok(AdminResponse::Status(status)) = client.call(&AdminRequest::Status).await {
         hub.start_at(status.index);
     }

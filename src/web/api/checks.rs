@@ -23,14 +23,14 @@ pub(super) struct DrillRequest {
     by: Option<String>,
 }
 
-/// `crm drill --json`.
+/// Results of simulated failures, as printed by `crm drill --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Drills {
     drills: Vec<DrillReport>,
 }
 
-/// `crm doctor --json`.
+/// Results of the health checks, as printed by `crm doctor --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Findings {

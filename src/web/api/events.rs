@@ -1,14 +1,14 @@
 //! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
-//! that reconnects, to this node or another, sends the last index it received and either gets
-//! all later changes or a `reset`. Writes of one group commit share an index, so it can miss those
-//! that had not been sent yet at its last index.
+//! that reconnects, to this node or another, sends the last index it received and either gets all
+//! later changes or a `reset`. Writes of one group commit share an index, so a client that resumes
+//! from that index misses any of them that it had not yet received.
 //!
 //! ```text
 //!   operation, change, ...   individual events, each containing its index
 //!   status  id: 4711         diff since the last status; all events up to this index were sent
 //! ```
-//! Only the last event of such a batch has an id, so a client that disconnects before it receives
-//! the whole batch again.
+//! Only the last event of such a batch has an id, so a client that disconnects in the middle of a
+//! batch receives all of it again.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -56,7 +56,8 @@ pub(super) struct EventSubscriber {
     caller: Caller,
     /// The log index up to which events were sent.
     sent_index: u64,
-    /// The feed's last change at that time; more with the same index may follow.
+    /// Serial number of the last feed entry that was sent. More entries with the same log index may
+    /// follow.
     serial: Option<u64>,
     /// Whether the client gave an index and wants all events since then.
     resumes: bool,
@@ -72,7 +73,7 @@ pub(super) struct EventSubscriber {
 }
 
 impl EventSubscriber {
-    /// Creates a subscriber that resumes after `heard`, or starts from now.
+    /// Creates a subscriber that resumes after `sent_index`, or starts from now.
     pub(super) fn new(
         (status_cache, hub): (Arc<StatusCache>, Arc<SubscriberHub>),
         mut notifications: watch::Receiver<u64>,
@@ -120,8 +121,8 @@ impl EventSubscriber {
             match self.wait_for_wakeup().await? {
                 WakeReason::Changed => self.queue_new_events().await,
                 WakeReason::Heartbeat if Instant::now() >= self.deadline => {
-                    // Without this, browsers wait 3 to 5 s to reconnect, and their pages are marked
-                    // stale.
+                    // Without a retry interval, browsers wait 3 to 5 s to reconnect, and their
+                    // pages are marked stale.
                     let last = self.heartbeat_event().retry(HEARTBEAT_INTERVAL);
                     self.queue.push_back(last);
                     self.is_closing = true;

@@ -45,7 +45,7 @@ impl From<EventReport> for Event {
     }
 }
 
-/// `crm history log --json`, oldest first.
+/// Cluster events, oldest first, as printed by `crm history log --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct History {
@@ -90,7 +90,7 @@ struct MissingNode {
     why: String,
 }
 
-/// `crm history --json`, oldest first.
+/// Transitions, oldest first, as printed by `crm history --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Transitions {
@@ -154,14 +154,14 @@ impl From<AffectedObject> for ChangedObject {
     }
 }
 
-/// `crm cib log --json`, oldest first.
+/// Configuration changes, oldest first, as printed by `crm cib log --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changes {
     changes: Vec<ConfigurationChange>,
 }
 
-/// `crm cib diff`.
+/// The difference between the configurations after two changes, as printed by `crm cib diff`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct ConfigurationDiff {

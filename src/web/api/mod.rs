@@ -253,7 +253,8 @@ async fn try_handle_route(
             api_request.access.view(),
             format!("\"{}\"", api_request.access.version()),
         );
-        // The snapshot was taken before this request got its slot, so read the version again.
+        // The snapshot was taken before this request waited for its concurrency permit, so read the
+        // version again for the `If-Match` check.
         let current_version = match &expected {
             Some(_) if route.class == RequestClass::Change => {
                 format!("\"{}\"", config_version(&api_request.cluster().cib()?))
@@ -304,7 +305,8 @@ async fn read_body(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     Ok(body.into())
 }
 
-/// Runs a handler on its own thread, so that waiting for a restart does not block other requests.
+/// Runs a handler on its own thread, so that waiting for a resource restart does not block other
+/// requests.
 async fn run_on_thread(
     route: &'static Route,
     state: &ApiState,

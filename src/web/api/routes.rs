@@ -45,8 +45,9 @@ pub(super) struct Route {
     pub(super) command: &'static str,
     /// Example request body.
     pub(super) example: &'static str,
-    /// Schema names of the request and the response.
+    /// Name of the request body's schema; empty if there is no body.
     pub(super) request_schema: &'static str,
+    /// Name of the response's schema, a media type for text, or empty for an untyped object.
     pub(super) response_schema: &'static str,
     pub(super) class: RequestClass,
     pub(super) handler: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,

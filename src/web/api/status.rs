@@ -23,7 +23,7 @@ use systole_admin::reports::status::{
 use systole_admin::show::json_fields::{self, TimeFormat};
 use systole_cluster::raft;
 
-/// `crm status --json`.
+/// Full cluster status, as printed by `crm status --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Status {
@@ -37,7 +37,9 @@ pub(super) struct Status {
     nodes: Vec<Node>,
     resources: Vec<Resource>,
     failures: Vec<FailedOperation>,
+    /// Problems that need an operator's attention.
     troubles: Vec<ClusterProblem>,
+    /// Node ids of the voters.
     votes: Option<Vec<u64>>,
     paths: Option<Vec<Path>>,
     more: Option<DaemonDetails>,
@@ -62,7 +64,8 @@ impl From<StatusReport> for Status {
             votes: report.voters,
             paths: report.paths.map(convert_all),
             more: report.more.map(|mut more| {
-                // Released responses include the RFC 3339 fields that the CLI adds.
+                // Add the RFC 3339 time fields of `crm --json`, which released API responses have
+                // too.
                 json_fields::beside(&mut more);
                 DaemonDetails::from(more)
             }),
@@ -272,12 +275,13 @@ impl From<MoveConstraint> for Move {
     }
 }
 
-/// `crm cluster status --json`.
+/// Membership and network status, as printed by `crm cluster status --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Cluster {
     name: String,
     uuid: Option<String>,
+    /// Id of the responding node.
     me: u64,
     remote: Option<String>,
     term: u64,
@@ -289,6 +293,7 @@ pub(super) struct Cluster {
     paths: Vec<(u64, Option<SocketAddr>)>,
     links: Vec<Path>,
     certificates: Vec<Certificate>,
+    /// Number of trusted certificate authorities.
     authorities: u64,
     trial: Option<Trial>,
     more: DaemonDetails,

@@ -83,7 +83,7 @@ impl StatusCache {
         }
     }
 
-    /// Returns a state that includes the notification with this number.
+    /// Returns a status that is at least as recent as the change notification with this number.
     ///
     /// # Errors
     /// Why the daemon did not provide the status.

@@ -1,6 +1,7 @@
 // @ts-check
-/* The page is complete without this file. With it the page stays as new as the cluster: when the server says that something
-   changed, the current address is fetched again and what differs is put in place. What cannot be renewed is called old. */
+/* Progressive enhancement: every page works without this script. With it, the page is live: on each
+   change event, it fetches the current URL again and patches the differences into the DOM. A page
+   that cannot be refreshed is marked as stale. */
 
 const root = document.documentElement;
 const LATE_MS = 2500, STALE_MS = 4000, ANNOUNCE_MS = 5000;
@@ -8,13 +9,16 @@ const LATE_MS = 2500, STALE_MS = 4000, ANNOUNCE_MS = 5000;
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 root.dataset.script = "";
 
-/** Words are the server's, in the language of the page: attributes of #live. @param {string} key @param {string} value */
+/**
+ * Returns a localized string from the data attributes of #live, with `{}` replaced by `value`.
+ * @param {string} key @param {string} value
+ */
 const uiString = (key, value = "") => (document.getElementById("live")?.dataset[key] ?? "{}").replace("{}", value);
 
-/* ---- Times: the server writes UTC, people read their own. ---- */
+/* ---- Times: the server renders UTC, and this converts it to the local time zone. ---- */
 
 const timeLocale = navigator.languages.find((one) => one.startsWith(root.lang)) ?? root.lang; // en-GB rather than en
-let clockOffset = 0; // how far this device's clock is before the server's
+let clockOffset = 0; // milliseconds by which this device's clock is ahead of the server's
 
 /** @param {ParentNode} within */
 function localTimes(within) {
@@ -26,7 +30,7 @@ function localTimes(within) {
 			const s = Math.max(0, Math.round((+then + clockOffset - Date.now()) / 1000));
 			const [h, m, rest] = [Math.floor(s / 3600), Math.floor(s / 60) % 60, String(s % 60).padStart(2, "0")];
 			one.textContent = uiString("left", h ? `${h}:${String(m).padStart(2, "0")}:${rest}` : `${m}:${rest}`);
-			if (!s && !("over" in one.dataset)) { // nothing but time has changed, so nobody tells
+			if (!s && !("over" in one.dataset)) { // no event announces the end of a countdown
 				one.dataset.over = "";
 				setTimeout(refresh, 1500);
 			}
@@ -44,9 +48,13 @@ function localTimes(within) {
 	}
 }
 
-/* ---- What differs is put in place. What is the same stays: so do focus, selection, open details and typed text. ---- */
+/* ---- DOM patching. Unchanged nodes keep their focus, selection, open state and input. ---- */
 
-/** Rows and items are known by what they lead to, so that a link under the finger never becomes another one. @param {Node} node */
+/**
+ * Returns the key that matches a node with its new version. Rows and list items are keyed by their
+ * link, so that a link never changes its target just before a click.
+ * @param {Node} node
+ */
 function key(node) {
 	if (!(node instanceof Element)) return "";
 	if (node.id) return node.id;
@@ -64,7 +72,7 @@ function morph(old, fresh) {
 		old.nodeValue = fresh.nodeValue;
 		return;
 	}
-	const userAttribute = old.nodeName === "DETAILS" ? "open" : ""; // opened or closed by who reads
+	const userAttribute = old.nodeName === "DETAILS" ? "open" : ""; // the user controls this attribute
 	for (const { name } of [...old.attributes])
 		if (name !== userAttribute && !fresh.hasAttribute(name)) old.removeAttribute(name);
 	for (const { name, value } of fresh.attributes)
@@ -94,12 +102,12 @@ async function fetchMain(address, init = {}) {
 	if (!hasUnsavedText() && (response.status === 401 || new URL(response.url).pathname === "/login")) location.reload();
 	const page = new DOMParser().parseFromString(await response.text(), "text/html");
 	const main = page.getElementById("main");
-	if (!main) throw new Error(`no page: ${response.status}`); // errors are pages, too
+	if (!main) throw new Error(`no page: ${response.status}`); // error pages have a main element too
 	localTimes(main);
 	return { main, title: page.title, done: response.redirected };
 }
 
-/* ---- Told aloud: at most a sentence every five seconds; a service that went down at once. ---- */
+/* ---- Screen reader announcements: at most one in five seconds. Outages bypass this limit. ---- */
 
 let announcedAt = 0, pendingAnnouncement = "";
 /** @param {string} text */
@@ -112,10 +120,10 @@ function announce(text) {
 	pendingAnnouncement = text;
 }
 
-/* ---- Live ---- */
+/* ---- Live updates ---- */
 
 let lastEventAt = Date.now();
-let outdatedSince = 0; // when something changed that is not shown yet
+let outdatedSince = 0; // time of the oldest change that is not displayed yet, or 0
 let fetching = false, again = false;
 
 function syncClock() {
@@ -138,13 +146,16 @@ async function refresh() {
 		} catch {
 			again = true;
 		}
-		// Many changes at once are one; a page that nobody sees is renewed for its title only.
+		// Coalesce bursts of changes. A hidden page is refreshed rarely, only to update its title.
 		if (again) await new Promise((go) => setTimeout(go, document.hidden ? 10000 : 400));
 	}
 	fetching = false;
 }
 
-/** Where somebody writes, only what is around it is renewed. @param {HTMLElement} fresh */
+/**
+ * Refreshes only the banners of a form page, leaving the user's input alone.
+ * @param {HTMLElement} fresh
+ */
 function refreshBanners(fresh) {
 	const main = byId("main"), [old, now] = [main, fresh].map((one) => one.querySelector("#trial"));
 	if (old && now) morph(old, now);
@@ -164,7 +175,7 @@ function show(fresh, title) {
 	syncClock();
 	document.title = title;
 	if (piece && document.activeElement === document.body) {
-		const place = focus?.isConnected ? focus : document.getElementById(piece) ?? main; // if it is gone, stay near it
+		const place = focus?.isConnected ? focus : document.getElementById(piece) ?? main; // if the focused element is gone, focus its container
 		if (place !== focus) place.tabIndex = -1;
 		place.focus({ preventScroll: true });
 	}
@@ -193,7 +204,10 @@ function updateAge() {
 
 /** @type {EventSource | undefined} */
 let stream;
-/** Without TLS browsers have six connections to a machine, and each stream keeps one: hidden pages go without. */
+/**
+ * Whether the event stream is suspended. Without TLS, browsers use HTTP/1.1 and allow six
+ * connections per host. Each stream occupies one, so hidden pages close theirs.
+ */
 const isSuspended = () => document.hidden && location.protocol === "http:";
 
 function subscribe() {
@@ -210,17 +224,17 @@ function subscribe() {
 		refresh();
 	};
 	for (const type of ["status", "reset", "page"]) events.addEventListener(type, changed);
-	events.addEventListener("node", onEvent); // comes every second
-	events.addEventListener("open", changed); // what was missed meanwhile
+	events.addEventListener("node", onEvent); // the heartbeat, sent every second
+	events.addEventListener("open", changed); // catch up on changes while disconnected
 	events.addEventListener("error", () => {
 		if (events.readyState !== EventSource.CLOSED || events !== stream) return;
 		setTimeout(subscribe, 5000);
-		// Whose login has ended is led to the next one; who writes keeps the text, and would only ask in vain.
+		// If the session has expired, a refresh leads to the login page. Skip it if text would be lost.
 		if (!hasUnsavedText()) refresh();
 	});
 }
 
-/* ---- Plans before actions: the page that a link leads to, shown beside this one. Its form is sent as any form. ---- */
+/* ---- Action previews: the linked page opens in a dialog. Its form is submitted normally. ---- */
 
 const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
 
@@ -228,7 +242,7 @@ addEventListener("click", async (event) => {
 	const target = /** @type {Element} */ (event.target);
 	const link = /** @type {HTMLAnchorElement | null} */ (target.closest("a[data-dialog], a[data-close], a[data-line]"));
 	const theme = /** @type {HTMLButtonElement | null} */ (target.closest("button[name=theme]"));
-	if (theme) { // the server reads the same cookie, so that the next page begins with these colours
+	if (theme) { // the server reads this cookie, so the next page starts in the chosen theme
 		document.cookie = `systole_theme=${theme.value}; Path=/; Max-Age=31536000; SameSite=Strict`;
 		root.dataset.theme = theme.value;
 	}
@@ -243,10 +257,10 @@ addEventListener("click", async (event) => {
 		link.setAttribute("aria-busy", "true");
 		try {
 			const { main } = await fetchMain(link.href);
-			main.querySelector("#trial")?.remove(); // the page below has it
+			main.querySelector("#trial")?.remove(); // the page behind the dialog already has this banner
 			dialog.replaceChildren(...main.childNodes);
 			dialog.showModal();
-			byId("plan-title")?.focus(); // first what it means, then what can be done
+			byId("plan-title")?.focus(); // start at the headline, not at the buttons
 		} catch {
 			location.assign(link.href);
 		}
@@ -254,7 +268,8 @@ addEventListener("click", async (event) => {
 	}
 });
 
-/* A form with data-plan shows what it would do half a second after the last change. The server compares what was shown. */
+/* A form with data-plan updates its preview half a second after the last input. On commit, the
+   server checks that the plan still equals the previewed one. */
 let previewTimer = 0, previewRequest = new AbortController();
 addEventListener("input", (event) => {
 	const field = /** @type {HTMLInputElement} */ (event.target);
@@ -277,7 +292,7 @@ addEventListener("input", (event) => {
 			const wrong = [...main.querySelectorAll("#lines .bad")].map((one) => one.textContent);
 			for (const one of form.querySelectorAll("#lines li")) one.classList.toggle("bad", wrong.includes(one.textContent));
 			if (main.querySelector("#plan")) plan?.removeAttribute("aria-busy");
-		} catch { /* a newer question is on its way, or the plan stays marked as not worked out */ }
+		} catch { /* superseded by a newer request, or failed: the plan stays marked as busy */ }
 	}, 500);
 });
 
@@ -299,7 +314,8 @@ function goTo(line, column, length) {
 	text?.setSelectionRange(start, start + length);
 }
 
-/* Tab completes, as at a prompt. Escape, then Tab leaves the field. Keys stay in it: a reader hears which word is chosen. */
+/* Tab completes, as in the crm shell; Escape followed by Tab leaves the field. The focus stays in
+   the field, and aria-activedescendant tells screen readers which completion is selected. */
 const completionList = document.getElementById("words");
 let tabLeavesField = false, from = 0, completionSerial = 0;
 const options = () => [...(completionList?.children ?? [])];
@@ -318,7 +334,7 @@ function closeCompletions() {
 function insertCompletion(word, whole) {
 	const end = whole && !/[=:]$/.test(word) ? " " : "";
 	text?.setSelectionRange(from, text.selectionStart);
-	// Only so the browser's own "undo" knows of it.
+	// Unlike setRangeText, execCommand adds the edit to the browser's undo history.
 	if (!document.execCommand("insertText", false, word + end)) text?.setRangeText(word + end, from, text.selectionStart, "end");
 	closeCompletions();
 }
@@ -373,25 +389,25 @@ completionList?.addEventListener("mousedown", (event) => {
 });
 
 let sent = false;
-/** Whether there is a text that would be lost. */
+/** Whether the editor has changes that leaving the page would lose. */
 const hasUnsavedText = () => text && !sent && ("changed" in text.dataset || text.value !== text.defaultValue);
 addEventListener("submit", async (event) => {
 	const form = /** @type {HTMLFormElement} */ (event.target), button = /** @type {HTMLButtonElement | null} */ (event.submitter);
 	if (text && form.contains(text) && button?.matches(".do") && form.dataset.plan) {
-		event.preventDefault(); // should nobody answer, the text is still there
+		event.preventDefault(); // submit by script, so that the text survives if the server does not respond
 		commit(form, button);
 		return;
 	}
 	if (!form.closest("#trial") || !button) return void (sent = true);
-	event.preventDefault(); // what somebody writes below stays
+	event.preventDefault(); // do not navigate, so that input elsewhere on the page is kept
 	const body = new URLSearchParams(/** @type {any} */ (new FormData(form, button)));
-	button.disabled = true; // who presses twice means it once
+	button.disabled = true; // prevent a double submission
 	const response = await fetchMain(form.action, { method: "POST", body }).catch(() => undefined);
 	const failed = response ? !response.done && response.main.dataset.failed !== undefined && response.main.querySelector("h1")?.textContent : uiString("tellOld");
 	button.disabled = false;
 	refresh();
-	// Whoever pressed it must not believe that the change is kept. Whoever has gone on to another page ended the question by that, and
-	// this page is gone in a moment.
+	// Report a failure, or the user would assume that the change is confirmed. Navigating away also
+	// aborts the request; the delay lets the page unload before a false alert appears.
 	if (failed) setTimeout(() => alert(failed), 500);
 });
 /** @param {HTMLFormElement} form @param {HTMLButtonElement} button */
@@ -404,7 +420,7 @@ async function commit(form, button) {
 		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
 		const response = await fetch(form.action, { method: "POST", body, headers: { "X-Part": "main" }, signal: AbortSignal.timeout(35000) });
 		if (response.status === 401) why = "login";
-		if (response.redirected) { // it was done
+		if (response.redirected) { // the commit succeeded
 			sent = true;
 			return location.assign(response.url);
 		}
@@ -426,7 +442,7 @@ addEventListener("beforeunload", (event) => {
 	if (hasUnsavedText()) event.preventDefault();
 });
 
-/* ---- Begin ---- */
+/* ---- Initialization ---- */
 
 syncClock();
 localTimes(document);
@@ -443,7 +459,7 @@ if (document.getElementById("live")) {
 		}
 		updateAge();
 	});
-	setInterval(() => { // a connection that was cut is silent, and not closed
+	setInterval(() => { // a broken connection may deliver nothing and still not be closed
 		if (isSuspended()) refresh();
 		else if (Date.now() - lastEventAt > 10000) subscribe();
 	}, 10000);

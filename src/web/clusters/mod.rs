@@ -22,7 +22,8 @@ use crate::clock::wall_s;
 use crate::rpc::{LinkedCluster, WebSettings};
 
 /// Polling interval for each cluster.
-// A revoked token must stay within the remote rate limit for failed authentication: one in 6 s.
+// Polling with a revoked token must not exceed the other cluster's rate limit for failed
+// authentication, which is one attempt in 6 s.
 const POLL_INTERVAL: Duration = Duration::from_secs(7);
 
 /// A cluster's summary of its own status.
@@ -30,7 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(7);
 pub(super) struct ClusterSummary {
     /// The cluster's name.
     pub(super) cluster: String,
-    /// Overall state: `bad`, `warn`, `unsure`, `ok` or `meant`.
+    /// Overall state: `bad`, `warn`, `unsure` (unknown), `ok` or `meant` (stopped or empty on
+    /// purpose).
     pub(super) state: String,
     /// Whether the responding node has quorum. If not, another node may be more up to date.
     pub(super) quorate: bool,

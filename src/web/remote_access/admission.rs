@@ -208,8 +208,8 @@ impl AdmissionControl {
         Ok(response)
     }
 
-    /// Applies the rate limit and the address allowlist. As for metrics, the settings are reread on
-    /// every request.
+    /// Applies the rate limit and the address allowlist. The settings are reread on every request,
+    /// so changes need no restart.
     fn check_address(&self, client_ip: IpAddr) -> Result<(), EarlyRejection> {
         let limiter = &self.request_limiter;
         let mut limiter = limiter.lock().unwrap_or_else(PoisonError::into_inner);
@@ -278,7 +278,7 @@ impl AdmissionControl {
             Ok(authenticated) => authenticated,
             Err(AdmissionError::Denied(why)) => {
                 // A browser keeps sending an expired cookie until it gets a new one, so do not
-                // count it.
+                // count that as a failed login.
                 if !is_cookie {
                     self.record_failed_login(client_ip);
                 }
@@ -379,8 +379,8 @@ pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, bool
     cookies.next().map(|it| (BearerSecret(it.to_owned()), true))
 }
 
-/// Returns whether the request is user activity rather than an automatic refresh. A forgotten page
-/// must not keep a session alive.
+/// Returns whether the request is user activity rather than an automatic refresh. An unattended
+/// page must not keep a session alive.
 fn is_user_activity(head: &Parts) -> bool {
     // Plan previews are not GET requests, and count as activity because the user is typing.
     let is_automatic =

@@ -92,8 +92,8 @@ pub(super) async fn login(
     if let Err(rejection) = admission.check_login_rate(client_ip) {
         return rejection.into();
     }
-    // Accept tokens only by POST: URLs end up in histories and logs, so they may carry only
-    // one-time codes.
+    // Accept tokens only by POST. URLs end up in browser histories and logs, so only one-time codes
+    // are allowed in them.
     if code.trim().len() > MAX_CODE_LEN && head.method == Method::POST {
         return login_with_token(locale, admission, client_ip, code.trim(), to).await;
     }

@@ -68,7 +68,8 @@ pub fn as_field(text: &str) -> String {
     utf8_percent_encode(text, FIELD_ESCAPES).to_string()
 }
 
-/// Accepts only a path on this site. Browsers treat `//host` and `/\host` as other hosts.
+/// Returns `text` if it is a path on this site, and therefore a safe redirect target. Browsers
+/// treat `//host` and `/\host` as other hosts.
 pub fn own_place(text: &str) -> Option<&str> {
     let is_plain = text
         .bytes()

@@ -227,8 +227,8 @@ pub(super) async fn serve_connection(
         .keep_alive_timeout(HEADER_TIMEOUT)
         .max_header_list_size(MAX_HEADER_BYTES)
         .max_concurrent_streams(MAX_HTTP2_STREAMS);
-    // Fix the protocol: auto-detection would wait indefinitely for a client that sends nothing
-    // after the handshake.
+    // Use the protocol that ALPN selected: auto-detection would wait indefinitely for a client that
+    // sends nothing after the handshake.
     let http = if is_h2 {
         http.http2_only()
     } else {

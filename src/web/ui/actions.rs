@@ -284,7 +284,8 @@ pub(super) fn handle_request(
     let compute_plan = |context: &PageContext| -> Result<Plan, Failure> {
         let mut plan = plan(&mut *context.user_access(), &change)?;
         if let (UiActionKind::Fence, ActionTarget::Node(name)) = (action.kind, &action.target) {
-            // Typing the node name is confirmation enough, so drop this warning.
+            // The user confirms by typing the node name, so omit the warning that this node is
+            // fenced.
             let itself = format!("fences {name}:");
             plan.guard_rails
                 .retain(|rail| !rail.text.starts_with(&itself));
@@ -521,8 +522,8 @@ pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> 
         context.locale,
         context.check_allowed(UiPermission::ConfigureWithRollback),
     );
-    // An unticked checkbox is not submitted. The comment field shows whether the form was displayed
-    // before.
+    // An unticked checkbox is not submitted. A request without the comment field is therefore the
+    // first display of the form, where the box is ticked by default.
     let confirm = form.raw_text("comment").is_none() || form.get("confirm").is_some();
     html! {
         label.field { (locale.comment()) " " input name="comment" size="40" value=(form.get("comment").unwrap_or_default()); }

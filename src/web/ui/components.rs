@@ -152,7 +152,8 @@ pub(super) fn format_datetime(time_s: i64) -> String {
     DateTime::from_epoch(time_s).to_string().replace(' ', "T")
 }
 
-/// Renders a time in UTC, which the script converts to local time. `show` selects the format.
+/// Renders a time in UTC, which the script converts to local time. `format` is `clock`, `short`,
+/// `day` or `left` (a countdown).
 pub(super) fn render_time(time_s: i64, format: &str) -> Markup {
     let utc = format_datetime(time_s);
     let text = match format {

@@ -152,7 +152,8 @@ pub(super) fn handle_request(
     Ok(PageResponse::Page(status, content))
 }
 
-/// Returns the digest of the previewed text, since a different text may have the same plan.
+/// Returns the digest of the draft. A commit must match the previewed text as well as the plan,
+/// since different texts can have the same plan.
 fn digest_of(draft: &EditorDraft) -> String {
     crate::xml::digest::bytes(draft.text.as_bytes())
 }

@@ -27,7 +27,7 @@ struct CachedForecast {
     state_key: String,
     forecast: Option<Arc<Vec<DrillResult>>>,
     in_progress: bool,
-    /// Whether a page was served without the forecast.
+    /// Whether a request timed out waiting for the forecast, so that open pages must be notified.
     missed: bool,
 }
 

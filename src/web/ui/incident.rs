@@ -59,7 +59,7 @@ impl TimelineEvent {
         let objects: Vec<String> = entry.objects.iter().map(|it| it.id.clone()).collect();
         let by = author_name(locale, entry);
         let text = match (entry.comment.as_str(), objects.len()) {
-            // The comment of the cluster's own change is self-explanatory.
+            // For a change that the cluster made itself, the comment is a complete description.
             (comment, _) if !comment.is_empty() && entry.user.is_empty() && entry.uid.is_none() => {
                 SourcedText::Crm(comment.to_owned())
             }

@@ -239,7 +239,7 @@ fn render_header(
 ) -> Markup {
     let locale = request.locale;
     let on = context.map_or(locale.this_machine(), PageContext::node_name);
-    // A view's subpages count as that view.
+    // Highlight a navigation entry on its subpages too.
     let is_current = |path: &str| match path {
         "/" => request.path == "/",
         path => request.path.starts_with(path),

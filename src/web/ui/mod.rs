@@ -169,7 +169,8 @@ impl View {
         context: &mut PageContext,
         form: &FormFields,
     ) -> Result<PageResponse, Failure> {
-        // The UI offers no button for this request.
+        // Reject a submission without permission. The UI shows no button for it, so the page was
+        // out of date or the request did not come from it.
         if form.is_submission
             && let Some(permission) = self.required_permission()
             && let Err(why) = context.check_permission(permission)
@@ -282,7 +283,7 @@ async fn handle_page(
     if let Err(rejection) = checked {
         return rejection.into_response();
     }
-    // A form's path plus `/plan` is its preview.
+    // The preview of a form is served at the form's path followed by `/plan`.
     let previewed = web_request.path.strip_suffix("/plan").map(View::from_path);
     let previewed = previewed.filter(View::is_form);
     let is_preview = previewed.is_some();

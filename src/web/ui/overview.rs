@@ -216,7 +216,8 @@ pub(super) fn choose_headline(
 
 /// Renders the current problems with their next steps; empty if there are none.
 fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Markup {
-    // Resources that this node stopped for lack of quorum recover automatically.
+    // Without quorum, omit resource problems: resources that this node stopped for that reason
+    // recover automatically.
     let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
     let problems: Vec<&ClusterProblem> = problems.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {

@@ -62,7 +62,7 @@ impl From<&Failure> for FormRejection {
 }
 
 /// Returns the severity of an action's effect on services, and a sentence describing it that starts
-/// with `deed`.
+/// with `subject`.
 pub(super) fn describe_effect(
     locale: Locale,
     subject: &Markup,
@@ -171,7 +171,7 @@ pub(super) fn render_diff(text: &str) -> Markup {
     }
 }
 
-/// Returns the plan that the user reviewed before submitting.
+/// Returns the version and digest of the plan that the user reviewed before submitting.
 ///
 /// # Errors
 /// The plan was not reviewed, or a warning was not acknowledged.

@@ -5,7 +5,7 @@
 //! Side effects: none.
 //!
 //! Keywords that users type, such as `standby`, are not translated. Neither are `crm` messages,
-//! which are marked as English (`parts::crm`).
+//! which are marked as English (`components::crm_message`).
 
 mod access;
 mod actions;
