@@ -125,7 +125,7 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    /// Runs `systole WORDS --dir DIR` on a host and returns its standard output.
+    /// Runs `systole ARGS --dir DIR` on a host and returns its standard output.
     pub fn systole(&self, host: &str, args: &[&str]) -> Result<String, ClusterError> {
         let program = self.program_path("systole");
         let dir = self.lab.disk(host);

@@ -1,10 +1,10 @@
-//! The keeper, a helper process that freezes and thaws file systems. A process that writes to a
-//! frozen file system blocks in the kernel and cannot be killed, so a lab that exits during a
-//! freeze would hang forever. The keeper therefore runs outside the lab. It freezes a file system
+//! The disk freezer, a helper process that freezes and thaws file systems. A process that writes to
+//! a frozen file system blocks in the kernel and cannot be killed, so a lab that exits during a
+//! freeze would hang forever. The freezer therefore runs outside the lab. It freezes a file system
 //! on request, and thaws it when the time is up or the requester is gone.
 //!
 //! ```text
-//! systole demo ---lifeline---> keeper <---one connection for each stall--- systole demo, inside
+//! systole demo ---lifeline---> freezer <---one connection for each stall--- systole demo, inside
 //! ```
 
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
@@ -26,9 +26,9 @@ use rustix::net::{
 use super::namespaces::ROLE_ENV;
 use crate::clock::Mono;
 
-/// Value of [`ROLE_ENV`] that selects the keeper role.
+/// Value of [`ROLE_ENV`] that selects the freezer role.
 pub(super) const FREEZER_ROLE: &str = "keeper";
-/// Environment variable that holds the path of the keeper's socket.
+/// Environment variable that holds the path of the freezer's socket.
 const SOCKET_ENV: &str = "SYSTOLE_LAB_KEEPER";
 const FROZEN_MESSAGE: &[u8] = b"stopped";
 
@@ -54,15 +54,16 @@ impl StallTiming {
     }
 }
 
-/// Handle for the keeper process, which exits when this is dropped or this process exits for any
+/// Handle for the freezer process, which exits when this is dropped or this process exits for any
 /// reason.
 pub(super) struct DiskFreezer {
     path: PathBuf,
+    /// An idle connection. The freezer exits when it closes.
     _lifeline: UnixStream,
 }
 
 impl DiskFreezer {
-    /// Starts the keeper. Must be called outside the lab's namespaces.
+    /// Starts the freezer. Must be called outside the lab's namespaces.
     pub(super) fn start() -> io::Result<Self> {
         let path = env::temp_dir().join(format!("systole-lab-{}.socket", std::process::id()));
         drop(fs::remove_file(&path)); // stale socket of an earlier process with our PID
@@ -85,7 +86,7 @@ impl DiskFreezer {
         })
     }
 
-    /// Returns the environment variable and socket path by which the lab finds the keeper.
+    /// Returns the environment variable and socket path by which the lab finds the freezer.
     pub(super) fn socket_env(&self) -> (&'static str, &Path) {
         (SOCKET_ENV, &self.path)
     }
@@ -97,7 +98,7 @@ pub(super) struct ActiveStall {
 }
 
 impl ActiveStall {
-    /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
+    /// Asks the freezer to freeze the file system of `dir`. Does not wait, so several requests can
     /// be in flight.
     pub(super) fn request(dir: BorrowedFd<'_>, timing: StallTiming) -> io::Result<Self> {
         let path = env::var_os(SOCKET_ENV)
@@ -144,9 +145,9 @@ impl Drop for ActiveStall {
     }
 }
 
-/// Main loop of the keeper. Its standard input is the listening socket.
+/// Main loop of the freezer. Its standard input is the listening socket.
 pub(super) fn run_freezer() -> io::Result<()> {
-    // Start a new session, so that Ctrl-C stops the lab first and the keeper exits afterwards.
+    // Start a new session, so that Ctrl-C stops the lab first and the freezer exits afterwards.
     let _ = rustix::process::setsid();
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let path = listener.local_addr()?.as_pathname().map(Path::to_owned);

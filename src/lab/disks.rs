@@ -159,7 +159,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Creates an empty disk with its backing file in `dir`, to be mounted at `at`.
+    /// Creates an empty disk with its backing file in `dir`, to be mounted at `mount_point`.
     pub(super) fn create(runtime: &Runtime, dir: &Path, mount_point: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let image = dir.join(format!("systole-lab-{}.img", crate::clock::boot_us()));

@@ -339,8 +339,8 @@ fn serve_echo(socket: &UdpSocket, name: &str) {
 }
 
 /// Reports address changes from the kernel, the ground truth for which host holds an address.
-/// Netlink events have no timestamps, so this thread takes them at realtime priority: a scheduling
-/// delay would look like two hosts holding the address at once.
+/// Netlink events have no timestamps, so this thread timestamps them and runs at realtime priority:
+/// a scheduling delay would look like two hosts holding the address at once.
 fn watch_addresses() {
     if let Err(e) = favour_this_thread() {
         drop(writeln!(

@@ -3,7 +3,7 @@
 //! without `netem`.
 //!
 //! ```text
-//! switch --- HOST.in (tap) --- us --- HOST.out (tap) --- bridge HOST.br --- HOST (cable to the host)
+//! switch -- HOST.in (tap) -- this process -- HOST.out (tap) -- bridge HOST.br -- HOST (veth)
 //! ```
 
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
 //! The lab, a test harness of simulated hosts: it boots hosts, runs programs on them, unplugs
 //! cables and cuts power. Used by the tests and the demo. Everything is private to the process (see
-//! [`super::enclose`]) and disappears with it.
+//! [`super::namespaces`]) and disappears with it.
 //!
 //! ```text
 //!   host1 eth0 --- host1 ]                 10.77.0.1
@@ -140,12 +140,13 @@ struct HostState {
     started: BTreeMap<u64, i32>,
     ended: BTreeMap<u64, i32>,
     failed: Vec<(Option<u64>, String)>,
-    /// Address events in order; `None` stands for a power cut.
+    /// Address events in order: the address (`None` for a power cut), whether it was added, and the
+    /// time in microseconds since boot.
     addresses: Vec<(Option<Ipv4Addr>, bool, u64)>,
 }
 
 impl Lab {
-    /// Creates the switch and the client, and boots all hosts. [`super::enclose::enclose`] must
+    /// Creates the switch and the client, and boots all hosts. [`super::namespaces::enclose`] must
     /// have been called.
     pub fn build(config: LabConfig) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
@@ -359,7 +360,7 @@ impl Lab {
             drop(init.wait());
             record_power_cut(&state);
         });
-        // Either message may come first.
+        // The `Spawned` and `Ready` events may arrive in either order.
         let pid = self.wait_for(name, "boot", BOOT_TIMEOUT, |state| {
             state.pid.filter(|_| state.ready)
         })?;
@@ -490,7 +491,7 @@ impl Lab {
 
     fn run_iproute(&self, program: &str, line: &str) -> bool {
         let words = line.split_whitespace();
-        // `tc` is in an sbin directory, which is usually only in root's `PATH`.
+        // The program may be in an sbin directory, which is usually only in root's `PATH`.
         let spec =
             crate::process::ProcessSpec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
         let spec = words.fold(spec, crate::process::ProcessSpec::arg);
@@ -500,7 +501,8 @@ impl Lab {
         matches!(ended.how, crate::process::ProcessExit::Exited(0))
     }
 
-    /// Starts a program in a host; its output is appended to [`Lab::log`] `what`.
+    /// Starts a program on a host. Its output is appended to the log file named `what`; see
+    /// [`Lab::log`].
     pub fn start(
         &self,
         name: &str,
@@ -636,8 +638,8 @@ impl Lab {
                     });
                 }
                 (Some(it), false, Some(held)) if it == ip => held.until_us = Some(at_us),
-                // Prefer the switch's timestamp, because we learn of the processes' exit later than
-                // it does.
+                // A power cut ends the interval. Prefer the power switch's timestamp, because this
+                // process notices the host's exit later.
                 (None, _, Some(held)) => {
                     let died = self.switch.last_power_off(name, at_us);
                     let died = died.filter(|died| *died >= held.from_us);

@@ -2,9 +2,9 @@
 //! exits.
 //!
 //! ```text
-//! outside:  systole demo          unshares (a user namespace first, unless root), re-executes, waits
-//! inside:   systole demo          PID 1 of a PID namespace: when it exits, all other processes are killed
-//! beside:   systole demo          root only: the keeper, which freezes and thaws disks
+//! outside:  systole demo   unshares (a user namespace first, unless root), re-executes, waits
+//! inside:   systole demo   PID 1 of a PID namespace: when it exits, all other processes are killed
+//! freezer:  systole demo   root only, also outside: freezes and thaws disks
 //! ```
 
 use std::os::unix::process::ExitStatusExt;

@@ -8,7 +8,8 @@
 //! created.
 //!
 //! ```text
-//! round:   add two addresses -> stall disks, cut one host's power -> probe both -> boot it -> delete them
+//! round:   add two addresses -> stall disks, cut one host's power -> probe both addresses
+//!          -> boot the host -> delete the addresses
 //! ```
 
 mod round;
@@ -76,6 +77,7 @@ struct Args {
 /// Result of one host failure.
 #[derive(Debug, Clone, Serialize)]
 struct Round {
+    /// The host whose power was cut.
     lost: String,
     /// Whether the failed host was the leader.
     leader: bool,
@@ -93,19 +95,19 @@ struct Round {
     load: f64,
 }
 
-/// An event that must never happen to a healthy host.
+/// An effect on a healthy host that fails the test.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Harm {
-    /// It lost its run lease.
+    /// The host lost its run lease.
     LeaseLost(String),
-    /// Its daemon exited.
+    /// The host's daemon exited.
     DaemonEnded(String),
-    /// It was fenced.
+    /// The host was fenced.
     Fenced(String),
-    /// Its address was stopped and restarted on the same host.
+    /// The host's address was stopped and restarted on the same host.
     Stopped(String),
-    /// Its address moved to another host.
+    /// The host's address moved to another host.
     Moved(String),
     /// An address was on two hosts at once.
     HeldTwice(String),

@@ -120,7 +120,7 @@ impl Fault {
         }
     }
 
-    /// Returns the network impairment for this fault, if any. `part` is the severity, out of 100.
+    /// Returns the network impairment for this fault, if any. `severity` is 0 to 99.
     pub(super) fn impairment(self, severity: u64) -> Option<Impairment> {
         Some(match self {
             Self::Loss => Impairment::Lost {

@@ -33,8 +33,9 @@ pub(super) struct OutageTest<'a> {
     /// Whether background writers load the disks.
     busy: bool,
     logs: LogTailer<'a>,
-    /// Powered-off hosts and hosts without a daemon, with the time each was first seen so.
+    /// Powered-off hosts, with the time each was first seen off.
     off_since: BTreeMap<String, Mono>,
+    /// Hosts whose daemon exited, with the time that was first seen.
     exited_since: BTreeMap<String, Mono>,
     /// Harm to healthy hosts observed in this round.
     harm: Vec<Harm>,

@@ -1,5 +1,6 @@
-# What `systole lab chaos --on HOST,...` does on a machine; the first word says what. It arrives on standard input of `sh`.
-# Whatever lasts ends by itself after the given milliseconds, whether anybody still reaches this machine or not.
+# The commands that `systole lab chaos --on HOST,...` runs on a machine. This script is piped to
+# `sh`, and the first argument selects the command. A lasting fault heals itself after the given
+# number of milliseconds, even if the machine is no longer reachable.
 set -u
 dir=${SYSTOLE_DIR:-/var/lib/systole}
 tools=$dir/tools
@@ -15,7 +16,7 @@ status() {
     "$tools/crm" cluster status --json
 }
 
-# The daemon's process.
+# Prints the daemon's PID.
 pid() {
     status | sed -n 's/^ *"pid": *\([0-9][0-9]*\).*/\1/p' | head -n 1
 }
@@ -24,7 +25,7 @@ seconds() {
     echo "$(($1 / 1000)).$(printf %03d $(($1 % 1000)))"
 }
 
-# later MS COMMAND...: after that time, even if this shell is gone.
+# later MS COMMAND...: runs the command after that delay, even if this shell has exited.
 later() {
     for_s=$(seconds "$1")
     shift
@@ -32,7 +33,7 @@ later() {
         >/dev/null 2>&1 </dev/null &
 }
 
-# cut MS PORT,... [HOOK...]: what goes to or comes from these ports is dropped.
+# cut_ports MS PORT,... [HOOK...]: drops packets to and from these ports at the nftables hooks.
 cut_ports() {
     ms=$1
     ports=$2
@@ -55,7 +56,7 @@ cut_ports() {
 what=$1
 shift
 case $what in
-look) # Can this machine do what is asked?
+look) # PROGRAM...: preflight check for root, a running daemon and these programs
     [ "$(id -u)" = 0 ] || fail "this is not root"
     [ -x "$tools/crm" ] || fail "there is no $tools/crm: is a node set up here? (SYSTOLE_DIR says where it is)"
     [ -n "$(pid)" ] || fail "no daemon answers: systemctl start systole"
@@ -77,7 +78,7 @@ pause) # MS
     ;;
 cut) cut_ports "$1" "$2" input output ;; # MS PORTS
 deaf) cut_ports "$1" "$2" input ;;       # MS PORTS
-shape) # MS PEER WORD...: in the words of tc, on the device that leads to a peer
+shape) # MS PEER QDISC...: installs a tc qdisc on the interface that leads to the peer
     ms=$1
     device=$(ip route get "$2" | sed -n 's/.* dev \([^ ]*\).*/\1/p')
     shift 2
@@ -87,16 +88,16 @@ shape) # MS PEER WORD...: in the words of tc, on the device that leads to a peer
     ;;
 disk-full) # MS
     later "$1" rm -f "$dir/filler"
-    # A large disk is not full in that time, and the rest of this must not fill it afterwards.
+    # A large disk may not fill up in time. The timeout stops the writes when the fault ends.
     timeout "$(seconds "$1")" cat /dev/zero >"$dir/filler" 2>/dev/null
     true
     ;;
-power-off) # As if somebody pulled the plug; it has to start again by itself.
+power-off) # Resets the machine without syncing. It must boot and start its daemon by itself.
     echo 1 >/proc/sys/kernel/sysrq
     (sleep 0.2; echo b >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &
     ;;
 fail-resource) "$tools/crm_resource" --force-stop -r "$1" ;;
-active) # RESOURCE: does it run here, by its agent's own word?
+active) # RESOURCE: prints the exit code of the agent's monitor action on this machine
     "$tools/crm_resource" --force-check -r "$1" >/dev/null 2>&1
     echo "$?"
     ;;
@@ -104,7 +105,7 @@ crm) "$tools/crm" "$@" ;;
 mon) "$tools/crm_mon" -1 --output-as=xml ;;
 settled) "$tools/crm_resource" --wait --timeout=20 ;;
 cib) "$tools/cibadmin" --query --local ;;
-count) # One more, written through this machine.
+count) # Increments the counter in the CIB through this node.
     "$tools/cibadmin" --modify --score -o crm_config -X '<cluster_property_set id="systole-chaos"><nvpair id="systole-chaos-count" name="chaos-count" value="value++"/></cluster_property_set>'
     ;;
 begin)
