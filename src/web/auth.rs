@@ -380,10 +380,7 @@ mod tests {
         assert!(!accepts_local("cross-site", "http://evil.example"));
         assert!(!accepts_local("same-site", "http://localhost:8000"));
         assert!(!accepts_local("", "http://localhost:8000"));
-        assert!(
-            !accepts_local("", "null"),
-            "a page in a frame without rights"
-        );
+        assert!(!accepts_local("", "null"), "a sandboxed frame");
 
         let client = |is_cookie| {
             let client = TokenClient {
@@ -397,10 +394,13 @@ mod tests {
         assert!(check(client(true), "same-origin", ""));
         assert!(
             !check(client(true), "", ""),
-            "a browser says where it begins"
+            "a request with a cookie must have origin headers"
         );
         assert!(!check(client(true), "cross-site", ""));
-        assert!(check(client(false), "", ""), "a program with its token");
+        assert!(
+            check(client(false), "", ""),
+            "an API client with a bearer token"
+        );
     }
 
     #[test]
@@ -434,10 +434,10 @@ mod tests {
     #[test]
     fn finds_own_connection_in_the_kernel_table() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let own = listener.local_addr().expect("it has one");
-        let client = std::net::TcpStream::connect(own).expect("it listens");
-        let peer = client.local_addr().expect("it has one");
-        let table = std::fs::read_to_string(TCP_TABLES[0]).expect("Linux");
+        let own = listener.local_addr().expect("a local address");
+        let client = std::net::TcpStream::connect(own).expect("the listener accepts");
+        let peer = client.local_addr().expect("a local address");
+        let table = std::fs::read_to_string(TCP_TABLES[0]).expect("the TCP table is readable");
         let uid = rustix::process::getuid().as_raw();
         assert_eq!(socket_owner(&table, peer, own), Some(uid));
     }

@@ -254,7 +254,7 @@ mod tests {
         feed.record(&notice(6, &with("", ""), &with(vip, "")));
         let empty = "<node_state id='2'><lrm id='2'><lrm_resources/></lrm></node_state>";
         feed.record(&notice(7, &with(vip, empty), &with(vip, op)));
-        let entries = feed.changes_after(5).expect("all are there");
+        let entries = feed.changes_after(5).expect("all changes are retained");
         let entries: Vec<_> = entries
             .iter()
             .map(|it| {
@@ -270,7 +270,11 @@ mod tests {
         assert_eq!(feed.changes_after(6).map(|it| it.len()), Some(1));
         assert_eq!(feed.changes_after(7), Some(Vec::new()));
         assert_eq!(feed.changes_after(4), None, "earlier changes are unknown");
-        assert_eq!(feed.changes_after(8), None, "that is another cluster's");
+        assert_eq!(
+            feed.changes_after(8),
+            None,
+            "the index is ahead of the feed"
+        );
     }
 
     /// A change to the given epoch, committed at `index`.
@@ -297,7 +301,9 @@ mod tests {
             patch: None,
             ..epoch_change(7, 3)
         });
-        let second = feed.unsent(6, first.serial, 6).expect("a no-op is no gap");
+        let second = feed
+            .unsent(6, first.serial, 6)
+            .expect("a no-op write is not a gap");
         assert_eq!(versions(&second), ["0.3.0"]);
         let third = feed.unsent(6, second.serial, 6).expect("retained");
         assert!(third.entries.is_empty());
@@ -329,6 +335,10 @@ mod tests {
         feed.start_at(1);
         assert!(feed.changes_after(1).is_some(), "nothing was missed");
         feed.start_at(10_000);
-        assert_eq!(feed.changes_after(5_000), None, "the daemon was away");
+        assert_eq!(
+            feed.changes_after(5_000),
+            None,
+            "changes were missed while disconnected"
+        );
     }
 }

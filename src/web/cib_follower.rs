@@ -81,7 +81,7 @@ mod tests {
                 .with("type", "Dummy");
             let command = Command::create("resources", element).from(Origin::default());
             let applied = apply(&cib, &command);
-            let patch = applied.patch.expect("it changes something");
+            let patch = applied.patch.expect("the command changes the CIB");
             cib = applied.cib;
             let notice = ChangeNotice {
                 index: 0,

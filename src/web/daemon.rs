@@ -58,8 +58,11 @@ impl DaemonClient {
             }
         };
         let response = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
-        let response =
-            response.unwrap_or_else(|_| Err(format!("no answer within {REQUEST_TIMEOUT:?}")));
+        let response = response.unwrap_or_else(|_| {
+            Err(format!(
+                "no response from the daemon within {REQUEST_TIMEOUT:?}"
+            ))
+        });
         if response.is_err() {
             self.client = None;
         }

@@ -91,11 +91,13 @@ pub(super) async fn collect_metrics() -> Result<Vec<MetricFamily>, String> {
     // A process stuck in the kernel cannot be killed, and would block every scrape.
     let run = tokio::spawn(process::run(spec, std::future::pending()));
     let Ok(Ok(finished)) = tokio::time::timeout(2 * DRBDSETUP_TIMEOUT, run).await else {
-        return Err(format!("`{program} status --json` hangs"));
+        return Err(format!(
+            "`{program} status --json` timed out and could not be killed"
+        ));
     };
     if finished.how != ProcessExit::Exited(0) {
         return Err(format!(
-            "`{program} status --json`: {:?}; {}",
+            "`{program} status --json` failed ({:?}): {}",
             finished.how,
             finished.stderr.text().trim()
         ));
@@ -241,7 +243,7 @@ mod tests {
             files.into_iter().map(str::to_owned),
         );
         let text = render_families(
-            &families.expect("it is understood"),
+            &families.expect("valid drbdsetup output"),
             ExpositionFormat::Prometheus,
         );
         let mut ours: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();

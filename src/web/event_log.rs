@@ -187,7 +187,7 @@ mod tests {
         let now = Mono::now();
         let last_heard = |_: &str| Some(now.minus(500));
         log.observe(now, &cib(1, &op(1, "stop")), &none, last_heard);
-        assert_eq!(log.entries(), [], "who has just come saw nothing happen");
+        assert_eq!(log.entries(), [], "the first CIB only sets the baseline");
         let both = op(1, "stop") + &op(2, "start");
         log.observe(now, &cib(1, &both), &lost, last_heard);
         log.observe(now, &cib(1, &both), &none, last_heard);
@@ -207,6 +207,10 @@ mod tests {
         };
         log.backfill(vec![decided(1), decided(2), decided(i64::MAX)]);
         assert_eq!(log.entries()[..2], [decided(1), decided(2)]);
-        assert_eq!(log.entries().len(), 5, "what was seen needs no memory");
+        assert_eq!(
+            log.entries().len(),
+            5,
+            "entries after the first observed event are not backfilled"
+        );
     }
 }

@@ -125,7 +125,7 @@ mod tests {
     fn seconds(outages: &OutageTracker, now: u64) -> [f64; 2] {
         outages.families(Mono(now)).map(|family| {
             let Value::Number(value) = family.samples[0].value else {
-                panic!("it is a number");
+                panic!("the sample is not a number");
             };
             value
         })
@@ -142,7 +142,7 @@ mod tests {
         observe(&mut outages, 11_400, true, &["h2"], &["h1"]);
         assert_eq!(seconds(&outages, 20_000), [0.0, 2.0]);
         let [outage] = &outages.take_ended()[..] else {
-            panic!("it was away once");
+            panic!("expected exactly one outage");
         };
         assert_eq!((outage.from, outage.until), (Mono(9_400), Mono(11_400)));
         // On a node that is still online, the outage starts now.

@@ -330,7 +330,7 @@ async fn run_on_thread(
             let _ = sender.send(work());
             drop(permit);
         });
-        spawned.map_err(|e| busy_problem(&e.to_string()))?;
+        spawned.map_err(|e| busy_problem(&format!("failed to start a request thread: {e}")))?;
         receiver.await.map_err(|_| timed_out())?
     };
     match tokio::time::timeout_at(deadline, result).await {

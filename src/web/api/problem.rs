@@ -232,13 +232,13 @@ mod tests {
     #[test]
     fn reports_the_position_of_a_syntax_error() {
         let text = "primitive a x\nöö wrong y";
-        let at = text.find("wrong").expect("there");
+        let at = text.find("wrong").expect("the text contains the word");
         let failure = Failure {
             source: Some((text.to_owned(), at..at + 5)),
             ..Failure::new(CrmExit::CONFIG, "no").cure("one\ntwo")
         };
         let problem = Problem::from(failure);
-        let position = problem.0.r#where.expect("a place");
+        let position = problem.0.r#where.expect("a position");
         assert_eq!((position.line, position.column, position.length), (2, 4, 5));
         assert_eq!(problem.0.cure, ["one", "two"]);
     }

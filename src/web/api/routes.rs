@@ -212,7 +212,7 @@ pub(super) const ROUTES: &[Route] = &[
         "text/x-crm",
         configuration::get,
         "crm configure show",
-        "The configuration; ?as=xml",
+        "The configuration in crm shell syntax, or as XML with ?as=xml",
     ),
     Route {
         class: RequestClass::Read,
@@ -311,7 +311,7 @@ pub(super) const ROUTES: &[Route] = &[
         plans::resource_action,
         "crm resource ACTION RESOURCE",
         (
-            "start, stop, restart, promote, demote, cleanup, refresh, manage, unmanage, maintenance",
+            "Act on a resource; ACTION is start, stop, restart, promote, demote, cleanup, refresh, manage, unmanage or maintenance",
             r#"{"dry_run": true}"#,
         ),
     ),
@@ -321,7 +321,7 @@ pub(super) const ROUTES: &[Route] = &[
         plans::node_action,
         "crm node ACTION NODE",
         (
-            "standby, online, maintenance, ready, fence, confirm (that it is off)",
+            "Act on a node; ACTION is standby, online, maintenance, ready, fence or confirm (that the node is powered off)",
             r#"{"dry_run": true}"#,
         ),
     ),

@@ -263,7 +263,7 @@ mod tests {
     fn object(value: Value) -> Map<String, Value> {
         match value {
             Value::Object(object) => object,
-            other => panic!("{other} is no object"),
+            other => panic!("{other} is not an object"),
         }
     }
 
@@ -279,12 +279,16 @@ mod tests {
             "paths".into(),
             json!([{"node": 2, "state": "up", "for_ms": 9}]),
         );
-        assert_eq!(diff_states(&old, &new), None, "time passes");
+        assert_eq!(
+            diff_states(&old, &new),
+            None,
+            "only volatile fields changed"
+        );
         new.insert(
             "resources".into(),
             json!([{"id": "b", "on": 2}, {"id": "c", "on": 1}]),
         );
-        let event = diff_states(&old, &new).expect("something is");
+        let event = diff_states(&old, &new).expect("the resources changed");
         assert!(!event.contains_key("nodes") && !event.contains_key("quorate"));
         assert_eq!(event["order"], json!({"resources": ["b", "c"]}));
         for event in [event, full_state(&new)] {

@@ -77,9 +77,12 @@ pub(super) async fn fetch_summary(
             fetch_from_address(address, token.trim(), &tls_config),
         )
         .await;
-        match summary
-            .unwrap_or_else(|_| Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())))
-        {
+        match summary.unwrap_or_else(|_| {
+            Err(format!(
+                "no response within {} s",
+                REQUEST_TIMEOUT.as_secs()
+            ))
+        }) {
             Ok(summary) if summary.quorate => return Ok((web_ui_url(address), summary)),
             Ok(summary) => without_quorum = Some((web_ui_url(address), summary)),
             Err(e) => why = format!("{address}: {e}"),
@@ -161,7 +164,9 @@ fn parse_summary(status: StatusCode, body: &str) -> Result<ClusterSummary, Strin
             serde_json::from_str(body).map_err(|e| format!("failed to parse the response: {e}"))
         }
         StatusCode::SERVICE_UNAVAILABLE => Err("the remote daemon is not responding".to_owned()),
-        StatusCode::NOT_FOUND => Err("the remote release is too old to support this".to_owned()),
+        StatusCode::NOT_FOUND => {
+            Err("that cluster's release does not provide a summary: upgrade it".to_owned())
+        }
         _ => {
             let problem: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
             let why = problem["detail"].as_str().unwrap_or_default();
@@ -202,7 +207,7 @@ mod tests {
     #[test]
     fn error_includes_the_remote_message() {
         let parsed = r#"{"cluster":"bank","state":"ok","quorate":true,"answer":{"en":"All 2 services run."}}"#;
-        let parsed = parse_summary(StatusCode::OK, parsed).expect("it is whole");
+        let parsed = parse_summary(StatusCode::OK, parsed).expect("a complete summary");
         assert_eq!(parsed.answer["en"], "All 2 services run.");
         for (status, body, why) in [
             (

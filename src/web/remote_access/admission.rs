@@ -172,7 +172,8 @@ impl AdmissionControl {
         let stream_guard = match &auth {
             AuthMethod::Token(client) if head.uri.path() == "/api/v1/events" => {
                 let stream_guard = StreamGuard::acquire(&self.streams, &client.caller.user);
-                let why = "the limit of 8 live pages per user is reached: close one";
+                let why =
+                    "the limit of 8 event streams per user is reached: close a page or a stream";
                 Some(stream_guard.ok_or_else(|| too_many_requests(why, 10))?)
             }
             _ => None,
@@ -352,8 +353,8 @@ impl AdmissionControl {
             client.call(&AdminCall::Guests(request).into()).await
         };
         let response = tokio::time::timeout(timeout, call).await;
-        let response =
-            response.map_err(|_| unavailable(format!("no answer within {timeout:?}")))?;
+        let response = response
+            .map_err(|_| unavailable(format!("no response from the daemon within {timeout:?}")))?;
         match response.map_err(|e| unavailable(e.to_string()))? {
             AdminResponse::Json(json) => {
                 serde_json::from_value(json).map_err(|e| unavailable(e.to_string()))

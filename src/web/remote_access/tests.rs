@@ -25,7 +25,7 @@ use crate::rpc::{
 use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 
-const SHARED_SECRET: &str = "what all members keep";
+const SHARED_SECRET: &str = "the secret of all members";
 
 /// A mock daemon that only authenticates web clients.
 struct MockDaemon {
@@ -44,9 +44,12 @@ impl MockDaemon {
         };
         match request {
             WebAuthRequest::Enter(BearerSecret(code)) => {
-                let digest = LoginCodeStore::digest(&code).ok_or("no code")?;
+                let digest = LoginCodeStore::digest(&code).ok_or("malformed login code")?;
                 let RedeemResult::By(caller) = self.login_codes.take(&digest, Mono::now()) else {
-                    return Err("used: `systole token --web` makes another one".into());
+                    return Err(
+                        "the code was already used: create another with `systole token --web`"
+                            .into(),
+                    );
                 };
                 let claims = AccessTokenClaims::session(&caller, wall_ms());
                 let sealed = TokenSigner::new(SHARED_SECRET).seal(&claims)?;
@@ -68,10 +71,10 @@ impl AdminService for MockDaemon {
 
     async fn admin(&self, _: Caller, _: AccessGrant, request: AdminRequest) -> AdminResponse {
         let AdminRequest::Call(name, body) = request else {
-            panic!("only guests are asked about");
+            panic!("expected a web authentication request");
         };
         let Ok(AdminCall::Guests(auth_request)) = AdminCall::read(&name, body) else {
-            panic!("only guests are asked about");
+            panic!("expected a web authentication request");
         };
         match self.authenticate(auth_request) {
             Ok(response) => AdminResponse::Json(serde_json::to_value(response).expect("JSON")),
@@ -95,7 +98,7 @@ struct Fixture {
 /// Test handler that reports whether the request passes the cross-site check.
 async fn csrf_probe(request: WebRequest) -> String {
     assert!(request.is_remote() && request.require_local().is_ok());
-    format!("meant: {}", request.check_csrf().is_ok())
+    format!("same origin: {}", request.check_csrf().is_ok())
 }
 
 async fn set_up(settings: &str) -> Fixture {
@@ -107,8 +110,8 @@ async fn set_up(settings: &str) -> Fixture {
         addresses: vec!["127.0.0.1:5405".parse().expect("an address")],
         lease_addresses: Vec::new(),
     };
-    crate::rpc::init(&paths, params).expect("made");
-    let text = std::fs::read_to_string(paths.config()).expect("written") + settings;
+    crate::rpc::init(&paths, params).expect("creation succeeds");
+    let text = std::fs::read_to_string(paths.config()).expect("init wrote the settings") + settings;
     std::fs::write(paths.config(), text).expect("writable");
     let secrets = paths.data.join("secrets");
     let authority = TokenRegistry::new_authority(SHARED_SECRET.into(), wall_ms());
@@ -122,15 +125,15 @@ async fn set_up(settings: &str) -> Fixture {
     let routes = Router::new()
         .route("/", get(csrf_probe).post(csrf_probe))
         .route("/metrics", get(csrf_probe))
-        .route("/api/v1/events", get(async || "so much"))
-        .route("/assets/{name}", get(async || "for all"));
+        .route("/api/v1/events", get(async || "event data"))
+        .route("/assets/{name}", get(async || "public asset"));
     let admission = Arc::new(AdmissionControl::new(&paths, routes));
     admission.set_host_names(vec!["host1".into(), "192.0.2.11".into()]);
     Fixture {
         admission,
         daemon,
         paths,
-        _listener: listener.expect("listens"),
+        _listener: listener.expect("the mock daemon listens"),
         _dir: dir,
     }
 }
@@ -149,7 +152,7 @@ fn token(scope: Scope) -> String {
     let claims = AccessTokenClaims::program(&anna(), "p", scope, wall_ms(), 60);
     TokenSigner::new(SHARED_SECRET)
         .seal(&claims)
-        .expect("short")
+        .expect("within the size limit")
         .0
 }
 
@@ -200,7 +203,7 @@ impl Fixture {
         );
         let bytes = to_bytes(response.into_body(), 1 << 20)
             .await
-            .expect("short");
+            .expect("within the size limit");
         TestResponse {
             status,
             cookie,
@@ -259,13 +262,13 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
         .send(CLIENT_IP, "GET /", &[("cookie", cookie)], "")
         .await;
     assert_eq!(
-        inside.text, "meant: false",
-        "no browser says nothing of where it begins"
+        inside.text, "same origin: false",
+        "a request with a cookie must have origin headers"
     );
     let inside = fixture
         .send(CLIENT_IP, "POST /", &[("cookie", cookie), own[0]], "")
         .await;
-    assert_eq!(inside.text, "meant: true");
+    assert_eq!(inside.text, "same origin: true");
     let out = fixture
         .send(CLIENT_IP, "POST /logout", &[("cookie", cookie), own[0]], "")
         .await;
@@ -298,7 +301,7 @@ async fn api_tokens_are_limited_to_their_scope() {
         assert_eq!(response.status, status, "{scope} {path}: {}", response.text);
     }
     let asset = fixture.send(CLIENT_IP, "GET /assets/x", &[], "").await;
-    assert_eq!(asset.text, "for all");
+    assert_eq!(asset.text, "public asset");
 }
 
 #[tokio::test]
@@ -388,7 +391,7 @@ async fn each_rejection_names_its_limit() {
     };
     assert_eq!((open.len(), status), (8, StatusCode::TOO_MANY_REQUESTS));
     let read = to_bytes(open.remove(0).into_body(), 100).await;
-    assert_eq!(read.expect("it is short"), "so much");
+    assert_eq!(read.expect("within the size limit"), "event data");
     let again = fixture
         .send(
             "192.0.2.10",
@@ -407,7 +410,7 @@ async fn each_rejection_names_its_limit() {
         == StatusCode::OK
     {
         answered += 1;
-        assert!(answered < 1000, "there is a limit");
+        assert!(answered < 1000, "the rate limit never applied");
     }
     assert!(answered >= 60, "{answered}");
 }
@@ -415,12 +418,12 @@ async fn each_rejection_names_its_limit() {
 #[tokio::test]
 async fn token_is_unverified_without_a_daemon() {
     let fixture = set_up("").await;
-    std::fs::remove_file(&fixture.paths.socket).expect("it was there");
+    std::fs::remove_file(&fixture.paths.socket).expect("the socket exists");
     let bearer = format!("Bearer {}", token(Scope::Read));
     let response = fixture
         .send(CLIENT_IP, "GET /", &[("authorization", &bearer)], "")
         .await;
-    assert_eq!(response.text, "meant: false");
+    assert_eq!(response.text, "same origin: false");
 }
 
 /// Connects over TLS like a browser that trusts the CA.
@@ -429,14 +432,16 @@ async fn over_tls(
     alpn: &[&[u8]],
     versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Result<(Option<Vec<u8>>, String), String> {
-    let authority = WebCa::create("shop").expect("made");
+    let authority = WebCa::create("shop").expect("creation succeeds");
     let names = ["localhost".to_owned()].into();
-    let certificate = authority.issue(&names, wall_s()).expect("signed");
+    let certificate = authority
+        .issue(&names, wall_s())
+        .expect("the CA issues a certificate");
     let (config, named) = super::tls::build_server_config(&certificate)?;
     fixture.admission.set_host_names(named);
     let mut roots = rustls::RootCertStore::empty();
     let ca = crate::rpc::certificate_of(&authority.certificate_pem()).expect("a certificate");
-    roots.add(ca).expect("an authority");
+    roots.add(ca).expect("a valid CA certificate");
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut client = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(versions)
@@ -447,7 +452,7 @@ async fn over_tls(
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await
         .expect("a port");
-    let at = listener.local_addr().expect("it has one");
+    let at = listener.local_addr().expect("a local address");
     let client_side = async {
         let stream = tokio::net::TcpStream::connect(at)
             .await
@@ -467,7 +472,7 @@ async fn over_tls(
         Ok((protocol, String::from_utf8_lossy(&text).into_owned()))
     };
     let server_side = async {
-        let (stream, peer) = listener.accept().await.expect("somebody comes");
+        let (stream, peer) = listener.accept().await.expect("the client connects");
         let (addrs, admission) = (
             ConnectionAddrs { peer, local: None },
             Arc::clone(&fixture.admission),
@@ -483,7 +488,7 @@ async fn serves_http_1_and_2_over_tls_1_3_only() {
     let new = [&rustls::version::TLS13];
     let (protocol, text) = over_tls(&fixture, &[b"http/1.1"], &new)
         .await
-        .expect("answered");
+        .expect("the server responds");
     assert_eq!(protocol.as_deref(), Some(&b"http/1.1"[..]));
     assert!(
         text.starts_with("HTTP/1.1 200") && text.contains("systole token --web"),
@@ -491,7 +496,7 @@ async fn serves_http_1_and_2_over_tls_1_3_only() {
     );
     let (protocol, _) = over_tls(&fixture, &[b"h2", b"http/1.1"], &new)
         .await
-        .expect("answered");
+        .expect("the server responds");
     assert_eq!(protocol.as_deref(), Some(&b"h2"[..]));
     let old = over_tls(&fixture, &[], &[&rustls::version::TLS12]).await;
     assert!(old.is_err(), "{old:?}");

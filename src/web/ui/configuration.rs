@@ -456,7 +456,7 @@ mod tests {
     #[test]
     fn error_position_counts_characters() {
         let source = "node 1: h1\n\u{e4}\tgroup web shpo\n".to_owned();
-        let at = source.find("shpo").expect("there");
+        let at = source.find("shpo").expect("the source contains the word");
         let found = locate_error(&(source.clone(), at..at + 4));
         assert_eq!((found.line, found.column, found.length), (2, 13, 4));
         assert_eq!(found.text, "\u{e4} group web shpo");

@@ -57,7 +57,7 @@ impl ForecastCache {
             let mut done = shared.done.subscribe();
             loop {
                 {
-                    let mut cached = shared.cached.lock().expect("no panic while held");
+                    let mut cached = shared.cached.lock().expect("the lock is not poisoned");
                     if cached.state_key == state_key && !cached.in_progress {
                         return cached.forecast.clone();
                     }
@@ -71,7 +71,11 @@ impl ForecastCache {
         };
         let forecast = tokio::time::timeout(timeout, forecast).await;
         if forecast.is_err() {
-            shared.cached.lock().expect("no panic while held").missed = true;
+            shared
+                .cached
+                .lock()
+                .expect("the lock is not poisoned")
+                .missed = true;
         }
         forecast.ok().flatten()
     }
@@ -87,7 +91,7 @@ fn spawn_forecast(shared: &Arc<Shared>, state_key: String, snapshot: &DaemonSnap
         let forecast =
             tokio::task::spawn_blocking(move || drill_each_node(&cib, Some(&status))).await;
         let missed = {
-            let mut cached = shared.cached.lock().expect("no panic while held");
+            let mut cached = shared.cached.lock().expect("the lock is not poisoned");
             let forecast = forecast.ok().and_then(Result::ok).map(Arc::new);
             let missed = cached.missed;
             *cached = CachedForecast {

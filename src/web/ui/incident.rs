@@ -300,7 +300,7 @@ mod tests {
         assert_eq!(
             all[1].events.len(),
             2,
-            "what follows from a change is with it"
+            "a change and its actions form one incident"
         );
     }
 }

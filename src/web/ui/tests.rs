@@ -52,7 +52,7 @@ fn cib(history: &str) -> Cib {
         state(1, history),
         state(2, "")
     );
-    Cib::parse(&text, &Limits::STORED).expect("the test's XML is right")
+    Cib::parse(&text, &Limits::STORED).expect("well-formed XML")
 }
 
 fn page_context(history: &str, quorate: bool) -> PageContext {
@@ -64,7 +64,7 @@ fn page_context(history: &str, quorate: bool) -> PageContext {
             ..ClusterStatus::default()
         },
     );
-    let forecast = drill_each_node(&cib, None).expect("it can be played");
+    let forecast = drill_each_node(&cib, None).expect("the drill succeeds");
     let metrics = MetricsResponse::default();
     let snapshot = DaemonSnapshot {
         status,
@@ -140,7 +140,7 @@ fn views_render_and_escape_user_text() {
 fn unknown_resource_gives_the_same_error_as_crm() {
     let mut context = page_context("", true);
     let Err(failure) = View::Resource("wbe".into()).render(&mut context) else {
-        panic!("there is no such resource");
+        panic!("a nonexistent resource was rendered");
     };
     let (status, content) = failure_page(&failure);
     assert_eq!(status, StatusCode::NOT_FOUND);

@@ -179,7 +179,7 @@ async fn metrics_page_is_current() {
     families.extend(
         metrics
             .cib_metrics
-            .expect("it was computed")
+            .expect("the CIB metrics were computed")
             .rendered
             .families,
     );
