@@ -250,7 +250,7 @@ fn thaw(dir: &OwnedFd) {
 fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
     #[expect(
         clippy::disallowed_methods,
-        reason = "the keeper has no async runtime, and fsfreeze must not time out"
+        reason = "the freezer has no async runtime, and fsfreeze must not time out"
     )]
     let mut program = Command::new("fsfreeze");
     let output = program

@@ -405,7 +405,7 @@ impl Lab {
     pub fn crash(&self, name: &str) -> Result<(), LabError> {
         self.cut(name)?;
         self.switch.kill(name);
-        self.wait_for(name, "die", BOOT_TIMEOUT, |state| {
+        self.wait_for(name, "complete the power-off", BOOT_TIMEOUT, |state| {
             (!state.ready).then_some(())
         })
     }
@@ -591,7 +591,7 @@ impl Lab {
 
     /// Waits for a program to exit. Returns its exit status, or 128 + signal.
     pub fn ended(&self, job: &Job, limit: Duration) -> Result<i32, LabError> {
-        self.wait_for(&job.host, "see a program exit", limit, |state| {
+        self.wait_for(&job.host, "finish running a program", limit, |state| {
             state
                 .ended
                 .get(&job.key)

@@ -125,7 +125,7 @@ impl LinkManager {
             return Ok(());
         }
         let add = self.handle.address().add(index, ip.into(), prefix);
-        with_link_context("address", link, add.execute().await)
+        with_link_context("add an address to", link, add.execute().await)
     }
 
     async fn link_index(&self, name: &str) -> io::Result<u32> {
@@ -138,12 +138,19 @@ impl LinkManager {
         let link: Option<LinkMessage> = links.try_next().await.map_err(|e| match e {
             // The kernel removes a dead host's link asynchronously.
             rtnetlink::Error::NetlinkError(no) if no.raw_code() == -nix::libc::ENODEV => {
-                io::Error::new(io::ErrorKind::NotFound, format!("no link {name}"))
+                io::Error::new(
+                    io::ErrorKind::NotFound,
+                    format!("link {name} does not exist"),
+                )
             }
-            e => io::Error::other(format!("link {name}: {e}")),
+            e => io::Error::other(format!("failed to look up link {name}: {e}")),
         })?;
-        link.map(|l| l.header.index)
-            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no link {name}")))
+        link.map(|l| l.header.index).ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("link {name} does not exist"),
+            )
+        })
     }
 }
 

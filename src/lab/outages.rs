@@ -210,14 +210,14 @@ impl Report {
         for (what, it) in [("leaders", &self.leaders), ("followers", &self.followers)] {
             writeln!(
                 out,
-                "{} {what} lost: outage {:.0} / {:.0} / {:.0} ms (median / 95th percentile / longest), {} not back",
+                "{} {what} lost: outage {:.0} / {:.0} / {:.0} ms (median / 95th percentile / longest), {} not recovered",
                 it.lost, it.median_ms, it.p95_ms, it.max_ms, it.not_back
             )?;
         }
         writeln!(
             out,
             "healthy hosts: {} run leases lost, {} daemons exited, {} fenced; their addresses: {} \
-             stopped, {} moved; {} held twice; {} failures to settle",
+             stopped, {} moved; {} held by two hosts at once; {} failures to settle",
             self.leases_lost,
             self.daemons_ended,
             self.fenced,
@@ -298,10 +298,10 @@ fn run_outages(args: &Args) -> Result<bool, HarnessError> {
 impl std::fmt::Display for Round {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let role = if self.leader { "leader" } else { "follower" };
-        let back = if self.back { "" } else { ", NOT BACK" };
+        let back = if self.back { "" } else { ", NOT RECOVERED" };
         write!(
             f,
-            "{role} {} lost, disks stalled {} ms: outage {:.0} ms{back}; the other address {:.0} \
+            "{role} {} lost, disks stalled {} ms: outage {:.0} ms{back}; healthy host's address {:.0} \
              ms; load {:.1}",
             self.lost, self.stall_ms, self.outage_ms, self.other_silence_ms, self.load
         )?;

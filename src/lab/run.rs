@@ -411,7 +411,7 @@ fn choose_victim(demo: &DemoContext<'_>) -> Result<String, HarnessError> {
     let what = demo.args.example.name();
     demo.cluster
         .anywhere(&["resource", "move", what, &wanted])?;
-    demo.cluster.wait("the move", 20_000, || {
+    demo.cluster.wait("the service to move", 20_000, || {
         demo.prober.active().as_deref() == Some(wanted.as_str())
     })?;
     demo.cluster.anywhere(&["resource", "clear", what])?;

@@ -90,7 +90,10 @@ mod tests {
             }
         }
         for (pattern, _) in SUSPICION_PATTERNS {
-            assert!(text.contains(pattern), "nobody says \"{pattern}\" any more");
+            assert!(
+                text.contains(pattern),
+                "no log message contains \"{pattern}\""
+            );
         }
     }
 }

@@ -156,7 +156,7 @@ impl Report {
         let faults: Vec<String> = faults.map(|(name, n)| format!("{name} {n}")).collect();
         writeln!(
             io::stdout(),
-            "\n{} s, {} rounds, seed {}: {} violations\nfaults: {}; {} fencings; guards acted {} times\nwrites: {} acknowledged, \
+            "\n{} s, {} rounds, seed {}: {} violations\nfaults: {}; {} fencings; guards killed {} daemons\nwrites: {} acknowledged, \
              {} in doubt; slowest settling {} ms",
             self.seconds,
             self.rounds,

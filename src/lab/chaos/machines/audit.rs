@@ -208,7 +208,7 @@ mod tests {
             <resource id="web" resource_agent="ocf:heartbeat:nginx" active="false"/></group>
             <clone id="c"><resource id="each" resource_agent="ocf:systole:Dummy" active="true"><node name="h1"/></resource></clone>
             </resources></pacemaker-result>"#;
-        let status = parse(status, &Limits::default()).expect("it is XML");
+        let status = parse(status, &Limits::default()).expect("well-formed XML");
         let found = reported_locations(&status);
         assert_eq!(found.keys().collect::<Vec<_>>(), ["vip", "web"]);
         assert_eq!(found["vip"], ["h2"]);

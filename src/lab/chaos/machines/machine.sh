@@ -49,7 +49,7 @@ cut_ports() {
             echo "}"
         done
         echo "}"
-    } | nft -f - || fail "nft refuses: is the package nftables there, and is this root?"
+    } | nft -f - || fail "nft failed to add the rules: this requires the nftables package and root"
     later "$ms" nft delete table inet "$table"
 }
 
@@ -57,22 +57,22 @@ what=$1
 shift
 case $what in
 look) # PROGRAM...: preflight check for root, a running daemon and these programs
-    [ "$(id -u)" = 0 ] || fail "this is not root"
-    [ -x "$tools/crm" ] || fail "there is no $tools/crm: is a node set up here? (SYSTOLE_DIR says where it is)"
-    [ -n "$(pid)" ] || fail "no daemon answers: systemctl start systole"
+    [ "$(id -u)" = 0 ] || fail "not running as root: log in as root, or add sudo to --reach"
+    [ -x "$tools/crm" ] || fail "$tools/crm not found: set up a node, or set SYSTOLE_DIR to its directory"
+    [ -n "$(pid)" ] || fail "the daemon is not responding: run systemctl start systole"
     for program; do
-        command -v "$program" >/dev/null || fail "there is no program $program: install it, or leave out with --only what takes it"
+        command -v "$program" >/dev/null || fail "$program not found: install it, or use --only to select faults that do not need it"
     done
     ;;
 status) status ;;
 kill-daemon)
     pid=$(pid)
-    [ -n "$pid" ] || fail "no daemon answers"
+    [ -n "$pid" ] || fail "the daemon is not responding"
     kill -KILL "$pid"
     ;;
 pause) # MS
     pid=$(pid)
-    [ -n "$pid" ] || fail "no daemon answers"
+    [ -n "$pid" ] || fail "the daemon is not responding"
     later "$1" kill -CONT "$pid"
     kill -STOP "$pid"
     ;;
@@ -82,8 +82,8 @@ shape) # MS PEER QDISC...: installs a tc qdisc on the interface that leads to th
     ms=$1
     device=$(ip route get "$2" | sed -n 's/.* dev \([^ ]*\).*/\1/p')
     shift 2
-    [ -n "$device" ] && [ "$device" != lo ] || fail "no device leads to the other hosts"
-    tc qdisc replace dev "$device" root "$@" || fail "tc refuses: is there a sch_$1 in this kernel?"
+    [ -n "$device" ] && [ "$device" != lo ] || fail "no network interface has a route to the other hosts"
+    tc qdisc replace dev "$device" root "$@" || fail "tc failed to add the qdisc: this requires the kernel module sch_$1"
     later "$ms" tc qdisc del dev "$device" root
     ;;
 disk-full) # MS
@@ -114,9 +114,9 @@ begin)
 end) "$tools/cibadmin" --delete -o crm_config -X '<cluster_property_set id="systole-chaos"/>' ;;
 sample) # Memory, files and threads of the daemon
     pid=$(pid)
-    [ -n "$pid" ] || fail "no daemon answers"
+    [ -n "$pid" ] || fail "the daemon is not responding"
     ls "/proc/$pid/fd" | wc -l
     cat "/proc/$pid/status"
     ;;
-*) fail "there is no fault $what" ;;
+*) fail "unknown command $what" ;;
 esac

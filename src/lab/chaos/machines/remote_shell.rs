@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn rejects_shell_metacharacters_in_arguments() {
-        let shell = RemoteShell::new("env HOST={}").expect("it names the machine");
+        let shell = RemoteShell::new("env HOST={}").expect("the template has a host placeholder");
         let timeout = Duration::from_secs(5);
         let result = shell.run("h1", &["fail-resource", "x;reboot"], timeout);
         assert!(result.is_err_and(|why| why.contains("`x;reboot`")));
@@ -100,11 +100,8 @@ mod tests {
 
     #[test]
     fn remote_error_includes_host_name() {
-        let shell = RemoteShell::new("env HOST={}").expect("it names the machine");
+        let shell = RemoteShell::new("env HOST={}").expect("the template has a host placeholder");
         let why = shell.run("h1", &["no-such"], Duration::from_secs(5));
-        assert_eq!(
-            why,
-            Err("h1: no-such: there is no fault no-such".to_owned())
-        );
+        assert_eq!(why, Err("h1: no-such: unknown command no-such".to_owned()));
     }
 }
