@@ -114,7 +114,7 @@ fn run_server(web: &WebArgs) -> ExitCode {
     match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            tracing::error!("{why}");
+            tracing::error!(error = %why, "the web server failed: {why}");
             to_exit_code(CrmExit::OS)
         }
     }

@@ -204,7 +204,7 @@ impl Metrics {
                 families
             }
             Err(why) => {
-                tracing::debug!("cluster metrics are unavailable: {why}");
+                tracing::debug!(error = %why, "cluster metrics are unavailable: {why}");
                 self.cib_metrics = None;
                 let mut families = vec![up_metric(false)];
                 families.extend(scrape_metrics(false, [Mono::now().since(started); 2]));
@@ -233,7 +233,7 @@ impl Metrics {
         }
         families.extend(disks);
         if let Some(why) = error.as_ref().filter(|_| error != self.drbd_error) {
-            tracing::warn!("DRBD metrics are unavailable: {why}");
+            tracing::warn!(error = %why, "DRBD metrics are unavailable: {why}");
         }
         self.drbd_error = error;
     }
@@ -317,7 +317,7 @@ impl Metrics {
         let rendered = match computed.await {
             Ok(families) => RenderedFamilies::new(families),
             Err(e) => {
-                tracing::error!("failed to compute metrics from the CIB: {e}");
+                tracing::error!(error = %e, "failed to compute metrics from the CIB: {e}");
                 RenderedFamilies::default()
             }
         };

@@ -44,12 +44,15 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     let at = listener.local_addr().map_err(|e| e.to_string())?;
     match MetricsSettings::load(&paths) {
         Ok(settings) => tracing::info!(
+            path = %MetricsSettings::file(&paths).display(),
             "serving metrics at http://{at}/metrics to {}; to allow other clients, set `from` \
              under [metrics] in {}",
             settings.from.join(", "),
             MetricsSettings::file(&paths).display()
         ),
-        Err(e) => tracing::error!("{e}"),
+        Err(e) => {
+            tracing::error!(error = %e, "metrics are unavailable until the settings are fixed: {e}")
+        }
     }
     let settings = paths.clone();
     let shared = Arc::new(WebServerState {

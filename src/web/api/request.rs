@@ -179,7 +179,7 @@ impl ApiResponse {
 
 /// Reports a response that cannot be serialized, which is a bug.
 fn schema_mismatch(e: serde_json::Error) -> Problem {
-    tracing::error!("failed to convert an API response: {e}");
+    tracing::error!(error = %e, "failed to serialize an API response: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;
     let hint = "use crm with --json instead, and please report this bug";
     Problem::new(status, "failed", &e.to_string(), hint)

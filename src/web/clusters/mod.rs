@@ -126,7 +126,7 @@ impl ClusterMonitor {
                     }
                 }
                 Err(why) if why != last_error => {
-                    tracing::warn!("cannot poll other clusters: {why}");
+                    tracing::warn!(error = %why, "cannot poll other clusters because the settings failed to load: {why}");
                     {
                         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
                         for it in all.iter_mut() {

@@ -286,7 +286,7 @@ impl AdmissionControl {
                 return Err(unauthenticated_response(head, &why));
             }
             Err(AdmissionError::Unavailable(why)) => {
-                tracing::warn!("failed to verify an access token: {why}");
+                tracing::warn!(peer = %client_ip, error = %why, "failed to verify the access token of {client_ip}: {why}");
                 return Ok((AuthMethod::Unverified, None));
             }
         };

@@ -207,7 +207,7 @@ pub(super) async fn logout(admission: &AdmissionControl, head: &Parts) -> Respon
             .request_daemon(WebAuthRequest::Leave(token), DAEMON_TIMEOUT)
             .await
     {
-        tracing::warn!("failed to revoke a session; only its cookie was cleared: {why}");
+        tracing::warn!(error = %why, "failed to revoke a session; only its cookie was cleared: {why}");
     }
     let mut response = render_login_form(
         locale,

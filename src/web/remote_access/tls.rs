@@ -52,13 +52,17 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
         Ok(settings) if settings.is_open() => settings,
         Ok(_) => return,
-        Err(e) => return tracing::error!("remote access to the web UI is disabled: {e}"),
+        Err(e) => {
+            return tracing::error!(error = %e, "remote access to the web UI is disabled: {e}");
+        }
     };
     let admission = Arc::new(AdmissionControl::new(&paths, routes));
     let (mut certificate, mut config) = await_first_certificate(&admission).await;
     let (listener, at) = match bind(&settings).await {
         Ok(bound) => bound,
-        Err(why) => return tracing::error!("remote access to the web UI is disabled: {why}"),
+        Err(why) => {
+            return tracing::error!(error = %why, "remote access to the web UI is disabled: {why}");
+        }
     };
     tracing::info!(
         "serving the web UI at https://{at}; create a login link with `systole token --web`"
@@ -74,7 +78,7 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
                 Ok((stream, peer)) => Some((stream, peer)),
                 Err(e) => {
                     // This usually means that file descriptors are exhausted.
-                    tracing::warn!("failed to accept a web UI connection: {e}");
+                    tracing::warn!(error = %e, "failed to accept a web UI connection: {e}");
                     sleep(Duration::from_millis(100)).await;
                     None
                 }
@@ -84,7 +88,10 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
                 match fetch_certificate(&admission, Some(&certificate)).await {
                     Ok(Some(new)) => (certificate, config) = new,
                     Ok(None) => {}
-                    Err(why) => tracing::debug!("failed to renew the web UI certificate; keeping the current one: {why}"),
+                    Err(why) => tracing::debug!(
+                        error = %why,
+                        "failed to renew the web UI certificate; keeping the current one: {why}"
+                    ),
                 }
                 None
             }
@@ -143,7 +150,7 @@ async fn await_first_certificate(
             Ok(Some(found)) => return found,
             Ok(None) => {}
             Err(why) if why != last_error => {
-                tracing::warn!("waiting for the web UI certificate: {why}");
+                tracing::warn!(error = %why, "waiting for the web UI certificate: {why}");
                 last_error = why;
             }
             Err(_) => {}
@@ -248,6 +255,7 @@ pub(super) async fn serve_connection(
     });
     let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
     if let Err(e) = served.await {
-        tracing::debug!("web UI connection from {} closed: {e}", addrs.peer);
+        let peer = addrs.peer;
+        tracing::debug!(%peer, error = %e, "the web UI connection from {peer} failed: {e}");
     }
 }

@@ -349,7 +349,7 @@ async fn handle_page(
         page_response(status, &web_request, Some(&context), content)
     });
     rendered.await.unwrap_or_else(|e| {
-        tracing::error!("failed to render a page: {e}");
+        tracing::error!(error = %e, "failed to render a page: {e}");
         (
             StatusCode::INTERNAL_SERVER_ERROR,
             "internal error: see the server log\n",

@@ -209,7 +209,8 @@ pub(super) fn commit_change(
         if let Err(late) = sender.send(done)
             && let Err(CommitRejection::Failed(failure)) = late.0
         {
-            tracing::warn!("{}: {failure}", change.command_line());
+            let operation = change.command_line();
+            tracing::warn!(%operation, error = %failure, "`{operation}` failed after its web request had timed out: {failure}");
         }
     });
     match receiver.recv_timeout(COMMIT_TIMEOUT) {
